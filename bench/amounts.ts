@@ -12,12 +12,12 @@ export const SIZES: readonly RecordSize[] = [
 ];
 
 /** Fraction of the records that are sent before the measurement starts. */
-const WARMUP_SHARE = 0.3;
+const WARMUP_FRACTION = 0.3;
 
 export function produceAmount(
   size: RecordSize,
   scale: number,
 ): { readonly recordSize: number; readonly records: number; readonly warmupRecords: number } {
   const records = Math.ceil(size.records * scale);
-  return { recordSize: size.bytes, records, warmupRecords: Math.floor(records * WARMUP_SHARE) };
+  return { recordSize: size.bytes, records, warmupRecords: Math.floor(records * WARMUP_FRACTION) };
 }

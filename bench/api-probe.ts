@@ -8,22 +8,22 @@
 //   -1
 import { connect } from 'node:net';
 
-const REQUEST = Buffer.from('0000000a0012000000000001ffff', 'hex');
+const API_VERSIONS_REQUEST = Buffer.from('0000000a0012000000000001ffff', 'hex');
 const RETRY_MS = 2;
-const ANSWER_MS = 1_000;
+const RESPONSE_TIMEOUT_MS = 1_000;
 
 /** Returns true if the broker responded to ApiVersions without an error. */
-function attempt(host: string, port: number): Promise<boolean> {
+function probeOnce(host: string, port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect({ host, port, noDelay: true });
-    const end = (answered: boolean) => {
+    const end = (responded: boolean) => {
       clearTimeout(timer);
       socket.destroy();
-      resolve(answered);
+      resolve(responded);
     };
-    const timer = setTimeout(() => end(false), ANSWER_MS);
+    const timer = setTimeout(() => end(false), RESPONSE_TIMEOUT_MS);
     let received = Buffer.alloc(0);
-    socket.on('connect', () => socket.write(REQUEST));
+    socket.on('connect', () => socket.write(API_VERSIONS_REQUEST));
     socket.on('data', (chunk: Buffer) => {
       received = Buffer.concat([received, chunk]);
       // size int32 | correlation id int32 | error code int16
@@ -38,14 +38,14 @@ function attempt(host: string, port: number): Promise<boolean> {
  * Resolves to the `performance.now()` time of the first response, or to undefined if there is none before the
  * deadline.
  */
-export async function firstAnswer(
+export async function firstResponse(
   host: string,
   port: number,
   deadline: number,
   stopped: () => boolean,
 ): Promise<number | undefined> {
   while (performance.now() < deadline && !stopped()) {
-    if (await attempt(host, port)) return performance.now();
+    if (await probeOnce(host, port)) return performance.now();
     await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
   }
   return undefined;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { drawChart, times } from './chart.ts';
+import { drawChart, formatRatio } from './chart.ts';
 import { summarize } from './measurement.ts';
 
 const title = { title: 'Title', subtitle: 'Subtitle', subject: 'moldau' } as const;
@@ -22,5 +22,5 @@ test('there is no chart if there is nothing to compare', () => {
 });
 
 test('ratios are rounded for display', () => {
-  assert.deepEqual([0.333, 1, 1.53, 12.4, 250.4].map(times), ['0.33×', '1×', '1.5×', '12×', '250×']);
+  assert.deepEqual([0.333, 1, 1.53, 12.4, 250.4].map(formatRatio), ['0.33×', '1×', '1.5×', '12×', '250×']);
 });

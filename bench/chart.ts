@@ -24,7 +24,7 @@ const CHARTED: ReadonlySet<Metric> = new Set([
   'peakMegabytes',
 ]);
 /** CPU is charted only for the durable load. The other rows show the same at a lower rate. */
-function charted({ group, metric }: SummaryRow): boolean {
+function isCharted({ group, metric }: SummaryRow): boolean {
   return CHARTED.has(metric) && (metric !== 'cpuSecondsPerGb' || group === 'durable');
 }
 
@@ -40,7 +40,7 @@ const FOOTER_HEIGHT = 50;
 const LABEL_WIDTH = 360;
 
 /** Formats a ratio: 4 as "4×", 0.25 as "0.25×" and 1.53 as "1.5×". */
-export function times(value: number): string {
+export function formatRatio(value: number): string {
   if (value >= 100) return `${Math.round(value)}×`;
   if (value >= 0.95) return `${Number(value.toPrecision(2))}×`;
   return `${Number(value.toFixed(2))}×`;
@@ -57,7 +57,7 @@ export interface ChartInput {
 /** Returns the chart as an SVG document, or undefined if there is nothing to compare. */
 export function drawChart({ title, subtitle, rows, subject, bases }: ChartInput): string | undefined {
   const drawn = rows.filter(
-    (row) => charted(row) && bases.some(({ name }) => timesBetter(row, subject, name)),
+    (row) => isCharted(row) && bases.some(({ name }) => timesBetter(row, subject, name)),
   );
   if (drawn.length === 0) return undefined;
   const values = bases.map(({ name }) => drawn.map((row) => timesBetter(row, subject, name)));
@@ -84,7 +84,7 @@ export function drawChart({ title, subtitle, rows, subject, bases }: ChartInput)
       min: left,
       max: right,
       interval: 1,
-      axisLabel: { formatter: (exponent: number) => times(2 ** exponent) },
+      axisLabel: { formatter: (exponent: number) => formatRatio(2 ** exponent) },
       name: '←  worse          times better, logarithmic          better  →',
       nameLocation: 'middle',
       nameGap: 30,
@@ -107,7 +107,7 @@ export function drawChart({ title, subtitle, rows, subject, bases }: ChartInput)
         label: {
           show: value !== undefined,
           position: value !== undefined && value < 1 ? 'left' : 'right',
-          formatter: value === undefined ? '' : times(value),
+          formatter: value === undefined ? '' : formatRatio(value),
           fontSize: 10,
           textBorderWidth: 0,
         },

@@ -68,14 +68,14 @@ export function startChild(command: readonly string[], options: SpawnOptions = {
     ...(options.env === undefined ? {} : { env: options.env }),
   });
   let tail = '';
-  const keep = (text: string) => {
+  const appendTail = (text: string) => {
     tail = (tail + text).slice(-TAIL_BYTES);
   };
   child.stdout.setEncoding('utf8').on('data', (text: string) => {
-    keep(text);
+    appendTail(text);
     options.onStdout?.(text);
   });
-  child.stderr.setEncoding('utf8').on('data', keep);
+  child.stderr.setEncoding('utf8').on('data', appendTail);
   const exited = new Promise<Exit>((resolve, reject) => {
     child.once('error', (cause) =>
       reject(new CommandFailed(`cannot start ${file}: ${cause.message}`, { cause })),
@@ -86,7 +86,7 @@ export function startChild(command: readonly string[], options: SpawnOptions = {
   exited.catch(() => {});
   const pid = child.pid ?? -1;
   if (pid > 0) groups.add(pid);
-  const gone = new Promise<void>((resolve) => child.once('exit', () => resolve()));
+  const hasExited = new Promise<void>((resolve) => child.once('exit', () => resolve()));
   return {
     pid,
     spawnedAt,
@@ -96,9 +96,9 @@ export function startChild(command: readonly string[], options: SpawnOptions = {
       if (pid < 0) return;
       if (child.exitCode === null && child.signalCode === null) {
         killGroup(pid, 'SIGTERM');
-        const hard = setTimeout(() => killGroup(pid, 'SIGKILL'), graceMs);
-        await gone;
-        clearTimeout(hard);
+        const killTimer = setTimeout(() => killGroup(pid, 'SIGKILL'), graceMs);
+        await hasExited;
+        clearTimeout(killTimer);
       }
       killGroup(pid, 'SIGKILL');
       groups.delete(pid);
@@ -122,17 +122,17 @@ export async function run(
       options.onStdout?.(text);
     },
   });
-  let late = false;
+  let timedOut = false;
   const timer = setTimeout(() => {
-    late = true;
+    timedOut = true;
     killGroup(child.pid, 'SIGKILL');
   }, options.timeoutMs);
   try {
     const { code, signal } = await child.exited;
-    if (late)
-      throw new CommandFailed(failure(command, `took more than ${options.timeoutMs / 1000} s`, child));
+    if (timedOut)
+      throw new CommandFailed(failureMessage(command, `took more than ${options.timeoutMs / 1000} s`, child));
     if (code !== 0)
-      throw new CommandFailed(failure(command, `ended with ${signal ?? `exit code ${code}`}`, child));
+      throw new CommandFailed(failureMessage(command, `ended with ${signal ?? `exit code ${code}`}`, child));
     return stdout;
   } finally {
     clearTimeout(timer);
@@ -147,7 +147,7 @@ function programName(command: readonly string[]): string {
   return tool?.split('.').at(-1) ?? basename(words[0] ?? '');
 }
 
-function failure(command: readonly string[], what: string, child: Child): string {
+function failureMessage(command: readonly string[], problem: string, child: Child): string {
   // The first line goes into the published report, so it must not contain local paths.
-  return `${programName(command)} ${what}.\n${command.join(' ')}\nThe end of its output:\n${child.tail()}`;
+  return `${programName(command)} ${problem}.\n${command.join(' ')}\nThe end of its output:\n${child.tail()}`;
 }

@@ -19,8 +19,8 @@ test('self time is summed over all call sites of a function, and idle time is re
     '/repo',
   );
   assert.deepEqual(summary.functions, [
-    { name: 'append', where: 'log.ts:10', seconds: 3 },
-    { name: '(anonymous)', where: 'node:net:1', seconds: 0.5 },
+    { name: 'append', location: 'log.ts:10', seconds: 3 },
+    { name: '(anonymous)', location: 'node:net:1', seconds: 0.5 },
   ]);
   assert.equal(summary.idleSeconds, 4);
   assert.equal(summary.busySeconds, 3.5);

@@ -21,7 +21,7 @@ export interface CpuProfile {
 export interface SelfTime {
   readonly name: string;
   /** File and line. Empty for `(garbage collector)`, `(program)` and native functions. */
-  readonly where: string;
+  readonly location: string;
   readonly seconds: number;
 }
 
@@ -34,7 +34,7 @@ export interface ProfileSummary {
 
 const IDLE = '(idle)';
 
-function place({ url, lineNumber }: CallFrame, root: string): string {
+function formatLocation({ url, lineNumber }: CallFrame, root: string): string {
   if (url === '') return '';
   const path = url.replace(/^file:\/\//, '').replace(`${root}/`, '');
   return `${path}:${lineNumber + 1}`;
@@ -43,7 +43,7 @@ function place({ url, lineNumber }: CallFrame, root: string): string {
 /** Returns the self times of all functions, largest first. Strips `root` from file names. */
 export function summarizeProfile(profile: CpuProfile, root: string): ProfileSummary {
   const frames = new Map(profile.nodes.map(({ id, callFrame }) => [id, callFrame]));
-  const functions = new Map<string, { name: string; where: string; seconds: number }>();
+  const functions = new Map<string, { name: string; location: string; seconds: number }>();
   let idleSeconds = 0;
   let busySeconds = 0;
   for (const [index, id] of profile.samples.entries()) {
@@ -57,10 +57,10 @@ export function summarizeProfile(profile: CpuProfile, root: string): ProfileSumm
     }
     busySeconds += seconds;
     const name = frame.functionName === '' ? '(anonymous)' : frame.functionName;
-    const where = place(frame, root);
-    const key = `${name} ${where}`;
+    const location = formatLocation(frame, root);
+    const key = `${name} ${location}`;
     const entry = functions.get(key);
-    if (entry === undefined) functions.set(key, { name, where, seconds });
+    if (entry === undefined) functions.set(key, { name, location, seconds });
     else entry.seconds += seconds;
   }
   return {

@@ -3,15 +3,15 @@
 // must be free.
 import { isFree } from '../test/crash/free-ports.ts';
 
-const LOWEST = 21_000;
-const HIGHEST = 31_000;
+const MIN_PORT = 21_000;
+const MAX_PORT = 31_000;
 const CONTROLLER_OFFSET = 1_000;
-const ATTEMPTS = 50;
+const MAX_PORT_ATTEMPTS = 50;
 
 export async function freePort(): Promise<number> {
-  for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
-    const port = LOWEST + Math.floor(Math.random() * (HIGHEST - LOWEST));
+  for (let attempt = 0; attempt < MAX_PORT_ATTEMPTS; attempt++) {
+    const port = MIN_PORT + Math.floor(Math.random() * (MAX_PORT - MIN_PORT));
     if ((await isFree(port)) && (await isFree(port + CONTROLLER_OFFSET))) return port;
   }
-  throw new Error(`no free port between ${LOWEST} and ${HIGHEST} on 127.0.0.1 after ${ATTEMPTS} attempts`);
+  throw new Error(`no free port between ${MIN_PORT} and ${MAX_PORT} on 127.0.0.1 after ${MAX_PORT_ATTEMPTS} attempts`);
 }

@@ -50,9 +50,9 @@ async function install(script: string, dist: string, scratch: string): Promise<v
         if (text.includes('READY')) child.stop().then(ready, failed);
       },
     });
-    const late = setTimeout(() => void child.stop(0), INSTALL_TIMEOUT_MS);
+    const timer = setTimeout(() => void child.stop(0), INSTALL_TIMEOUT_MS);
     child.exited.then(() => {
-      clearTimeout(late);
+      clearTimeout(timer);
       if (!existsSync(join(dist, 'ok')))
         failed(new NotFound(`Kafka's jars were not fetched:\n${child.tail()}`));
     }, failed);

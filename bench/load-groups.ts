@@ -8,11 +8,11 @@ import { LOAD_CORE } from './system.ts';
 
 const root = resolve(import.meta.dirname, '..', '..');
 /** Time allowed for a member process to start. */
-const START_MS = 10_000;
-const LOOK_MS = 20;
+const STARTUP_MS = 10_000;
+const POLL_MS = 20;
 
 /** @param onLine receives each complete line of stdout */
-function program(name: string, args: readonly (string | number)[], onLine?: (line: string) => void): Child {
+function startProgram(name: string, args: readonly (string | number)[], onLine?: (line: string) => void): Child {
   let rest = '';
   const file = join(root, 'bench', 'groups', `${name}.ts`);
   const command = ['taskset', '-c', LOAD_CORE, process.execPath, join(root, 'tools', 'run.mjs'), file];
@@ -31,15 +31,15 @@ export const startPacer = (
   address: string,
   topic: string,
   load: { readonly partitions: number; readonly records: number; readonly perSecond: number },
-): Child => program('pacer', [address, topic, load.partitions, load.records, load.perSecond]);
+): Child => startProgram('pacer', [address, topic, load.partitions, load.records, load.perSecond]);
 
-interface Process {
+interface MemberProcess {
   readonly child: Child;
   /** Assigned partitions by member. */
   readonly members: Map<string, readonly number[]>;
 }
 
-export interface Change {
+export interface RebalanceResult {
   /** Time until every partition had exactly one owner and the assignment was balanced. */
   readonly stableMs: number;
   /** The longest gap between records of a partition that did not move. */
@@ -56,7 +56,7 @@ export class MeasuredGroup {
   readonly #address: string;
   readonly #topic: string;
   readonly #size: GroupSize;
-  readonly #processes: Process[] = [];
+  readonly #processes: MemberProcess[] = [];
   #changedAt = 0;
   #pauses: { readonly partition: number; readonly at: number; readonly pauseMs: number }[] = [];
 
@@ -67,35 +67,35 @@ export class MeasuredGroup {
   }
 
   /** Starts member processes that all join at the same time. */
-  join(processes: number, timeoutMs: number): Promise<Change> {
-    const at = Date.now() + START_MS;
-    for (let one = 0; one < processes; one++) {
+  join(processes: number, timeoutMs: number): Promise<RebalanceResult> {
+    const at = Date.now() + STARTUP_MS;
+    for (let index = 0; index < processes; index++) {
       const members = new Map<string, readonly number[]>();
       const args = [this.#address, 'measured', this.#topic, this.#size.members, at];
-      this.#processes.push({ members, child: program('members', args, (line) => this.#hear(members, line)) });
+      this.#processes.push({ members, child: startProgram('members', args, (line) => this.#onLine(members, line)) });
     }
-    return this.#stable(at, timeoutMs);
+    return this.#waitUntilStable(at, timeoutMs);
   }
 
   /** Makes the members of one process leave gracefully. */
-  leave(timeoutMs: number): Promise<Change> {
-    const [gone] = this.#processes.splice(0, 1);
-    void gone?.child.stop();
-    return this.#stable(Date.now(), timeoutMs);
+  leave(timeoutMs: number): Promise<RebalanceResult> {
+    const [removed] = this.#processes.splice(0, 1);
+    void removed?.child.stop();
+    return this.#waitUntilStable(Date.now(), timeoutMs);
   }
 
   /** Kills one member process with SIGKILL. */
-  crash(timeoutMs: number): Promise<Change> {
-    const [gone] = this.#processes.splice(0, 1);
-    if (gone !== undefined) process.kill(-gone.child.pid, 'SIGKILL');
-    return this.#stable(Date.now(), timeoutMs);
+  crash(timeoutMs: number): Promise<RebalanceResult> {
+    const [removed] = this.#processes.splice(0, 1);
+    if (removed !== undefined) process.kill(-removed.child.pid, 'SIGKILL');
+    return this.#waitUntilStable(Date.now(), timeoutMs);
   }
 
   async stop(): Promise<void> {
     await Promise.all(this.#processes.map(({ child }) => child.stop(0)));
   }
 
-  #hear(members: Map<string, readonly number[]>, text: string): void {
+  #onLine(members: Map<string, readonly number[]>, text: string): void {
     const line = JSON.parse(text) as MemberLine;
     if ('partition' in line) this.#pauses.push(line);
     else {
@@ -104,36 +104,36 @@ export class MeasuredGroup {
     }
   }
 
-  async #stable(from: number, timeoutMs: number): Promise<Change> {
-    const before = this.#readers();
+  async #waitUntilStable(from: number, timeoutMs: number): Promise<RebalanceResult> {
+    const before = this.#owners();
     this.#pauses = [];
     while (!this.#isStable()) {
       if (Date.now() > from + timeoutMs)
         throw new Error(`the group was not stable after ${timeoutMs / 1000} s`);
-      await pause(LOOK_MS);
+      await pause(POLL_MS);
     }
     const stableMs = Math.max(0, this.#changedAt - from);
     // Wait for delayed records, so that their pauses are reported.
     await pause(2000);
-    const after = this.#readers();
-    const kept = this.#pauses.filter(({ partition }) => before.get(partition) === after.get(partition));
-    return { stableMs, keptPauseMs: Math.max(0, ...kept.map(({ pauseMs }) => pauseMs)) };
+    const after = this.#owners();
+    const retained = this.#pauses.filter(({ partition }) => before.get(partition) === after.get(partition));
+    return { stableMs, keptPauseMs: Math.max(0, ...retained.map(({ pauseMs }) => pauseMs)) };
   }
 
-  #readers(): Map<number, string> {
+  #owners(): Map<number, string> {
     const all = this.#processes.flatMap(({ members }) => [...members]);
-    return new Map(all.flatMap(([member, reads]) => reads.map((partition) => [partition, member] as const)));
+    return new Map(all.flatMap(([member, assignments]) => assignments.map((partition) => [partition, member] as const)));
   }
 
   #isStable(): boolean {
-    const reads = this.#processes.flatMap(({ members }) => [...members.values()]);
+    const assignments = this.#processes.flatMap(({ members }) => [...members.values()]);
     const { partitions, members } = this.#size;
-    const share = partitions / (this.#processes.length * members);
+    const fairShare = partitions / (this.#processes.length * members);
     return (
-      reads.length === this.#processes.length * members &&
-      reads.every(({ length }) => length >= Math.floor(share) && length <= Math.ceil(share)) &&
-      reads.flat().length === partitions &&
-      new Set(reads.flat()).size === partitions
+      assignments.length === this.#processes.length * members &&
+      assignments.every(({ length }) => length >= Math.floor(fairShare) && length <= Math.ceil(fairShare)) &&
+      assignments.flat().length === partitions &&
+      new Set(assignments.flat()).size === partitions
     );
   }
 }
@@ -148,7 +148,7 @@ export async function startWorkers(
   const joined = Promise.withResolvers<void>();
   const results: JobsDone[] = [];
   let wake = (): void => undefined;
-  const child = program('workers', [address, 'workers', topic, workers, jobs.join(',')], (line) => {
+  const child = startProgram('workers', [address, 'workers', topic, workers, jobs.join(',')], (line) => {
     if (line === JOINED) return joined.resolve();
     results.push(JSON.parse(line) as JobsDone);
     wake();

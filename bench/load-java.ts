@@ -31,7 +31,7 @@ export interface ProduceRun {
   readonly records: number;
   readonly warmupRecords: number;
   /** Additional producer configs as `name=value`. */
-  readonly settings?: readonly string[];
+  readonly configs?: readonly string[];
   /** Duration of each transaction. If undefined, the producer is not transactional. */
   readonly transactionMs?: number;
   /** Client properties file for a secured listener. */
@@ -49,11 +49,11 @@ export interface ProduceResult {
  * some records were not acknowledged, so the count is checked here.
  */
 export function parseProducer(output: string, records: number, warm: boolean): ProduceResult {
-  const whole = summaryLine(output, 'records');
-  if (whole.count !== records) {
-    throw new Error(`only ${whole.count} of ${records} records were acknowledged:\n${output.slice(-2_000)}`);
+  const total = summaryLine(output, 'records');
+  if (total.count !== records) {
+    throw new Error(`only ${total.count} of ${records} records were acknowledged:\n${output.slice(-2_000)}`);
   }
-  return warm ? summaryLine(output, 'steady state records') : whole;
+  return warm ? summaryLine(output, 'steady state records') : total;
 }
 
 function summaryLine(output: string, kind: string): ProduceResult & { readonly count: number } {
@@ -78,7 +78,7 @@ export function parseConsumer(output: string): {
   return { records: Number(columns[4]), recordsPerSecond: Number(columns[9]) };
 }
 
-const placeOf = (address: string, topic: string, configFile: string | undefined): string[] => [
+const connectionArgs = (address: string, topic: string, configFile: string | undefined): string[] => [
   '--bootstrap-server',
   address,
   '--topic',
@@ -120,19 +120,19 @@ export class JavaLoad {
     partitions: number,
     configs: readonly string[] = [],
   ): Promise<void> {
-    const what = ['--create', '--topic', topic, '--partitions', String(partitions)];
-    what.push(...configs.flatMap((config) => ['--config', config]));
-    await this.#java('TopicCommand', ['--bootstrap-server', address, ...what], ADMIN_TIMEOUT_MS);
+    const createArgs = ['--create', '--topic', topic, '--partitions', String(partitions)];
+    createArgs.push(...configs.flatMap((config) => ['--config', config]));
+    await this.#java('TopicCommand', ['--bootstrap-server', address, ...createArgs], ADMIN_TIMEOUT_MS);
   }
 
   async produce(
     address: string,
-    { topic, recordSize, records, warmupRecords, settings = [], transactionMs, configFile }: ProduceRun,
+    { topic, recordSize, records, warmupRecords, configs = [], transactionMs, configFile }: ProduceRun,
   ): Promise<ProduceResult> {
-    const args = [...placeOf(address, topic, configFile), '--throughput', '-1'];
+    const args = [...connectionArgs(address, topic, configFile), '--throughput', '-1'];
     args.push('--num-records', String(records), '--record-size', String(recordSize));
     if (warmupRecords > 0) args.push('--warmup-records', String(warmupRecords));
-    if (settings.length > 0) args.push('--command-property', ...settings);
+    if (configs.length > 0) args.push('--command-property', ...configs);
     if (transactionMs !== undefined) args.push('--transaction-duration-ms', String(transactionMs));
     return parseProducer(
       await this.#java('ProducerPerformance', args, LOAD_TIMEOUT_MS),
@@ -143,7 +143,7 @@ export class JavaLoad {
 
   /** Reads `records` from the start of the topic in a new group. Returns records per second. */
   async consume(address: string, topic: string, records: number, configFile?: string): Promise<number> {
-    const args = [...placeOf(address, topic, configFile), '--num-records', String(records)];
+    const args = [...connectionArgs(address, topic, configFile), '--num-records', String(records)];
     args.push('--timeout', String(JOIN_TIMEOUT_MS));
     const result = parseConsumer(await this.#java('ConsumerPerformance', args, LOAD_TIMEOUT_MS));
     if (result.records < records) {

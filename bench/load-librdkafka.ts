@@ -91,23 +91,23 @@ export class LibrdkafkaLoad {
     topic: string,
     recordSize: number,
     records: number,
-    settings: readonly string[] = [],
+    configs: readonly string[] = [],
   ): Promise<number> {
-    const what = ['-P', '-a', '-1', '-s', String(recordSize), '-X', `linger.ms=${LINGER_MS}`];
-    return this.#perform(address, topic, records, [
-      ...what,
-      ...settings.flatMap((setting) => ['-X', setting]),
+    const modeArgs = ['-P', '-a', '-1', '-s', String(recordSize), '-X', `linger.ms=${LINGER_MS}`];
+    return this.#runPerformance(address, topic, records, [
+      ...modeArgs,
+      ...configs.flatMap((config) => ['-X', config]),
     ]);
   }
 
   /** Reads `records` from the start of partition 0. Returns records per second. */
   async consume(address: string, topic: string, records: number): Promise<number> {
-    return this.#perform(address, topic, records, ['-C', '-o', 'beginning']);
+    return this.#runPerformance(address, topic, records, ['-C', '-o', 'beginning']);
   }
 
-  async #perform(address: string, topic: string, records: number, what: readonly string[]): Promise<number> {
-    const where = ['-b', address, '-t', topic, '-p', '0', '-c', String(records), '-q'];
-    const command = ['taskset', '-c', LOAD_CORE, this.#programs.performance, ...what, ...where];
+  async #runPerformance(address: string, topic: string, records: number, modeArgs: readonly string[]): Promise<number> {
+    const targetArgs = ['-b', address, '-t', topic, '-p', '0', '-c', String(records), '-q'];
+    const command = ['taskset', '-c', LOAD_CORE, this.#programs.performance, ...modeArgs, ...targetArgs];
     return parsePerformance(await run(command, { timeoutMs: LOAD_TIMEOUT_MS }));
   }
 
@@ -158,13 +158,13 @@ export async function librdkafkaLoad(benchDir: string, cache: string): Promise<L
   if (!existsSync(join(dir, 'ok'))) await build(dir, sources);
   return new LibrdkafkaLoad({
     performance,
-    latency: await program(benchDir, 'paced-latency', dir, sources),
-    transactions: await program(benchDir, 'transaction-rate', dir, sources),
+    latency: await buildProgram(benchDir, 'paced-latency', dir, sources),
+    transactions: await buildProgram(benchDir, 'transaction-rate', dir, sources),
   });
 }
 
 /** Builds one of the benchmark's C programs, cached by the hash of its source. Returns the binary's path. */
-async function program(benchDir: string, name: string, dir: string, sources: string): Promise<string> {
+async function buildProgram(benchDir: string, name: string, dir: string, sources: string): Promise<string> {
   const source = join(benchDir, `${name}.c`);
   const digest = createHash('sha256')
     .update(await readFile(source))

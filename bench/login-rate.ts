@@ -9,7 +9,7 @@ import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
 import { NodeTlsNetwork } from '@moldau/runtime/node/node-tls-network.ts';
 import { MECHANISM, USER } from './locked-listener.ts';
 
-const AT_ONCE = 16;
+const CONCURRENCY = 16;
 const TIMEOUT_MS = 10_000;
 
 const [address = '', ca = '', seconds = ''] = process.argv.slice(2);
@@ -31,15 +31,15 @@ const options = {
   idleTimeout: Infinity,
   closed: new AbortController().signal,
 };
-const end = performance.now() + Number(seconds) * 1000;
+const deadline = performance.now() + Number(seconds) * 1000;
 let count = 0;
-const one = async (): Promise<void> => {
-  while (performance.now() < end) {
+const worker = async (): Promise<void> => {
+  while (performance.now() < deadline) {
     const connection = await openConnection(options);
     connection.close(clientError('CLOSED', 'authentication is complete'));
     count += 1;
   }
 };
-await Promise.all(Array.from({ length: AT_ONCE }, one));
+await Promise.all(Array.from({ length: CONCURRENCY }, worker));
 process.stdout.write(`${count}\n`);
 process.exit(0);

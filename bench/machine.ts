@@ -22,7 +22,7 @@ const FILESYSTEMS: ReadonlyMap<number, string> = new Map([
   [0x858458f6, 'ramfs'],
 ]);
 const IN_MEMORY = new Set(['tmpfs', 'ramfs']);
-const LEAST_FREE_BYTES = 10e9;
+const MIN_FREE_BYTES = 10e9;
 
 /** The data directory is unsuitable for a benchmark. The message says why. */
 export class UnsuitableDisk extends Error {
@@ -44,9 +44,9 @@ export function checkDataDir(dir: string): void {
     );
   }
   const { bavail, bsize } = statfsSync(dir);
-  if (bavail * bsize < LEAST_FREE_BYTES) {
+  if (bavail * bsize < MIN_FREE_BYTES) {
     throw new UnsuitableDisk(
-      `less than ${LEAST_FREE_BYTES / 1e9} GB is free on the disk of ${dir}. Choose another with --data.`,
+      `less than ${MIN_FREE_BYTES / 1e9} GB is free on the disk of ${dir}. Choose another with --data.`,
     );
   }
 }

@@ -9,7 +9,7 @@ import { findKafka, NotFound, type KafkaHome } from './kafka-home.ts';
 import { JavaLoad } from './load-java.ts';
 import { librdkafkaLoad, type LibrdkafkaLoad } from './load-librdkafka.ts';
 import { checkDataDir, machine, UnsuitableDisk } from './machine.ts';
-import { METRICS, summarize, type Failure, type Figure, type Sample } from './measurement.ts';
+import { METRICS, summarize, type Failure, type Measurement, type Sample } from './measurement.ts';
 import { coresInUse, NOISY_CORES } from './other-work.ts';
 import { parseOptions, USAGE, UsageError, type Options } from './options.ts';
 import { PAIRED_USAGE, pairedBench } from './paired/paired-bench.ts';
@@ -44,10 +44,10 @@ const SCENARIOS: readonly Scenario[] = [
 ];
 const NEED_LIBRDKAFKA = ['durable', 'latency', 'transactions', 'compacted', 'cluster'] as const;
 /** Errors that are printed without a stack trace. */
-const EXPECTED = [NotFound, CommandFailed, UnsuitableDisk];
+const EXPECTED_ERRORS = [NotFound, CommandFailed, UnsuitableDisk];
 const PROBE_TIMEOUT_MS = 10_000;
 
-function say(text: string): void {
+function log(text: string): void {
   process.stderr.write(`${new Date().toTimeString().slice(0, 8)} ${text}\n`);
 }
 
@@ -76,12 +76,12 @@ function systems(options: Options, home: KafkaHome): System[] {
     moldauCluster(root),
     kafkaCluster(home),
   ];
-  const chosen = known.filter(({ name }) => options.systems.includes(name));
-  if (options.before === undefined) return chosen;
+  const selected = known.filter(({ name }) => options.systems.includes(name));
+  if (options.before === undefined) return selected;
   const before = resolve(options.before);
   const hasCluster = options.systems.includes('moldau-cluster');
   return [
-    ...chosen,
+    ...selected,
     ...(options.systems.includes('moldau') || !hasCluster ? [moldauBefore(before)] : []),
     ...(hasCluster ? [moldauCluster(root, before)] : []),
   ];
@@ -90,8 +90,8 @@ function systems(options: Options, home: KafkaHome): System[] {
 /**
  * Builds the librdkafka load generator. If that fails (it needs a C compiler), the other scenarios still run.
  */
-async function librdkafka(wanted: boolean, cache: string): Promise<() => LibrdkafkaLoad> {
-  if (!wanted)
+async function librdkafka(needed: boolean, cache: string): Promise<() => LibrdkafkaLoad> {
+  if (!needed)
     return () => {
       throw new Error('no selected group uses librdkafka');
     };
@@ -100,15 +100,15 @@ async function librdkafka(wanted: boolean, cache: string): Promise<() => Librdka
     return () => load;
   } catch (cause) {
     const reason = `no librdkafka load generator: ${(cause as Error).message}`;
-    say(reason);
+    log(reason);
     return () => {
       throw new Error(reason, { cause });
     };
   }
 }
 
-function headline(figures: readonly Figure[]): string {
-  const shown = figures.filter(({ metric }) => metric !== 'megabytesPerSecond' && metric !== 'busyCores');
+function headline(measurements: readonly Measurement[]): string {
+  const shown = measurements.filter(({ metric }) => metric !== 'megabytesPerSecond' && metric !== 'busyCores');
   return shown
     .map(({ row, metric, value }) => {
       const { title, unit, digits } = METRICS[metric];
@@ -125,25 +125,25 @@ async function measure(
   const otherWork: number[] = [];
   const samples: Sample[] = [];
   const failures: Failure[] = [];
-  const wanted = SCENARIOS.filter(({ groups }) => groups.some((group) => bench.wants(group)));
+  const selected = SCENARIOS.filter(({ groups }) => groups.some((group) => bench.isSelected(group)));
   for (let round = 1; round <= options.rounds; round++) {
-    for (const scenario of wanted) {
+    for (const scenario of selected) {
       // Alternate the order, because the second system finds the disk still busy with the first one's writes.
       for (const system of round % 2 === 1 ? list : list.toReversed()) {
         const cores = await coresInUse();
         otherWork.push(cores);
         const noise = cores > NOISY_CORES ? ` (NOISY: other programs use ${number(cores, 1)} cores)` : '';
-        say(`round ${round}/${options.rounds}, ${scenario.name}: ${system.name}${noise}`);
+        log(`round ${round}/${options.rounds}, ${scenario.name}: ${system.name}${noise}`);
         try {
-          const figures = (await scenario.run(system, bench)).filter(({ group }) => bench.wants(group));
-          samples.push(...figures.map((figure) => ({ ...figure, system: system.name, round })));
-          process.stderr.write(`${headline(figures)}\n`);
+          const measurements = (await scenario.run(system, bench)).filter(({ group }) => bench.isSelected(group));
+          samples.push(...measurements.map((measurement) => ({ ...measurement, system: system.name, round })));
+          process.stderr.write(`${headline(measurements)}\n`);
         } catch (error) {
           const reason = (error as Error).message;
           // Keep only the first line in the results, because the rest may contain local paths.
           const [summary = ''] = reason.split('\n', 1);
           failures.push({ scenario: scenario.name, system: system.name, round, reason: summary });
-          say(`FAILED: ${reason}`);
+          log(`FAILED: ${reason}`);
         }
       }
     }
@@ -156,9 +156,9 @@ function write(result: RunResult, out: string, note: string): string {
   mkdirSync(out, { recursive: true });
   const base = `${result.date}-${result.name}`;
   const { subject, bases } = comparison(result);
-  const titleOf = (wanted: string) => result.systems.find(({ name }) => name === wanted)?.title ?? wanted;
+  const getTitle = (systemName: string) => result.systems.find(({ name }) => name === systemName)?.title ?? systemName;
   const svg = drawChart({
-    title: `How many times better: ${titleOf(subject)}`,
+    title: `How many times better: ${getTitle(subject)}`,
     subtitle: `${result.date}, server on one core, load on another, medians of ${result.rounds}`,
     rows: summarize(result.samples),
     subject,
@@ -186,7 +186,7 @@ async function bench(options: Options, cache: string, dataDir: string): Promise<
       ? { 'npm start': moldauThroughNpm(root), 'installed command': await moldauInstalled(root, cache) }
       : {},
     scale: options.scale,
-    wants: (group) => groups.has(group),
+    isSelected: (group) => groups.has(group),
   };
   const list = systems(options, home);
   return {
@@ -222,7 +222,7 @@ function cleanUpAtExit(dataDir: string): void {
 const readNote = (name: string): string => readFileSync(name, 'utf8');
 
 /** The other benchmarks, by subcommand: client libraries, connectors, and before/after comparison. */
-const OTHERS: Readonly<
+const SUBCOMMANDS: Readonly<
   Record<string, { usage: string; run: (args: readonly string[], dataDir: string) => Promise<string> }>
 > = {
   client: { usage: CLIENT_USAGE, run: (args, dataDir) => clientBench(args, dataDir, readNote) },
@@ -230,8 +230,8 @@ const OTHERS: Readonly<
   paired: { usage: PAIRED_USAGE, run: pairedBench },
 };
 
-async function runOther(name: string, args: readonly string[]): Promise<number> {
-  const { usage, run: start } = OTHERS[name]!;
+async function runSubcommand(name: string, args: readonly string[]): Promise<number> {
+  const { usage, run: start } = SUBCOMMANDS[name]!;
   const dataDir = join(root, '.cache', 'bench-data', String(process.pid));
   cleanUpAtExit(dataDir);
   try {
@@ -247,7 +247,7 @@ async function runOther(name: string, args: readonly string[]): Promise<number> 
 
 async function main(): Promise<number> {
   const [, , first = ''] = process.argv;
-  if (Object.hasOwn(OTHERS, first)) return await runOther(first, process.argv.slice(3));
+  if (Object.hasOwn(SUBCOMMANDS, first)) return await runSubcommand(first, process.argv.slice(3));
   const options = parseOptions(process.argv.slice(2));
   const note = options.note === undefined ? '' : readFileSync(options.note, 'utf8');
   const out = resolve(options.out ?? join(import.meta.dirname, 'results'));
@@ -264,7 +264,7 @@ async function main(): Promise<number> {
   checkDataDir(dataDir);
   const result = await bench(options, cache, dataDir);
   if (result.samples.length === 0) {
-    say('nothing was measured; no files written');
+    log('nothing was measured; no files written');
     return 1;
   }
   const file = write(result, out, note);
@@ -276,7 +276,7 @@ try {
   process.exitCode = await main();
 } catch (error) {
   if (error instanceof UsageError) process.stderr.write(`bench: ${error.message}\n\n${USAGE}\n`);
-  else if (EXPECTED.some((kind) => error instanceof kind)) {
+  else if (EXPECTED_ERRORS.some((kind) => error instanceof kind)) {
     process.stderr.write(`bench: ${(error as Error).message}\n`);
   } else throw error;
   process.exitCode = 2;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { verdicts } from './goals.ts';
+import { evaluateGoals } from './goals.ts';
 import { median, ratio, summarize, timesBetter, type Sample } from './measurement.ts';
 
 const sample = (
@@ -55,7 +55,7 @@ test('a goal is evaluated by the ratio to Kafka with default configs', () => {
     sample('kafka', 1, 10, 'cpuSecondsPerGb'),
   ]);
   assert.deepEqual(
-    verdicts(rows).map(({ wanted, met }) => [wanted, met]),
+    evaluateGoals(rows).map(({ target, met }) => [target, met]),
     [
       ['at least 1.5', true],
       ['at most 0.6', false],

@@ -64,7 +64,7 @@ export const METRICS = {
 export type Metric = keyof typeof METRICS;
 
 /** One measured value, without its system and round. */
-export interface Figure {
+export interface Measurement {
   readonly group: Group;
   /** Describes the workload, such as `Java, 1 KB, 12 partitions: produce`. Stored in the result files. */
   readonly row: string;
@@ -72,7 +72,7 @@ export interface Figure {
   readonly value: number;
 }
 
-export interface Sample extends Figure {
+export interface Sample extends Measurement {
   readonly system: SystemName;
   readonly round: number;
 }
@@ -108,7 +108,7 @@ export function summarize(samples: readonly Sample[]): SummaryRow[] {
     const [first] = members as [Sample, ...Sample[]];
     const bySystem = Map.groupBy(members, ({ system }) => system);
     const medians = new Map(
-      [...bySystem].map(([name, own]) => [name, median(own.map(({ value }) => value))]),
+      [...bySystem].map(([name, systemSamples]) => [name, median(systemSamples.map(({ value }) => value))]),
     );
     return { group: first.group, row: first.row, metric: first.metric, medians };
   });
@@ -116,9 +116,9 @@ export function summarize(samples: readonly Sample[]): SummaryRow[] {
 
 /** Returns `subject` divided by `base`, or undefined if either has no value or the base is zero. */
 export function ratio(row: SummaryRow, subject: SystemName, base: SystemName): number | undefined {
-  const above = row.medians.get(subject);
-  const below = row.medians.get(base);
-  return above === undefined || below === undefined || below === 0 ? undefined : above / below;
+  const numerator = row.medians.get(subject);
+  const denominator = row.medians.get(base);
+  return numerator === undefined || denominator === undefined || denominator === 0 ? undefined : numerator / denominator;
 }
 
 /** Returns how many times better the subject is. Above 1 is better for every metric. */

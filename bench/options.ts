@@ -24,12 +24,12 @@ const SYSTEMS = [
   'moldau-cluster',
   'kafka-cluster',
 ] as const satisfies readonly SystemName[];
-const BY_DEFAULT: readonly SystemName[] = ['moldau', 'kafka', 'kafka-fsync'];
+const DEFAULT_SYSTEMS: readonly SystemName[] = ['moldau', 'kafka', 'kafka-fsync'];
 const FULL_ROUNDS = 3;
 const QUICK_SCALE = 0.25;
-const LEAST_SCALE = 0.01;
-const MOST_SCALE = 10;
-const MOST_ROUNDS = 50;
+const MIN_SCALE = 0.01;
+const MAX_SCALE = 10;
+const MAX_ROUNDS = 50;
 
 export interface Options {
   readonly groups: readonly Group[];
@@ -52,32 +52,32 @@ export class UsageError extends Error {
 
 function choose<T extends string>(
   flag: string,
-  given: string | undefined,
+  value: string | undefined,
   known: readonly T[],
 ): readonly T[] {
-  if (given === undefined) return known;
-  const names = given.split(',').filter((name) => name !== '');
+  if (value === undefined) return known;
+  const names = value.split(',').filter((name) => name !== '');
   const unknown = names.filter((name) => !known.some((other) => other === name));
   if (unknown.length > 0 || names.length === 0) {
-    throw new UsageError(`${flag} ${given}: choose from ${known.join(', ')}`);
+    throw new UsageError(`${flag} ${value}: choose from ${known.join(', ')}`);
   }
   return known.filter((name) => names.includes(name));
 }
 
-function rounds(given: string | undefined, quick: boolean): number {
-  if (given === undefined) return quick ? 1 : FULL_ROUNDS;
-  const count = Number(given);
-  if (!Number.isInteger(count) || count < 1 || count > MOST_ROUNDS) {
-    throw new UsageError(`--rounds ${given}: expected an integer from 1 to ${MOST_ROUNDS}`);
+function rounds(value: string | undefined, quick: boolean): number {
+  if (value === undefined) return quick ? 1 : FULL_ROUNDS;
+  const count = Number(value);
+  if (!Number.isInteger(count) || count < 1 || count > MAX_ROUNDS) {
+    throw new UsageError(`--rounds ${value}: expected an integer from 1 to ${MAX_ROUNDS}`);
   }
   return count;
 }
 
-function scale(given: string | undefined, quick: boolean): number {
-  if (given === undefined) return quick ? QUICK_SCALE : 1;
-  const factor = Number(given);
-  if (!(factor >= LEAST_SCALE && factor <= MOST_SCALE)) {
-    throw new UsageError(`--scale ${given}: expected a number from ${LEAST_SCALE} to ${MOST_SCALE}`);
+function scale(value: string | undefined, quick: boolean): number {
+  if (value === undefined) return quick ? QUICK_SCALE : 1;
+  const factor = Number(value);
+  if (!(factor >= MIN_SCALE && factor <= MAX_SCALE)) {
+    throw new UsageError(`--scale ${value}: expected a number from ${MIN_SCALE} to ${MAX_SCALE}`);
   }
   return factor;
 }
@@ -113,7 +113,7 @@ export function parseOptions(args: readonly string[]): Options {
     throw new UsageError(`--name ${name}: use only letters, digits, dots, dashes and underscores`);
   return {
     groups: choose('--only', values.only, GROUPS),
-    systems: values.systems === undefined ? BY_DEFAULT : choose('--systems', values.systems, SYSTEMS),
+    systems: values.systems === undefined ? DEFAULT_SYSTEMS : choose('--systems', values.systems, SYSTEMS),
     before: values.before,
     rounds: rounds(values.rounds, values.quick),
     scale: scale(values.scale, values.quick),

@@ -100,19 +100,19 @@ function kib(status: string, name: string): number {
 }
 
 /** Returns the PID of the process that listens on the port. */
-export function listenerOn(port: number, pids: readonly number[]): number {
+export function findListenerPid(port: number, pids: readonly number[]): number {
   const hex = port.toString(16).toUpperCase().padStart(4, '0');
   const listens = new RegExp(String.raw`^ *\d+: [\dA-F]+:${hex} [\dA-F]+:0000 0A .*`, 'gm');
   const lines = ['tcp', 'tcp6'].flatMap((file) => readProc('net', file)?.match(listens) ?? []);
   const sockets = new Set(lines.map((line) => `socket:[${line.trim().split(/ +/)[9]}]`));
   const found = pids.find((pid) =>
-    readdirSync(`/proc/${pid}/fd`).some((fd) => sockets.has(linkOf(`/proc/${pid}/fd/${fd}`))),
+    readdirSync(`/proc/${pid}/fd`).some((fd) => sockets.has(readLink(`/proc/${pid}/fd/${fd}`))),
   );
   if (found === undefined) throw new Error(`none of the server's processes listens on port ${port}`);
   return found;
 }
 
-function linkOf(path: string): string {
+function readLink(path: string): string {
   try {
     return readlinkSync(path);
   } catch {

@@ -32,7 +32,7 @@ interface Load {
   readonly partitions: number;
 }
 
-function wholeNumber(flag: string, text: string): number {
+function parsePositiveInteger(flag: string, text: string): number {
   const value = Number(text);
   if (!Number.isSafeInteger(value) || value < 1)
     throw new RangeError(`--${flag} ${text}: expected a positive integer`);
@@ -74,9 +74,9 @@ async function drive(
 function lines(functions: readonly SelfTime[], busy: number, top: number): string {
   return functions
     .slice(0, top)
-    .map(({ name, where, seconds }) => {
-      const share = `${number((100 * seconds) / busy, 1)}%`;
-      return `${share.padStart(6)} ${number(seconds, 2).padStart(8)} s  ${name}${where === '' ? '' : `  ${where}`}`;
+    .map(({ name, location, seconds }) => {
+      const percentage = `${number((100 * seconds) / busy, 1)}%`;
+      return `${percentage.padStart(6)} ${number(seconds, 2).padStart(8)} s  ${name}${location === '' ? '' : `  ${location}`}`;
     })
     .join('\n');
 }
@@ -110,11 +110,11 @@ function parse() {
   if (name === undefined) throw new RangeError(`--load ${values.load}: one of ${LOADS.join(', ')}`);
   const load: Load = {
     name,
-    records: wholeNumber('records', values.records),
-    size: wholeNumber('size', values.size),
-    partitions: wholeNumber('partitions', values.partitions),
+    records: parsePositiveInteger('records', values.records),
+    size: parsePositiveInteger('size', values.size),
+    partitions: parsePositiveInteger('partitions', values.partitions),
   };
-  return { load, top: wholeNumber('top', values.top), out: values.out };
+  return { load, top: parsePositiveInteger('top', values.top), out: values.out };
 }
 
 async function main(): Promise<void> {

@@ -1,6 +1,6 @@
 // Renders a run's Markdown report: the systems, the goals, all measurements with their ratios, and the
 // method.
-import { verdicts } from './goals.ts';
+import { evaluateGoals } from './goals.ts';
 import type { Machine } from './machine.ts';
 import {
   median,
@@ -29,7 +29,7 @@ export interface RunResult {
   readonly otherWork: readonly number[];
 }
 
-const HOW = 'Each scenario starts a server with an empty data directory, warms it up and measures it. ' + 'Every round runs each scenario on all systems before it starts the next scenario. Values are ' + 'medians of the rounds. All server processes are pinned to one core and the load to another, ' + 'and all systems use the same disk.\n\n- Java rows: Kafka\'s ProducerPerformance and ' + 'ConsumerPerformance with their defaults (acks=all, idempotent). Rates exclude the producer\'s ' + 'warm-up and the consumer\'s group join.\n- librdkafka rows: rdkafka_performance with acks=all ' + 'and linger.ms=5.\n- Latency: a librdkafka producer and consumer in one process at a fixed ' + 'rate with linger.ms=0, measured from each record\'s scheduled send time.\n- CPU: the server\'s ' + 'user and system time per GB of record values.\n- Server busy: cores in use during the load. A ' + 'value well below 1 means that the load generator was the bottleneck.\n- Transactions: ' + 'librdkafka with linger.ms=0. A commit is timed from the last produce.\n- Compacted: 16 MB ' + 'segments, a dirty ratio of 1 percent and otherwise default cleaner configs. The size is taken ' + '90 s after the load.\n- Memory: resident size, when idle 25 s after startup and at its ' + 'peak.\n- Start: time from spawn to the first ApiVersions response, with an existing data ' + 'directory.\n\n1 KB is 1,024 bytes. MB and GB are powers of ten.';
+const METHOD = 'Each scenario starts a server with an empty data directory, warms it up and measures it. ' + 'Every round runs each scenario on all systems before it starts the next scenario. Values are ' + 'medians of the rounds. All server processes are pinned to one core and the load to another, ' + 'and all systems use the same disk.\n\n- Java rows: Kafka\'s ProducerPerformance and ' + 'ConsumerPerformance with their defaults (acks=all, idempotent). Rates exclude the producer\'s ' + 'warm-up and the consumer\'s group join.\n- librdkafka rows: rdkafka_performance with acks=all ' + 'and linger.ms=5.\n- Latency: a librdkafka producer and consumer in one process at a fixed ' + 'rate with linger.ms=0, measured from each record\'s scheduled send time.\n- CPU: the server\'s ' + 'user and system time per GB of record values.\n- Server busy: cores in use during the load. A ' + 'value well below 1 means that the load generator was the bottleneck.\n- Transactions: ' + 'librdkafka with linger.ms=0. A commit is timed from the last produce.\n- Compacted: 16 MB ' + 'segments, a dirty ratio of 1 percent and otherwise default cleaner configs. The size is taken ' + '90 s after the load.\n- Memory: resident size, when idle 25 s after startup and at its ' + 'peak.\n- Start: time from spawn to the first ApiVersions response, with an existing data ' + 'directory.\n\n1 KB is 1,024 bytes. MB and GB are powers of ten.';
 
 export function number(value: number, digits: number): string {
   return value.toLocaleString('en', { minimumFractionDigits: digits, maximumFractionDigits: digits });
@@ -56,7 +56,7 @@ export function comparison(result: RunResult): { subject: SystemName; bases: Run
   return { subject: subject.name, bases: result.systems.filter(({ name }) => name !== subject.name) };
 }
 
-function figures(result: RunResult, rows: readonly SummaryRow[]): string {
+function measurementsTable(result: RunResult, rows: readonly SummaryRow[]): string {
   const { subject, bases } = comparison(result);
   const header = [
     'workload', 'metric',
@@ -82,26 +82,26 @@ function figures(result: RunResult, rows: readonly SummaryRow[]): string {
   );
 }
 
-function wanted(rows: readonly SummaryRow[]): string {
-  const list = verdicts(rows);
+function goalsSection(rows: readonly SummaryRow[]): string {
+  const list = evaluateGoals(rows);
   if (list.length === 0) return '';
-  const lines = list.map((verdict) => [
-    verdict.what,
-    verdict.row,
-    verdict.wanted,
-    ratioText(verdict.measured),
-    verdict.met ? 'yes' : '**no**',
+  const lines = list.map((goal) => [
+    goal.name,
+    goal.row,
+    goal.target,
+    ratioText(goal.measured),
+    goal.met ? 'yes' : '**no**',
   ]);
   const header = ['goal', 'row', 'ratio to Kafka with default configs', 'measured', 'met'];
   return `## Goals\n\n${table(header, [false, false, false, true, false], lines)}\n`;
 }
 
-function quietness(otherWork: readonly number[]): string {
+function backgroundLoadNote(otherWork: readonly number[]): string {
   if (otherWork.length === 0) return '';
   const noisy = otherWork.filter((cores) => cores > NOISY_CORES).length;
   const typical = number(median(otherWork), 2);
-  const most = number(Math.max(...otherWork), 2);
-  const text = `Other programs used ${typical} cores (median; at most ${most}) just before the scenarios.`;
+  const max = number(Math.max(...otherWork), 2);
+  const text = `Other programs used ${typical} cores (median; at most ${max}) just before the scenarios.`;
   return noisy === 0
     ? text
     : `${text} **${noisy} of ${otherWork.length} scenarios started on a busy machine, so their ` + 'results are unreliable.**';
@@ -117,17 +117,17 @@ export function markdown(result: RunResult, note: string, chartFile: string | un
     `${result.rounds} ${result.rounds === 1 ? 'round' : 'rounds'}, ${amounts}. ${machine.cores} cores of ${machine.cpu}, ` +
       `${machine.memoryGb} GB, ${machine.filesystem}, Node ${machine.node}.`,
     result.systems.map(({ name, title }) => `- ${name}: ${title}`).join('\n'),
-    quietness(result.otherWork),
+    backgroundLoadNote(result.otherWork),
     chartFile === undefined ? '' : `![How many times better](${chartFile})`,
     note.trim(),
-    wanted(rows),
-    `## All measurements\n\n${figures(result, rows)}`,
+    goalsSection(rows),
+    `## All measurements\n\n${measurementsTable(result, rows)}`,
     result.failures.length === 0
       ? ''
       : `## Failures\n\n${result.failures
           .map(({ scenario, system, round, reason }) => `- ${scenario}, ${system}, round ${round}: ${reason}`)
           .join('\n')}`,
-    `## Method\n\n${HOW}`,
+    `## Method\n\n${METHOD}`,
   ];
   return `${parts.filter((part) => part !== '').join('\n\n')}\n`;
 }

@@ -19,7 +19,7 @@ const SECONDS = 60;
  * Time for the last compaction and for the deletion of the replaced segments (file.delete.delay.ms is one
  * minute in both systems).
  */
-const SETTLE_MS = 90_000;
+const CLEANUP_WAIT_MS = 90_000;
 const ROW = `librdkafka, ${PACE.perSecond.toLocaleString('en')} records/s of 4 KB, ${PACE.keys.toLocaleString('en')} keys, compacted`;
 
 /** Returns the total size of the topic's segments under `dir`, in any directory layout. */
@@ -51,7 +51,7 @@ export const compactedScenario: Scenario = {
           }),
         );
         const bytes = PACE.perSecond * (WARMUP_SECONDS + Math.ceil(SECONDS * bench.scale)) * PACE.recordSize;
-        await pause(SETTLE_MS);
+        await pause(CLEANUP_WAIT_MS);
         const at = { group: 'compacted', row: ROW } as const;
         return [
           { ...at, metric: 'acknowledgedP50', value: result.acknowledged.p50 },

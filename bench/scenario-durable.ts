@@ -1,6 +1,6 @@
 // Durable produce at full speed: librdkafka, acks=all, 1 KB records, one partition. This load saturates the
 // server.
-import type { Figure } from './measurement.ts';
+import type { Measurement } from './measurement.ts';
 import { memory } from './process-tree.ts';
 import { throughput, withCpu, withDataDir, withServer, type Scenario } from './scenario.ts';
 
@@ -24,7 +24,7 @@ export const durableScenario: Scenario = {
         const producing = memory(server.pids()).peak / 1e6;
         await load.consume(address, 'warmup', warmup);
         const amount = { recordSize: RECORD_BYTES, records };
-        const figures: Figure[] = [
+        const measurements: Measurement[] = [
           {
             group: 'durable',
             row: `${ROW}: before anybody reads`,
@@ -34,12 +34,12 @@ export const durableScenario: Scenario = {
         ];
         const produced = await withCpu(server, () => load.produce(address, 'durable', RECORD_BYTES, records));
         const produce = { ...amount, recordsPerSecond: produced.result, cpu: produced.cpu };
-        figures.push(...throughput('durable', `${ROW}: produce`, produce));
+        measurements.push(...throughput('durable', `${ROW}: produce`, produce));
         const consumed = await withCpu(server, () => load.consume(address, 'durable', records));
         const consume = { ...amount, recordsPerSecond: consumed.result, cpu: consumed.cpu };
-        figures.push(...throughput('durable', `${ROW}: consume`, consume));
+        measurements.push(...throughput('durable', `${ROW}: consume`, consume));
         const value = memory(server.pids()).peak / 1e6;
-        return [...figures, { group: 'durable', row: ROW, metric: 'peakMegabytes', value }];
+        return [...measurements, { group: 'durable', row: ROW, metric: 'peakMegabytes', value }];
       }),
     ),
 };

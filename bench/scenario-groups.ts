@@ -1,7 +1,7 @@
 // Group scenarios: a KIP-848 consumer group in which 10 of 50 members leave, join and crash, and a share
 // group (KIP-932) with 1,000 workers.
-import { MeasuredGroup, startPacer, startWorkers, type Change } from './load-groups.ts';
-import type { Figure } from './measurement.ts';
+import { MeasuredGroup, startPacer, startWorkers, type RebalanceResult } from './load-groups.ts';
+import type { Measurement } from './measurement.ts';
 import { memory } from './process-tree.ts';
 import { withDataDir, withServer, type Scenario } from './scenario.ts';
 
@@ -27,21 +27,21 @@ export const groupsScenario: Scenario = {
           perSecond: RECORDS_PER_SECOND,
         });
         const group = new MeasuredGroup(server.address, topic, { partitions: PARTITIONS, members: MEMBERS });
-        const figures: Figure[] = [];
-        const note = (row: string, { stableMs, keptPauseMs }: Change): void => {
-          figures.push({ group: 'groups', row, metric: 'stableMs', value: stableMs });
-          if (figures.length > 1)
-            figures.push({ group: 'groups', row, metric: 'keptPauseMs', value: keptPauseMs });
+        const measurements: Measurement[] = [];
+        const record = (row: string, { stableMs, keptPauseMs }: RebalanceResult): void => {
+          measurements.push({ group: 'groups', row, metric: 'stableMs', value: stableMs });
+          if (measurements.length > 1)
+            measurements.push({ group: 'groups', row, metric: 'keptPauseMs', value: keptPauseMs });
         };
         try {
-          note('50 members join', await group.join(PROCESSES, STABLE_TIMEOUT_MS));
-          note('10 of 50 leave', await group.leave(STABLE_TIMEOUT_MS));
-          note('10 join 40', await group.join(1, STABLE_TIMEOUT_MS));
-          note('10 of 50 die', await group.crash(STABLE_TIMEOUT_MS));
+          record('50 members join', await group.join(PROCESSES, STABLE_TIMEOUT_MS));
+          record('10 of 50 leave', await group.leave(STABLE_TIMEOUT_MS));
+          record('10 join 40', await group.join(1, STABLE_TIMEOUT_MS));
+          record('10 of 50 die', await group.crash(STABLE_TIMEOUT_MS));
         } finally {
           await Promise.all([group.stop(), pacer.stop(0)]);
         }
-        return figures;
+        return measurements;
       }),
     ),
 };
@@ -52,7 +52,7 @@ const PACE = { seconds: 20, perSecond: 1_000 };
 const BACKLOG = 200_000;
 const JOBS_ROW = `${WORKERS.toLocaleString('en')} workers, ${QUEUE_PARTITIONS} partitions`;
 /** Kafka's default is 200. */
-const SETTINGS = [`group.share.max.size=${WORKERS}`];
+const BROKER_CONFIGS = [`group.share.max.size=${WORKERS}`];
 
 export const jobsScenario: Scenario = {
   name: 'jobs',
@@ -92,7 +92,7 @@ export const jobsScenario: Scenario = {
             await workers.child.stop(0);
           }
         },
-        () => SETTINGS,
+        () => BROKER_CONFIGS,
       ),
     ),
 };

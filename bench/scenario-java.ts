@@ -1,6 +1,6 @@
 // Produce and consume scenarios with the Java client's load generators, which represent most real clients.
 import { produceAmount, SIZES, type RecordSize } from './amounts.ts';
-import type { Figure, Group } from './measurement.ts';
+import type { Measurement, Group } from './measurement.ts';
 import { memory } from './process-tree.ts';
 import { throughput, withCpu, withDataDir, withServer, type Bench, type Scenario } from './scenario.ts';
 import type { Server, System } from './system.ts';
@@ -26,7 +26,7 @@ interface Cell {
   readonly consumeGroup: Group;
 }
 
-async function measure(cell: Cell, server: Server, bench: Bench): Promise<Figure[]> {
+async function measure(cell: Cell, server: Server, bench: Bench): Promise<Measurement[]> {
   const { size, partitions, produceGroup, consumeGroup } = cell;
   const amount = produceAmount(size, bench.scale);
   const topic = `java-${size.bytes}-${partitions}`;
@@ -34,28 +34,28 @@ async function measure(cell: Cell, server: Server, bench: Bench): Promise<Figure
   const row = `Java, ${size.title}, ${count} ${partitions === 1 ? 'partition' : 'partitions'}`;
   await bench.java.createTopic(server.address, topic, partitions);
   const produced = await withCpu(server, () => bench.java.produce(server.address, { topic, ...amount }));
-  const figures = throughput(produceGroup, `${row}: produce`, {
+  const measurements = throughput(produceGroup, `${row}: produce`, {
     ...amount,
     recordsPerSecond: produced.result.recordsPerSecond,
     cpu: produced.cpu,
   });
-  if (bench.wants(consumeGroup)) {
+  if (bench.isSelected(consumeGroup)) {
     const consumed = await withCpu(server, () => bench.java.consume(server.address, topic, amount.records));
     const load = { ...amount, recordsPerSecond: consumed.result, cpu: consumed.cpu };
-    figures.push(...throughput(consumeGroup, `${row}: consume`, load));
+    measurements.push(...throughput(consumeGroup, `${row}: consume`, load));
   }
-  return figures;
+  return measurements;
 }
 
 function cells(list: readonly Cell[], peak: { group: Group; row: string }) {
-  return (system: System, bench: Bench): Promise<Figure[]> =>
+  return (system: System, bench: Bench): Promise<Measurement[]> =>
     withDataDir(bench.dataDir, () =>
       withServer(system, bench.dataDir, async (server) => {
         await warmUp(server, bench);
-        const figures: Figure[] = [];
-        for (const cell of list) figures.push(...(await measure(cell, server, bench)));
+        const measurements: Measurement[] = [];
+        for (const cell of list) measurements.push(...(await measure(cell, server, bench)));
         const value = memory(server.pids()).peak / 1e6;
-        return [...figures, { ...peak, metric: 'peakMegabytes', value }];
+        return [...measurements, { ...peak, metric: 'peakMegabytes', value }];
       }),
     );
 }

@@ -4,13 +4,13 @@
 // Moldau is started in three ways: from a checkout (as in most rows), through `npm start`, and as the
 // installed command, which is bundled into a few files. From a checkout, resolving and linking 700 modules
 // takes half of the time.
-import type { Figure } from './measurement.ts';
+import type { Measurement } from './measurement.ts';
 import { memory } from './process-tree.ts';
 import { withDataDir, withServer, type Scenario } from './scenario.ts';
 import type { System } from './system.ts';
 
 /** Long enough for work that a server defers until after startup. */
-const SETTLE_MS = 25_000;
+const IDLE_MS = 25_000;
 
 export const startScenario: Scenario = {
   name: 'start',
@@ -18,16 +18,16 @@ export const startScenario: Scenario = {
   run: (system, bench) =>
     withDataDir(bench.dataDir, async () => {
       await withServer(system, bench.dataDir, () => Promise.resolve());
-      const server = await startOf(system, bench.dataDir);
-      const figures = figuresOf('server', server);
+      const server = await measureStart(system, bench.dataDir);
+      const measurements = toMeasurements('server', server);
       // Kafka's single result is repeated in each row. An older Moldau's is not, because it would look as if
       // it had been started that way.
-      if (system.name === 'moldau-before') return figures;
+      if (system.name === 'moldau-before') return measurements;
       for (const [row, other] of Object.entries(bench.otherStarts))
-        figures.push(
-          ...figuresOf(row, system.name === other.name ? await startOf(other, bench.dataDir) : server),
+        measurements.push(
+          ...toMeasurements(row, system.name === other.name ? await measureStart(other, bench.dataDir) : server),
         );
-      return figures;
+      return measurements;
     }),
 };
 
@@ -36,13 +36,13 @@ interface Start {
   readonly idleMegabytes: number;
 }
 
-const startOf = (system: System, dataDir: string): Promise<Start> =>
+const measureStart = (system: System, dataDir: string): Promise<Start> =>
   withServer(system, dataDir, async (server) => {
-    await new Promise((resolve) => setTimeout(resolve, SETTLE_MS));
+    await new Promise((resolve) => setTimeout(resolve, IDLE_MS));
     return { startMs: server.startMs, idleMegabytes: memory(server.pids()).resident / 1e6 };
   });
 
-const figuresOf = (row: string, { startMs, idleMegabytes }: Start): Figure[] => [
+const toMeasurements = (row: string, { startMs, idleMegabytes }: Start): Measurement[] => [
   { group: 'start', row, metric: 'startMs', value: startMs },
   { group: 'start', row, metric: 'idleMegabytes', value: idleMegabytes },
 ];

@@ -2,31 +2,31 @@
 import { join } from 'node:path';
 import { produceAmount, SIZES, type RecordSize } from './amounts.ts';
 import { run } from './child.ts';
-import { lockedListener, unlock, type LockedListener } from './locked-listener.ts';
-import type { Figure } from './measurement.ts';
+import { createSecuredListener, createScramUser, type SecuredListener } from './locked-listener.ts';
+import type { Measurement } from './measurement.ts';
 import { throughput, withCpu, withDataDir, withServer, type Bench, type Scenario } from './scenario.ts';
 import { LOAD_CORE, type Server } from './system.ts';
 
 const KILOBYTE = SIZES.find(({ title }) => title === '1 KB') as RecordSize;
 const PARTITIONS = 12;
 const WARMUP_RECORDS = 400_000;
-const LOGIN_SECONDS = 10;
-const LOGIN_PROGRAM = join(import.meta.dirname, 'login-rate.ts');
+const AUTHENTICATION_SECONDS = 10;
+const AUTHENTICATION_PROGRAM = join(import.meta.dirname, 'authentication-rate.ts');
 
 async function records(
   server: Server,
   { java, scale }: Bench,
-  { configFile }: LockedListener,
-): Promise<Figure[]> {
-  const locked = await unlock(server.address);
+  { configFile }: SecuredListener,
+): Promise<Measurement[]> {
+  const securedAddress = await createScramUser(server.address);
   const warmup = { recordSize: KILOBYTE.bytes, records: Math.ceil(WARMUP_RECORDS * scale), warmupRecords: 0 };
   const amount = produceAmount(KILOBYTE, scale);
   const row = `Java, ${KILOBYTE.title}, ${PARTITIONS} partitions, TLS`;
   for (const topic of ['warmup', 'tls']) await java.createTopic(server.address, topic, PARTITIONS);
-  await java.produce(locked, { topic: 'warmup', ...warmup, configFile });
-  await java.consume(locked, 'warmup', warmup.records, configFile);
-  const produced = await withCpu(server, () => java.produce(locked, { topic: 'tls', ...amount, configFile }));
-  const consumed = await withCpu(server, () => java.consume(locked, 'tls', amount.records, configFile));
+  await java.produce(securedAddress, { topic: 'warmup', ...warmup, configFile });
+  await java.consume(securedAddress, 'warmup', warmup.records, configFile);
+  const produced = await withCpu(server, () => java.produce(securedAddress, { topic: 'tls', ...amount, configFile }));
+  const consumed = await withCpu(server, () => java.consume(securedAddress, 'tls', amount.records, configFile));
   return [
     ...throughput('tls', `${row}: produce`, {
       ...amount,
@@ -41,13 +41,13 @@ async function records(
   ];
 }
 
-async function logins(server: Server, { scale }: Bench, ca: string): Promise<Figure[]> {
-  const locked = await unlock(server.address);
+async function measureAuthentication(server: Server, { scale }: Bench, ca: string): Promise<Measurement[]> {
+  const securedAddress = await createScramUser(server.address);
   const attempt = (seconds: number): Promise<string> =>
-    run(['taskset', '-c', LOAD_CORE, process.execPath, LOGIN_PROGRAM, locked, ca, String(seconds)], {
+    run(['taskset', '-c', LOAD_CORE, process.execPath, AUTHENTICATION_PROGRAM, securedAddress, ca, String(seconds)], {
       timeoutMs: 60_000,
     });
-  const seconds = Math.ceil(LOGIN_SECONDS * scale);
+  const seconds = Math.ceil(AUTHENTICATION_SECONDS * scale);
   await attempt(seconds);
   const { result, cpu } = await withCpu(server, () => attempt(seconds));
   const count = Number(result);
@@ -63,15 +63,15 @@ export const tlsScenario: Scenario = {
   groups: ['tls'],
   run: (system, bench) =>
     withDataDir(bench.dataDir, () => {
-      const listener = lockedListener(join(bench.dataDir, 'listener'));
+      const listener = createSecuredListener(join(bench.dataDir, 'listener'));
       return withServer(
         system,
         join(bench.dataDir, 'data'),
         async (server) => [
           ...(await records(server, bench, listener)),
-          ...(await logins(server, bench, join(bench.dataDir, 'listener', 'ca.pem'))),
+          ...(await measureAuthentication(server, bench, join(bench.dataDir, 'listener', 'ca.pem'))),
         ],
-        (port) => listener.settings(port),
+        (port) => listener.configs(port),
       );
     }),
 };

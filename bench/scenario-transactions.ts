@@ -1,7 +1,7 @@
 // The cost of exactly-once: the Java producer without idempotence, with idempotence (its default) and with
 // transactions, and sequential small transactions with librdkafka.
 import { produceAmount, SIZES } from './amounts.ts';
-import type { Figure } from './measurement.ts';
+import type { Measurement } from './measurement.ts';
 import { memory } from './process-tree.ts';
 import { throughput, withCpu, withDataDir, withServer, type Bench, type Scenario } from './scenario.ts';
 import type { Server } from './system.ts';
@@ -12,10 +12,10 @@ const WARMUP_RECORDS = 400_000;
 
 const JAVA_ROWS: readonly {
   readonly title: string;
-  readonly settings?: readonly string[];
+  readonly configs?: readonly string[];
   readonly transactionMs?: number;
 }[] = [
-  { title: 'not idempotent', settings: ['enable.idempotence=false', 'acks=all'] },
+  { title: 'not idempotent', configs: ['enable.idempotence=false', 'acks=all'] },
   { title: 'idempotent' },
   { title: 'transactions of 100 ms', transactionMs: 100 },
   { title: 'transactions of 10 ms', transactionMs: 10 },
@@ -26,32 +26,32 @@ const SMALL_TRANSACTIONS = [1, 100];
 const SECONDS = 15;
 const WARMUP_SECONDS = 10;
 
-async function javaRows(server: Server, bench: Bench): Promise<Figure[]> {
+async function javaRows(server: Server, bench: Bench): Promise<Measurement[]> {
   const size = SIZES.find(({ bytes }) => bytes === KILOBYTE);
   if (size === undefined) throw new Error('SIZES has no entry for 1 KB');
   const { java } = bench;
-  const figures: Figure[] = [];
-  for (const [index, { title, settings, transactionMs }] of JAVA_ROWS.entries()) {
+  const measurements: Measurement[] = [];
+  for (const [index, { title, configs, transactionMs }] of JAVA_ROWS.entries()) {
     const topic = `java-${index}`;
     await java.createTopic(server.address, topic, PARTITIONS);
     const amount = produceAmount(size, bench.scale);
     const load = {
       topic,
       ...amount,
-      ...(settings === undefined ? {} : { settings }),
+      ...(configs === undefined ? {} : { configs }),
       ...(transactionMs === undefined ? {} : { transactionMs }),
     };
     const { result, cpu } = await withCpu(server, () => java.produce(server.address, load));
     const row = `Java, ${size.title}, ${PARTITIONS} partitions, ${title}: produce`;
-    figures.push(
+    measurements.push(
       ...throughput('transactions', row, { ...amount, recordsPerSecond: result.recordsPerSecond, cpu }),
     );
   }
-  return figures;
+  return measurements;
 }
 
-async function smallTransactions(server: Server, bench: Bench): Promise<Figure[]> {
-  const figures: Figure[] = [];
+async function smallTransactions(server: Server, bench: Bench): Promise<Measurement[]> {
+  const measurements: Measurement[] = [];
   for (const records of SMALL_TRANSACTIONS) {
     const topic = `small-${records}`;
     await bench.java.createTopic(server.address, topic, 3);
@@ -65,14 +65,14 @@ async function smallTransactions(server: Server, bench: Bench): Promise<Figure[]
       group: 'transactions',
       row: `librdkafka, transactions of ${records} x 1 KB, one after the other`,
     } as const;
-    figures.push(
+    measurements.push(
       { ...at, metric: 'transactionsPerSecond', value: perSecond },
       { ...at, metric: 'commitP50', value: commit.p50 },
       { ...at, metric: 'commitP99', value: commit.p99 },
       { ...at, metric: 'commitP999', value: commit.p999 },
     );
   }
-  return figures;
+  return measurements;
 }
 
 export const transactionsScenario: Scenario = {
@@ -89,10 +89,10 @@ export const transactionsScenario: Scenario = {
           records,
           warmupRecords: 0,
         });
-        const figures = [...(await javaRows(server, bench)), ...(await smallTransactions(server, bench))];
+        const measurements = [...(await javaRows(server, bench)), ...(await smallTransactions(server, bench))];
         const value = memory(server.pids()).peak / 1e6;
         return [
-          ...figures,
+          ...measurements,
           { group: 'transactions', row: 'Java and librdkafka', metric: 'peakMegabytes', value },
         ];
       }),

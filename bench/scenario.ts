@@ -5,9 +5,9 @@
 import { mkdirSync, rmSync } from 'node:fs';
 import type { JavaLoad } from './load-java.ts';
 import type { LibrdkafkaLoad } from './load-librdkafka.ts';
-import type { Figure, Group } from './measurement.ts';
+import type { Measurement, Group } from './measurement.ts';
 import { cpuSeconds } from './process-tree.ts';
-import type { Server, SettingsAt, System } from './system.ts';
+import type { Server, ConfigsForPort, System } from './system.ts';
 
 /** The context that every scenario receives. */
 export interface Bench {
@@ -20,14 +20,14 @@ export interface Bench {
   readonly otherStarts: Readonly<Record<string, System>>;
   /** Multiplier for the workload sizes. 1 in a full run. */
   readonly scale: number;
-  readonly wants: (group: Group) => boolean;
+  readonly isSelected: (group: Group) => boolean;
 }
 
 export interface Scenario {
   readonly name: string;
   /** The scenario runs if any of these groups is selected. */
   readonly groups: readonly Group[];
-  readonly run: (system: System, bench: Bench) => Promise<Figure[]>;
+  readonly run: (system: System, bench: Bench) => Promise<Measurement[]>;
 }
 
 const MEGABYTE = 1e6;
@@ -52,9 +52,9 @@ export async function withServer<T>(
   system: System,
   dir: string,
   body: (server: Server) => Promise<T>,
-  settings?: SettingsAt,
+  configs?: ConfigsForPort,
 ): Promise<T> {
-  const server = await system.start(dir, settings);
+  const server = await system.start(dir, configs);
   try {
     const result = await body(server);
     server.check();
@@ -85,7 +85,7 @@ export function throughput(
   group: Group,
   row: string,
   load: { recordsPerSecond: number; recordSize: number; records: number; cpu: number },
-): Figure[] {
+): Measurement[] {
   const bytesPerSecond = load.recordsPerSecond * load.recordSize;
   const perGb = load.cpu / ((load.records * load.recordSize) / GIGABYTE);
   return [

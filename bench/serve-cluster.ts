@@ -31,14 +31,14 @@ const storage: ClusterStorage = {
 };
 writeFileSync(join(values.dir!, STORAGE_FILE), JSON.stringify(storage));
 const processes: ChildProcess[] = [];
-for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => void end());
+for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => void stop());
 // The benchmark waits for the first port, so start that broker last.
 for (let index = BROKERS - 1; index >= 0; index--) await startBroker(index);
 
 /** Resolves when the broker prints READY. */
 async function startBroker(index: number): Promise<void> {
   const { storePort, credentials } = services;
-  const place = [
+  const flags = [
     ['--cluster', postgres],
     ['--bucket', `s3://${BUCKET}`],
     ['--s3-endpoint', `http://127.0.0.1:${storePort}`],
@@ -46,7 +46,7 @@ async function startBroker(index: number): Promise<void> {
     ['--data', join(values.dir!, `broker-${index}`)],
     ['--set', `default.replication.factor=${BROKERS}`],
   ];
-  const program = [join(root, 'tools', 'run.mjs'), 'packages/cli/src/main.ts', 'serve', ...place.flat()];
+  const program = [join(root, 'tools', 'run.mjs'), 'packages/cli/src/main.ts', 'serve', ...flags.flat()];
   const broker = spawn(process.execPath, program, {
     cwd: root,
     stdio: ['ignore', 'pipe', 'inherit'],
@@ -56,8 +56,8 @@ async function startBroker(index: number): Promise<void> {
   await once(broker.stdout, 'data');
 }
 
-async function end(): Promise<void> {
+async function stop(): Promise<void> {
   for (const each of processes) each.kill('SIGKILL');
-  await services.end();
+  await services.stop();
   process.exit(0);
 }

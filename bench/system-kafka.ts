@@ -7,20 +7,20 @@ import { startServer, type System, type SystemName } from './system.ts';
 import { KAFKA_VERSION, type KafkaHome } from './kafka-home.ts';
 
 const START_TIMEOUT_MS = 60_000;
-const LOOK_MS = 200;
+const POLL_MS = 200;
 
-function system(
+function createKafkaSystem(
   home: KafkaHome,
   name: SystemName,
   title: string,
-  settings: readonly string[],
+  configs: readonly string[],
   brokers = 1,
 ): System {
   const script = join(home.services, 'kafka-foreground');
   return {
     name,
     title,
-    start: (dir, more = () => []) =>
+    start: (dir, extraConfigs = () => []) =>
       startServer(title, {
         command: (port) => [
           script,
@@ -30,7 +30,7 @@ function system(
           dir,
           '--brokers',
           String(brokers),
-          ...[...settings, ...more(port)].flatMap((setting) => ['--set', setting]),
+          ...[...configs, ...extraConfigs(port)].flatMap((config) => ['--set', config]),
         ],
         env: { ...process.env, KAFKA_DIST: home.dist, KAFKA_VERSION },
         timeoutMs: START_TIMEOUT_MS,
@@ -41,32 +41,32 @@ function system(
 }
 
 export function kafka(home: KafkaHome): System {
-  return system(home, 'kafka', 'Kafka with default configs (no fsync)', []);
+  return createKafkaSystem(home, 'kafka', 'Kafka with default configs (no fsync)', []);
 }
 
 export function kafkaFsync(home: KafkaHome): System {
-  return system(home, 'kafka-fsync', 'Kafka with log.flush.interval.messages=1', [
+  return createKafkaSystem(home, 'kafka-fsync', 'Kafka with log.flush.interval.messages=1', [
     'log.flush.interval.messages=1',
   ]);
 }
 
 /** Three brokers on one core. A record is acknowledged when at least two have it on disk. */
 export function kafkaCluster(home: KafkaHome): System {
-  const settings = [
+  const configs = [
     'log.flush.interval.messages=1',
     'default.replication.factor=3',
     'min.insync.replicas=2',
     'offsets.topic.replication.factor=3',
   ];
   const title = 'Kafka, three brokers with log.flush.interval.messages=1';
-  const cluster = system(home, 'kafka-cluster', title, settings, 3);
+  const cluster = createKafkaSystem(home, 'kafka-cluster', title, configs, 3);
   return {
     ...cluster,
     async start(dir) {
       const server = await cluster.start(dir);
       // The first broker responds before the others are up. The script prints READY when all are.
-      for (let waited = 0; !server.tail().includes('READY') && waited < START_TIMEOUT_MS; waited += LOOK_MS)
-        await delay(LOOK_MS);
+      for (let waited = 0; !server.tail().includes('READY') && waited < START_TIMEOUT_MS; waited += POLL_MS)
+        await delay(POLL_MS);
       return server;
     },
   };

@@ -9,7 +9,7 @@ import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
 import type { BucketOptions } from '@moldau/runtime/node/open-bucket.ts';
 import { buildPackages } from '../tools/build-packages.ts';
-import { startServer, type Stored, type System } from './system.ts';
+import { startServer, type StorageUsage, type System } from './system.ts';
 
 /** A file in a cluster's data directory that contains its ClusterStorage as JSON. */
 export const STORAGE_FILE = 'storage.json';
@@ -33,14 +33,14 @@ export function moldau(root: string, nodeFlags: readonly string[] = []): System 
   return {
     name: 'moldau',
     title: 'Moldau (fsync before every acknowledgement)',
-    start: (dir, settings = () => []) =>
+    start: (dir, configs = () => []) =>
       startServer('Moldau', {
         command: (port) => [
           process.execPath,
           ...nodeFlags,
           ...program,
           ...flags(port, dir),
-          ...settings(port).flatMap((setting) => ['--set', setting]),
+          ...configs(port).flatMap((config) => ['--set', config]),
         ],
         cwd: root,
         timeoutMs: START_TIMEOUT_MS,
@@ -107,12 +107,12 @@ export function moldauCluster(root: string, before?: string): System {
         timeoutMs: CLUSTER_TIMEOUT_MS,
       });
       const storage = JSON.parse(readFileSync(join(dir, STORAGE_FILE), 'utf8')) as ClusterStorage;
-      return { ...server, stored: () => storedIn(storage) };
+      return { ...server, storageUsage: () => measureStorage(storage) };
     },
   };
 }
 
-async function storedIn({ postgres: url, ...bucket }: ClusterStorage): Promise<Stored> {
+async function measureStorage({ postgres: url, ...bucket }: ClusterStorage): Promise<StorageUsage> {
   const clock = new NodeClock();
   const database = await openPostgres({ url, clock });
   try {
@@ -121,7 +121,7 @@ async function storedIn({ postgres: url, ...bucket }: ClusterStorage): Promise<S
     const { unreferencedBytes } = await withCluster({ ...bucket, database, clock, random }, (cluster) =>
       verifyCluster(cluster, { checksums: false }),
     );
-    const [wal] = await database.query<Pick<Stored, 'walBytes'>>(WAL_BYTES, []);
+    const [wal] = await database.query<Pick<StorageUsage, 'walBytes'>>(WAL_BYTES, []);
     return { ...storage, ...wal!, unreferencedBytes };
   } finally {
     await database.close();

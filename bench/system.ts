@@ -4,7 +4,7 @@
 // - Every system runs on the same single core with the same limits.
 // - Its data is on the same disk, in a directory that was empty when the scenario started.
 // - Measurements cover all of the server's processes and exclude its start script.
-import { firstAnswer } from './api-probe.ts';
+import { firstResponse } from './api-probe.ts';
 import { startChild } from './child.ts';
 import { freePort } from './free-port.ts';
 import { processTree } from './process-tree.ts';
@@ -37,10 +37,10 @@ export interface Server {
   tail(): string;
   stop(): Promise<void>;
   /** Returns the usage of PostgreSQL and object storage. Only the cluster engine implements it. */
-  stored?(): Promise<Stored>;
+  storageUsage?(): Promise<StorageUsage>;
 }
 
-export interface Stored {
+export interface StorageUsage {
   readonly rows: number;
   /** Total since the cluster was created. */
   readonly objectsWritten: number;
@@ -58,11 +58,11 @@ export interface System {
    * Starts the server on a free port. `dir` may contain the data of an earlier run.
    * @param configs `key=value` configs that override the system's own
    */
-  start(dir: string, settings?: SettingsAt): Promise<Server>;
+  start(dir: string, configs?: ConfigsForPort): Promise<Server>;
 }
 
 /** Returns configs that depend on the server's port. */
-export type SettingsAt = (port: number) => readonly string[];
+export type ConfigsForPort = (port: number) => readonly string[];
 
 export interface ServerCommand {
   readonly command: (port: number) => readonly string[];
@@ -74,30 +74,30 @@ export interface ServerCommand {
 }
 
 /** Starts a server pinned to its core and waits until it responds. */
-export async function startServer(title: string, how: ServerCommand): Promise<Server> {
+export async function startServer(title: string, spec: ServerCommand): Promise<Server> {
   const port = await freePort();
-  const child = startChild(['taskset', '-c', SERVER_CORE, ...how.command(port)], how);
+  const child = startChild(['taskset', '-c', SERVER_CORE, ...spec.command(port)], spec);
   let ended: string | undefined;
   child.exited.then(
     ({ code, signal }) => (ended = `ended with ${signal ?? `exit code ${code}`}`),
     (error: Error) => (ended = error.message),
   );
-  const answeredAt = await firstAnswer(
+  const respondedAt = await firstResponse(
     HOST,
     port,
-    child.spawnedAt + how.timeoutMs,
+    child.spawnedAt + spec.timeoutMs,
     () => ended !== undefined,
   );
-  const fail = (what: string) => new Error(`${title} ${what}. The end of its output:\n${child.tail()}`);
-  if (answeredAt === undefined) {
-    const reason = fail(ended ?? `did not respond on port ${port} within ${how.timeoutMs / 1000} s`);
+  const fail = (problem: string) => new Error(`${title} ${problem}. The end of its output:\n${child.tail()}`);
+  if (respondedAt === undefined) {
+    const reason = fail(ended ?? `did not respond on port ${port} within ${spec.timeoutMs / 1000} s`);
     await child.stop(0);
     throw reason;
   }
   return {
     address: `${HOST}:${port}`,
-    startMs: answeredAt - child.spawnedAt,
-    pids: () => processTree(child.pid, how.process),
+    startMs: respondedAt - child.spawnedAt,
+    pids: () => processTree(child.pid, spec.process),
     check() {
       if (ended !== undefined) throw fail(`${ended} in the middle of the run`);
     },

@@ -32,8 +32,8 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { bundlePackage, writeCommonJs } from './bundle-package.ts';
 import { collectTypes } from './collect-types.ts';
-import { licencesOf } from './licences-of-others.ts';
-import { dependenciesOfOthers } from './package-dependencies.ts';
+import { collectLicenses } from './licences-of-others.ts';
+import { findThirdPartyDependencies } from './package-dependencies.ts';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
@@ -51,7 +51,7 @@ type Published = keyof typeof DESCRIPTIONS;
 /** The published packages. The other directories in `packages` are bundled into these. */
 export const PUBLISHED = Object.keys(DESCRIPTIONS) as readonly Published[];
 
-const NODE_NEEDED = 24;
+const MIN_NODE_VERSION = 24;
 const SHEBANG = '#!/usr/bin/env node\n';
 
 interface PackageJson {
@@ -64,28 +64,28 @@ interface PackageJson {
 /** Builds each package into `target`/NAME. */
 export async function buildPackages(
   target: string,
-  wanted: readonly Published[] = PUBLISHED,
+  names: readonly Published[] = PUBLISHED,
 ): Promise<readonly Published[]> {
   rmSync(target, { recursive: true, force: true });
   const emitted = join(target, '.types');
   mkdirSync(emitted, { recursive: true });
-  const libraries = wanted.filter((name) => name !== 'cli');
+  const libraries = names.filter((name) => name !== 'cli');
   if (libraries.length > 0) emitTypes(emitted);
-  for (const name of wanted) {
-    const folder = join(target, name);
+  for (const name of names) {
+    const directory = join(target, name);
     const source = join(root, 'packages', name);
-    const described = JSON.parse(readFileSync(join(source, 'package.json'), 'utf8')) as PackageJson;
+    const manifest = JSON.parse(readFileSync(join(source, 'package.json'), 'utf8')) as PackageJson;
     const fields =
-      name === 'cli' ? await commandIn(folder) : await libraryIn(name, described, emitted, folder);
-    const { name: fullName, version, license, engines } = described;
+      name === 'cli' ? await buildCli(directory) : await buildLibrary(name, manifest, emitted, directory);
+    const { name: fullName, version, license, engines } = manifest;
     const common = { name: fullName, version, description: DESCRIPTIONS[name], license, engines };
-    writeFileSync(join(folder, 'package.json'), json({ ...common, ...fields, files: ['dist', '*.txt'] }));
-    copyFileSync(join(root, 'LICENSE'), join(folder, 'LICENSE'));
+    writeFileSync(join(directory, 'package.json'), json({ ...common, ...fields, files: ['dist', '*.txt'] }));
+    copyFileSync(join(root, 'LICENSE'), join(directory, 'LICENSE'));
     if (existsSync(join(source, 'README.md')))
-      copyFileSync(join(source, 'README.md'), join(folder, 'README.md'));
+      copyFileSync(join(source, 'README.md'), join(directory, 'README.md'));
   }
   rmSync(emitted, { recursive: true });
-  return wanted;
+  return names;
 }
 
 const json = (value: unknown): string => `${JSON.stringify(value, undefined, 2)}\n`;
@@ -97,7 +97,7 @@ const json = (value: unknown): string => `${JSON.stringify(value, undefined, 2)}
 function emitTypes(emitted: string): void {
   const config = join(emitted, 'tsconfig.json');
   const packages = join(root, 'packages');
-  const settings = {
+  const tsconfig = {
     extends: join(root, 'tsconfig.json'),
     compilerOptions: {
       noEmit: false,
@@ -114,38 +114,38 @@ function emitTypes(emitted: string): void {
     include: [join(packages, '*', 'src')],
     exclude: ['cli', '*/src/testing', '**/*.test.ts'].map((pattern) => join(packages, pattern)),
   };
-  writeFileSync(config, JSON.stringify(settings));
+  writeFileSync(config, JSON.stringify(tsconfig));
   const tsc = join(root, 'node_modules', '.bin', process.platform === 'win32' ? 'tsc.cmd' : 'tsc');
   const { status, stdout } = spawnSync(tsc, ['-p', config], { cwd: root, encoding: 'utf8' });
   if (status !== 0) throw new Error(`the packages do not compile:\n${stdout}`);
 }
 
 /** Builds a library and returns the fields for its package.json. */
-async function libraryIn(
+async function buildLibrary(
   name: string,
-  described: PackageJson,
+  manifest: PackageJson,
   emitted: string,
-  folder: string,
+  directory: string,
 ): Promise<object> {
-  const dist = join(folder, 'dist');
+  const dist = join(directory, 'dist');
   const modules = join(dist, 'modules');
-  const { own, optional } = dependenciesOfOthers(root, name);
-  const outside = Object.keys({ ...own, ...optional });
-  const inputs = await bundlePackage(root, name, ['index'], modules, outside);
+  const { direct, optional } = findThirdPartyDependencies(root, name);
+  const external = Object.keys({ ...direct, ...optional });
+  const inputs = await bundlePackage(root, name, ['index'], modules, external);
   writeFileSync(join(modules, 'package.json'), json({ type: 'module' }));
   writeCommonJs(modules, join(dist, 'commonjs'));
-  const look = lookAtNode(described.name);
+  const versionCheck = nodeVersionCheck(manifest.name);
   writeFileSync(
     join(dist, 'index.js'),
-    `'use strict';\n${look}module.exports = require('./commonjs/index.js');\n`,
+    `'use strict';\n${versionCheck}module.exports = require('./commonjs/index.js');\n`,
   );
   // A user's bundle may run on another machine, so it needs the version check too. The check is a separate
   // module, because imports run before the importing file.
-  writeFileSync(join(modules, 'node-version.js'), look);
+  writeFileSync(join(modules, 'node-version.js'), versionCheck);
   const index = join(modules, 'index.js');
   writeFileSync(index, `import './node-version.js';\n${readFileSync(index, 'utf8')}`);
-  collectTypes(emitted, name, join(dist, 'types'), Object.keys(own));
-  writeLicences(folder, inputs);
+  collectTypes(emitted, name, join(dist, 'types'), Object.keys(direct));
+  writeLicenses(directory, inputs);
   const types = `./dist/types/${name}/index.d.ts`;
   return {
     main: './dist/index.js',
@@ -154,22 +154,22 @@ async function libraryIn(
       '.': { types, module: './dist/modules/index.js', default: './dist/index.js' },
       './package.json': './package.json',
     },
-    dependencies: own,
+    dependencies: direct,
     optionalDependencies: optional,
   };
 }
 
 /** @param inputs the source files bundled into the package */
-function writeLicences(folder: string, inputs: readonly string[]): void {
-  const licences = licencesOf(root, inputs);
-  if (licences !== '') writeFileSync(join(folder, 'LICENSES-OF-OTHERS.txt'), licences);
+function writeLicenses(directory: string, inputs: readonly string[]): void {
+  const licenses = collectLicenses(root, inputs);
+  if (licenses !== '') writeFileSync(join(directory, 'LICENSES-OF-OTHERS.txt'), licenses);
 }
 
 /** Returns code that checks the Node.js version. It runs on any version, before anything else loads. */
-function lookAtNode(name: string): string {
-  return `if (Number.parseInt(process.versions.node, 10) < ${NODE_NEEDED})
+function nodeVersionCheck(name: string): string {
+  return `if (Number.parseInt(process.versions.node, 10) < ${MIN_NODE_VERSION})
   throw new Error(
-    '${name} needs Node.js ${NODE_NEEDED} or newer; this is ' + process.versions.node + ' (' + process.execPath + ').',
+    '${name} needs Node.js ${MIN_NODE_VERSION} or newer; this is ' + process.versions.node + ' (' + process.execPath + ').',
   );
 `;
 }
@@ -178,17 +178,17 @@ function lookAtNode(name: string): string {
  * Third-party packages that every broker loads at startup. They are bundled, because loading their many small
  * files would take longer than Moldau's own code.
  */
-const PUT_INTO_COMMAND: ReadonlySet<string> = new Set(['commander', 'pino', 're2js']);
+const BUNDLED_INTO_CLI: ReadonlySet<string> = new Set(['commander', 'pino', 're2js']);
 
 /** Builds the CLI and returns the fields for its package.json. */
-async function commandIn(folder: string): Promise<object> {
-  const dist = join(folder, 'dist');
-  const { own, inherited, optional } = dependenciesOfOthers(root, 'cli');
+async function buildCli(directory: string): Promise<object> {
+  const dist = join(directory, 'dist');
+  const { direct, inherited, optional } = findThirdPartyDependencies(root, 'cli');
   const dependencies = Object.fromEntries(
-    Object.entries({ ...own, ...inherited }).filter(([name]) => !PUT_INTO_COMMAND.has(name)),
+    Object.entries({ ...direct, ...inherited }).filter(([name]) => !BUNDLED_INTO_CLI.has(name)),
   );
-  const outside = Object.keys({ ...dependencies, ...optional });
-  writeLicences(folder, await bundlePackage(root, 'cli', ['main'], dist, outside));
+  const external = Object.keys({ ...dependencies, ...optional });
+  writeLicenses(directory, await bundlePackage(root, 'cli', ['main'], dist, external));
   const file = join(dist, 'main.js');
   const code = readFileSync(file, 'utf8');
   writeFileSync(file, code.startsWith('#!') ? code : SHEBANG + code);
@@ -222,8 +222,8 @@ export function packPackages(target: string, names: readonly string[]): readonly
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  const [folder] = parseArgs({ allowPositionals: true }).positionals;
-  const target = resolve(folder ?? join(root, '.cache', 'packages'));
+  const [directory] = parseArgs({ allowPositionals: true }).positionals;
+  const target = resolve(directory ?? join(root, '.cache', 'packages'));
   for (const tarball of packPackages(target, await buildPackages(target)))
     process.stdout.write(`${tarball}\n`);
 }

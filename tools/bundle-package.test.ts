@@ -4,33 +4,33 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { bundlePackage } from './bundle-package.ts';
-import { dependenciesOfOthers } from './package-dependencies.ts';
+import { findThirdPartyDependencies } from './package-dependencies.ts';
 
 const root = dirname(import.meta.dirname);
-const folder = mkdtempSync(join(tmpdir(), 'moldau-bundle-'));
-const { own, inherited, optional } = dependenciesOfOthers(root, 'cli');
-const needed = { ...own, ...inherited, ...optional };
+const directory = mkdtempSync(join(tmpdir(), 'moldau-bundle-'));
+const { direct, inherited, optional } = findThirdPartyDependencies(root, 'cli');
+const needed = { ...direct, ...inherited, ...optional };
 
 before(async () => {
-  await bundlePackage(root, 'cli', ['main'], folder, Object.keys(needed));
+  await bundlePackage(root, 'cli', ['main'], directory, Object.keys(needed));
 });
 
-after(() => rmSync(folder, { recursive: true, force: true }));
+after(() => rmSync(directory, { recursive: true, force: true }));
 
 /** Returns the static imports of a bundled file. */
-const importsOf = (file: string): string[] =>
+const staticImports = (file: string): string[] =>
   [
-    ...readFileSync(join(folder, file), 'utf8').matchAll(
+    ...readFileSync(join(directory, file), 'utf8').matchAll(
       /^(?:import|export)\s(?:[^;]*?\sfrom\s)?"([^"]+)";/gm,
     ),
   ].map(([, from]) => from!);
 
 test('main.js imports only node:module, so that it can check the Node.js version', () => {
-  assert.deepEqual(importsOf('main.js'), ['node:module']);
+  assert.deepEqual(staticImports('main.js'), ['node:module']);
 });
 
 test('imports no @moldau package, and declares each third-party package with a version', () => {
-  const all = new Set(readdirSync(folder).flatMap(importsOf));
+  const all = new Set(readdirSync(directory).flatMap(staticImports));
   const packages = [...all].filter((from) => !from.startsWith('./') && !from.startsWith('node:'));
   assert.deepEqual(
     packages.filter((specifier) => !(/^(?:@[^/]+\/)?[^/]+/.exec(specifier)![0] in needed)),
@@ -38,7 +38,7 @@ test('imports no @moldau package, and declares each third-party package with a v
   );
   assert.ok(packages.includes('commander'));
   for (const name of ['commander', 'pino', 'snappy']) assert.match(needed[name] ?? '', /^\d/, name);
-  assert.ok('commander' in own && 'pino' in inherited && 'snappy' in optional);
+  assert.ok('commander' in direct && 'pino' in inherited && 'snappy' in optional);
   assert.deepEqual(
     Object.keys(needed).filter((name) => name.startsWith('@moldau/')),
     [],
@@ -46,29 +46,29 @@ test('imports no @moldau package, and declares each third-party package with a v
 });
 
 test('an admin command loads neither the broker nor the producer or consumer', () => {
-  const { code } = loadedWith('list-', /addTopicsList/);
+  const { code } = traceImports('list-', /addTopicsList/);
   assert.doesNotMatch(code, /packages\/(?:broker|client\/src\/(?:producer|consumer))\//);
 });
 
 test('a local broker loads no cluster-only dependencies', () => {
-  const { code, packages, files } = loadedWith('serve-', /addServe/);
+  const { code, packages, files } = traceImports('serve-', /addServe/);
   assert.ok(packages.has('pino') && !packages.has('pg'));
   assert.doesNotMatch(code, /node_modules\/@(?:aws-sdk|smithy)\//);
   assert.ok(files < 70, `startup loads ${files} files, and each one adds latency`);
 });
 
 /** Returns everything that Node.js loads when it imports the chunk that matches `text`. */
-function loadedWith(
-  start: string,
+function traceImports(
+  prefix: string,
   text: RegExp,
 ): { code: string; packages: ReadonlySet<string>; files: number } {
-  const first = readdirSync(folder).find((file) => file.startsWith(start) && text.test(read(file)))!;
+  const first = readdirSync(directory).find((file) => file.startsWith(prefix) && text.test(read(file)))!;
   const loaded = new Set<string>();
   const packages = new Set<string>();
   const load = (file: string): void => {
     if (loaded.has(file)) return;
     loaded.add(file);
-    for (const from of importsOf(file))
+    for (const from of staticImports(file))
       if (from.startsWith('./')) load(from.slice(2));
       else packages.add(from);
   };
@@ -78,4 +78,4 @@ function loadedWith(
   return { code, packages, files: loaded.size };
 }
 
-const read = (file: string): string => readFileSync(join(folder, file), 'utf8');
+const read = (file: string): string => readFileSync(join(directory, file), 'utf8');

@@ -24,7 +24,7 @@ export async function bundlePackage(
   root: string,
   name: string,
   entries: readonly string[],
-  folder: string,
+  directory: string,
   external: readonly string[],
 ): Promise<readonly string[]> {
   const sources = join(root, 'packages', name, 'src');
@@ -32,7 +32,7 @@ export async function bundlePackage(
     absWorkingDir: root,
     entryPoints: entries.map((entry) => join(sources, `${entry}.ts`)),
     outbase: sources,
-    outdir: folder,
+    outdir: directory,
     bundle: true,
     splitting: true,
     format: 'esm',
@@ -43,7 +43,7 @@ export async function bundlePackage(
     minify: false,
     legalComments: 'none',
     external: [...external],
-    plugins: [builtinsOfCommonJs, messagesOfBroker],
+    plugins: [commonJsBuiltinsPlugin, brokerCodecsPlugin],
     metafile: true,
     logLevel: 'error',
   });
@@ -55,7 +55,7 @@ export async function bundlePackage(
  * stub throws. This plugin uses `process.getBuiltinModule` instead, which also survives a user's bundler. It
  * does the same for `node:process`, whose import evaluates all lazy properties and takes 10 ms.
  */
-const builtinsOfCommonJs: Plugin = {
+const commonJsBuiltinsPlugin: Plugin = {
   name: 'builtins-of-commonjs',
   setup(build) {
     build.onResolve({ filter: /^(?:node:)?[a-z_]+(?:\/[a-z]+)?$/ }, ({ path, kind }) =>
@@ -74,21 +74,21 @@ const builtinsOfCommonJs: Plugin = {
  * chunks, which would cost a third of the broker's startup time and a tenth of its memory. The broker
  * therefore gets its own copy, in its own chunk.
  */
-const messagesOfBroker: Plugin = {
+const brokerCodecsPlugin: Plugin = {
   name: 'messages-of-broker',
   setup(build) {
-    build.onResolve({ filter: /^@moldau\/protocol\/generated\/[^/]+\.ts$/ }, async ({ path, ...asked }) => {
-      if (asked.pluginData === messagesOfBroker || !BROKER.test(asked.importer)) return undefined;
-      const resolved = await build.resolve(path, { ...asked, pluginData: messagesOfBroker });
+    build.onResolve({ filter: /^@moldau\/protocol\/generated\/[^/]+\.ts$/ }, async ({ path, ...resolveOptions }) => {
+      if (resolveOptions.pluginData === brokerCodecsPlugin || !BROKER_PATH.test(resolveOptions.importer)) return undefined;
+      const resolved = await build.resolve(path, { ...resolveOptions, pluginData: brokerCodecsPlugin });
       return { ...resolved, suffix: '?broker' };
     });
   },
 };
-const BROKER = /packages[\\/]broker[\\/]src[\\/]/;
+const BROKER_PATH = /packages[\\/]broker[\\/]src[\\/]/;
 
 /** Converts the modules to CommonJS. The output needs no ES module loader, which Jest lacks. */
-export function writeCommonJs(modules: string, folder: string): void {
-  mkdirSync(folder, { recursive: true });
+export function writeCommonJs(modules: string, directory: string): void {
+  mkdirSync(directory, { recursive: true });
   for (const file of globSync('*.js', { cwd: modules })) {
     const { code } = transformSync(readFileSync(join(modules, file), 'utf8'), {
       format: 'cjs',
@@ -97,6 +97,6 @@ export function writeCommonJs(modules: string, folder: string): void {
       define: { 'import.meta.url': '__filename' },
       supported: { 'dynamic-import': false },
     });
-    writeFileSync(join(folder, file), code);
+    writeFileSync(join(directory, file), code);
   }
 }

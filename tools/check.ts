@@ -3,7 +3,7 @@
 import { spawnSync } from 'node:child_process';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { layerProblems } from './layers.ts';
+import { findLayerViolations } from './layers.ts';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const bin = join(root, 'node_modules', '.bin');
@@ -45,7 +45,7 @@ const checks: readonly Check[] = [
     name: 'types of the example\'s web pages',
     run: program(join(bin, 'tsc'), '-p', 'examples/shop/page'),
   },
-  { name: 'layers', run: () => layerProblems().join('\n') || undefined },
+  { name: 'layers', run: () => findLayerViolations().join('\n') || undefined },
   {
     name: 'generated code (fix with npm run gen)',
     run: program(process.execPath, 'packages/protocol/gen/main.ts', '--check'),
@@ -58,10 +58,10 @@ const checks: readonly Check[] = [
 
 let failed = 0;
 for (const check of checks) {
-  const problem = check.run();
-  process.stdout.write(`${problem === undefined ? 'ok    ' : 'FAILED'} ${check.name}\n`);
-  if (problem === undefined) continue;
+  const failure = check.run();
+  process.stdout.write(`${failure === undefined ? 'ok    ' : 'FAILED'} ${check.name}\n`);
+  if (failure === undefined) continue;
   failed += 1;
-  process.stdout.write(`${problem.trimEnd()}\n`);
+  process.stdout.write(`${failure.trimEnd()}\n`);
 }
 process.exitCode = failed === 0 ? 0 : 1;

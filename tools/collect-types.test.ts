@@ -5,10 +5,10 @@ import { dirname, join } from 'node:path';
 import { after, test } from 'node:test';
 import { collectTypes } from './collect-types.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'moldau-types-'));
-const emitted = join(folder, 'emitted');
+const directory = mkdtempSync(join(tmpdir(), 'moldau-types-'));
+const emitted = join(directory, 'emitted');
 
-after(() => rmSync(folder, { recursive: true, force: true }));
+after(() => rmSync(directory, { recursive: true, force: true }));
 
 function write(path: string, ...lines: readonly string[]): void {
   const file = join(emitted, path);
@@ -34,7 +34,7 @@ test('copies only the @moldau declarations that are needed and leaves third-part
   write('client/src/unused.d.ts', '');
   write('protocol/src/index.d.ts', "export * from './b.ts';");
   write('protocol/src/b.d.ts', 'export declare const b: 1;');
-  const target = join(folder, 'types');
+  const target = join(directory, 'types');
   collectTypes(emitted, 'client', target, ['@opentelemetry/api']);
   const files = globSync('**/*.d.ts', { cwd: target }).toSorted();
   assert.deepEqual(files, [
@@ -62,5 +62,5 @@ test('copies only the @moldau declarations that are needed and leaves third-part
 
 test('throws if the types import an undeclared package', () => {
   write('kafkajs/src/index.d.ts', "import { x } from 'pino';");
-  assert.throws(() => collectTypes(emitted, 'kafkajs', join(folder, 'types'), []), /need pino/);
+  assert.throws(() => collectTypes(emitted, 'kafkajs', join(directory, 'types'), []), /need pino/);
 });

@@ -11,44 +11,44 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join, posix } from 'node:path';
 
-const OURS = '@moldau/';
+const OWN_SCOPE = '@moldau/';
 /**
  * Matches `import … from '…'`, `} from '…'`, `import '…'` and `import('…')`, but not import statements in
  * comments.
  */
 const SPECIFIERS = /(^(?:import|export|\})[^'"\n]* from ['"]|^import ['"]|\bimport\(['"])([^'"\n]+)(['"])/gm;
 
-const NODE = '/// <reference types="node" />\n';
+const NODE_TYPES_REFERENCE = '/// <reference types="node" />\n';
 
 /**
  * Copies the declarations reachable from `packages/NAME/src/index`. @param allowed third-party packages that
  * may be imported
  */
-export function collectTypes(emitted: string, name: string, folder: string, known: readonly string[]): void {
+export function collectTypes(emitted: string, name: string, directory: string, allowed: readonly string[]): void {
   const entry = `${name}/index`;
-  const waiting = [entry];
-  const seen = new Set(waiting);
-  for (let path = waiting.pop(); path !== undefined; path = waiting.pop()) {
+  const pending = [entry];
+  const seen = new Set(pending);
+  for (let path = pending.pop(); path !== undefined; path = pending.pop()) {
     const from = path;
     const code = readFileSync(join(emitted, sourcePath(from)), 'utf8');
     const published = code.replaceAll(
       SPECIFIERS,
-      (_whole, before: string, specifier: string, after: string) => {
-        const target = targetOf(from, specifier);
+      (_match, before: string, specifier: string, after: string) => {
+        const target = resolveImport(from, specifier);
         if (target === undefined) {
-          if (!specifier.startsWith('node:') && !known.includes(specifier))
+          if (!specifier.startsWith('node:') && !allowed.includes(specifier))
             throw new Error(`the types of ${name} need ${specifier} (${from}.d.ts), which is not one of its dependencies`);
           return before + specifier + after;
         }
-        if (!seen.has(target)) waiting.push(target);
+        if (!seen.has(target)) pending.push(target);
         seen.add(target);
         const relative = posix.relative(posix.dirname(from), target);
         return `${before}${relative.startsWith('.') ? relative : `./${relative}`}.js${after}`;
       },
     );
-    const file = join(folder, `${from}.d.ts`);
+    const file = join(directory, `${from}.d.ts`);
     mkdirSync(dirname(file), { recursive: true });
-    writeFileSync(file, from === entry ? NODE + published : published);
+    writeFileSync(file, from === entry ? NODE_TYPES_REFERENCE + published : published);
   }
 }
 
@@ -59,10 +59,10 @@ function sourcePath(path: string): string {
 }
 
 /** Resolves an import to PACKAGE/PATH without extension. Returns undefined for a third-party import. */
-function targetOf(from: string, specifier: string): string | undefined {
+function resolveImport(from: string, specifier: string): string | undefined {
   const path = specifier.replace(/\.(?:ts|js)$/, '');
   if (path.startsWith('.')) return posix.join(posix.dirname(from), path);
-  if (!path.startsWith(OURS)) return undefined;
-  const ours = path.slice(OURS.length);
-  return ours.includes('/') ? ours : `${ours}/index`;
+  if (!path.startsWith(OWN_SCOPE)) return undefined;
+  const packagePath = path.slice(OWN_SCOPE.length);
+  return packagePath.includes('/') ? packagePath : `${packagePath}/index`;
 }

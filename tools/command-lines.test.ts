@@ -3,13 +3,13 @@ import { globSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test from 'node:test';
-import { wholeProgram } from '../packages/cli/src/command/program.ts';
+import { createFullProgram } from '../packages/cli/src/command/program.ts';
 import { COMMANDS } from '../packages/cli/src/commands.ts';
-import { commandLines, problemOf } from './command-lines.ts';
+import { findCommandLines, validateCommandLine } from './command-lines.ts';
 import { RECORDINGS } from './recordings.ts';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
-const program = await wholeProgram(COMMANDS);
+const program = await createFullProgram(COMMANDS);
 
 test('finds the moldau commands of a page', () => {
   const page = [
@@ -23,7 +23,7 @@ test('finds the moldau commands of a page', () => {
     '```',
   ].join('\n');
   assert.deepEqual(
-    commandLines(page).map(({ line, words }) => [line, words.join(' ')]),
+    findCommandLines(page).map(({ line, words }) => [line, words.join(' ')]),
     [
       [1, 'topics list'],
       [1, 'serve'],
@@ -35,14 +35,14 @@ test('finds the moldau commands of a page', () => {
 });
 
 test('reports unknown commands, unknown options and invalid values', () => {
-  const told = (line: string): string | undefined => problemOf(program, line.split(' '));
-  assert.equal(told('topics lst'), 'there is no command "topics lst"');
-  assert.equal(told('topic ls'), undefined, 'aliases are commands');
-  assert.equal(told('topics list --no-such'), 'moldau topics list has no option --no-such');
-  assert.match(told('consume a -o xml')!, /-o of moldau consume: "xml" is not a valid choice/);
-  assert.match(told('consume a -n many')!, /-n of moldau consume: Expected an integer/);
-  assert.equal(told('consume a -n'), '-n of moldau consume needs a value');
-  assert.equal(told('groups lag --watch --interval=500ms g'), undefined);
+  const validate = (line: string): string | undefined => validateCommandLine(program, line.split(' '));
+  assert.equal(validate('topics lst'), 'there is no command "topics lst"');
+  assert.equal(validate('topic ls'), undefined, 'aliases are commands');
+  assert.equal(validate('topics list --no-such'), 'moldau topics list has no option --no-such');
+  assert.match(validate('consume a -o xml')!, /-o of moldau consume: "xml" is not a valid choice/);
+  assert.match(validate('consume a -n many')!, /-n of moldau consume: Expected an integer/);
+  assert.equal(validate('consume a -n'), '-n of moldau consume needs a value');
+  assert.equal(validate('groups lag --watch --interval=500ms g'), undefined);
 });
 
 test('every command line in the documentation is valid', () => {
@@ -50,9 +50,9 @@ test('every command line in the documentation is valid', () => {
   let lines = 0;
   const problems: string[] = [];
   for (const page of pages) {
-    for (const { line, words } of commandLines(readFileSync(join(root, page), 'utf8'))) {
+    for (const { line, words } of findCommandLines(readFileSync(join(root, page), 'utf8'))) {
       lines++;
-      const problem = problemOf(program, words);
+      const problem = validateCommandLine(program, words);
       if (problem !== undefined) problems.push(`${page}:${line}: ${problem} (moldau ${words.join(' ')})`);
     }
   }

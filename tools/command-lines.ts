@@ -15,7 +15,7 @@ export interface CommandLine {
 const BLOCK = /^```(console|sh|bash)?\s*$/;
 
 /** Returns every `moldau …` command of a page. In console blocks, only `$ …` lines are commands. */
-export function commandLines(markdown: string): readonly CommandLine[] {
+export function findCommandLines(markdown: string): readonly CommandLine[] {
   const found: CommandLine[] = [];
   let block: string | undefined;
   for (const [at, text] of markdown.split('\n').entries()) {
@@ -33,13 +33,13 @@ export function commandLines(markdown: string): readonly CommandLine[] {
           : block === 'other'
             ? []
             : [text];
-    for (const line of typed) for (const words of commandsOf(line)) found.push({ line: at + 1, words });
+    for (const line of typed) for (const words of parseShellLine(line)) found.push({ line: at + 1, words });
   }
   return found;
 }
 
 /** Returns the arguments of each `moldau` command in a shell line. */
-function commandsOf(line: string): readonly (readonly string[])[] {
+function parseShellLine(line: string): readonly (readonly string[])[] {
   const tokens =
     line.match(/'[^']*'|"[^"]*"|&&|\|\|?|;|<\(|\)|#.*$|(?:[^\s'"|;()<>#]|(?<=\S)#|'[^']*'|"[^"]*")+|[<>]/g) ??
     [];
@@ -56,7 +56,7 @@ function commandsOf(line: string): readonly (readonly string[])[] {
 }
 
 /** Returns an error message if the arguments are invalid, otherwise undefined. */
-export function problemOf(program: Command, words: readonly string[]): string | undefined {
+export function validateCommandLine(program: Command, words: readonly string[]): string | undefined {
   let command = program;
   let at = 0;
   for (; at < words.length && command.commands.length > 0; at++) {
@@ -75,7 +75,7 @@ export function problemOf(program: Command, words: readonly string[]): string | 
     if (!option.required && !option.optional) continue;
     const value = attached !== undefined && attached !== '' ? attached : words[++at];
     if (value === undefined) return `${flag} of ${commandName(command)} needs a value`;
-    const problem = problemOfValue(option, value);
+    const problem = validateValue(option, value);
     if (problem !== undefined) return `${flag} of ${commandName(command)}: ${problem}`;
   }
   return undefined;
@@ -86,7 +86,7 @@ function splitOnce(word: string): [string, string | undefined] {
   return at < 0 ? [word, undefined] : [word.slice(0, at), word.slice(at + 1)];
 }
 
-function problemOfValue(option: Option, value: string): string | undefined {
+function validateValue(option: Option, value: string): string | undefined {
   if (/^[A-Z…]+$/.test(value)) return undefined;
   if (option.argChoices !== undefined)
     return option.argChoices.includes(value.split('|')[0]!) ? undefined : `"${value}" is not a valid choice`;

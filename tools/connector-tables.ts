@@ -1,31 +1,31 @@
 // The connector config tables and the REST API differences for the Connect documentation.
 import { CONVERTERS } from '@moldau/connect/converters/known-converters.ts';
-import { REGISTRY_SETTINGS } from '@moldau/connect/converters/registry/registry-converters.ts';
+import { REGISTRY_CONFIG_DEF } from '@moldau/connect/converters/registry/registry-converters.ts';
 import { CONNECTORS } from '@moldau/connect/known-connectors.ts';
-import type { Setting, Settings } from '@moldau/connect/settings/setting.ts';
-import { SINK_SETTINGS } from '@moldau/connect/sink/sink-settings.ts';
-import { SOURCE_SETTINGS } from '@moldau/connect/source/source-settings.ts';
+import type { ConfigKey, ConfigDef } from '@moldau/connect/settings/setting.ts';
+import { SINK_CONFIG_DEF } from '@moldau/connect/sink/sink-settings.ts';
+import { SOURCE_CONFIG_DEF } from '@moldau/connect/source/source-settings.ts';
 import { TRANSFORMS } from '@moldau/connect/transforms/known-transforms.ts';
-import { OF_ALL_TRANSFORMS } from '@moldau/connect/transforms/plan-transforms.ts';
+import { COMMON_TRANSFORM_CONFIG_DEF } from '@moldau/connect/transforms/plan-transforms.ts';
 import { PREDICATES } from '@moldau/connect/transforms/predicates.ts';
-import { MEANT } from '../test/connect/rest/meant-differences.ts';
+import { INTENDED_DIFFERENCES } from '../test/connect/rest/meant-differences.ts';
 import { markdownTable } from './replace-section.ts';
 
-function table(settings: Settings): string {
-  return markdownTable(['Config', 'Description', 'Default'], rowsOf(settings));
+function configTable(config: ConfigDef): string {
+  return markdownTable(['Config', 'Description', 'Default'], configRows(config));
 }
 
-function rowsOf(settings: Settings): readonly (readonly string[])[] {
-  return Object.entries(settings).map(([name, setting]) => [
+function configRows(config: ConfigDef): readonly (readonly string[])[] {
+  return Object.entries(config).map(([name, definition]) => [
     `\`${name}\``,
-    capital(setting.doc),
-    defaultOf(setting),
+    capitalize(definition.doc),
+    formatDefault(definition),
   ]);
 }
 
-function defaultOf(setting: Setting): string {
-  const { default: value } = setting;
-  if (value === undefined) return setting.optional ? '' : '**required**';
+function formatDefault(definition: ConfigKey): string {
+  const { default: value } = definition;
+  if (value === undefined) return definition.optional ? '' : '**required**';
   const text = Array.isArray(value) ? value.join(',') : `${value as string | number | boolean}`;
   if (text === '') return '';
   // The actual default is a path on this machine.
@@ -34,41 +34,41 @@ function defaultOf(setting: Setting): string {
     : `\`${text.replaceAll('\n', String.raw`\n`)}\``;
 }
 
-const capital = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
+const capitalize = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
 
 /** Renders several components with few configs in one table. */
-function tableOf(
-  all: readonly { readonly name: string; readonly doc: string; readonly settings: Settings }[],
+function combinedTable(
+  all: readonly { readonly name: string; readonly doc: string; readonly configDef: ConfigDef }[],
 ): string {
-  const rows = all.flatMap(({ name, doc, settings }) => [
-    [`**${name}**`, capital(doc), ''],
-    ...rowsOf(settings),
+  const rows = all.flatMap(({ name, doc, configDef }) => [
+    [`**${name}**`, capitalize(doc), ''],
+    ...configRows(configDef),
   ]);
   return markdownTable(['Name and configs', 'Description', 'Default'], rows);
 }
 
 export const CONNECTOR_SECTIONS: Readonly<Record<string, () => string>> = {
-  'all-sinks': () => table(SINK_SETTINGS),
-  'all-sources': () => table(SOURCE_SETTINGS),
+  'all-sinks': () => configTable(SINK_CONFIG_DEF),
+  'all-sources': () => configTable(SOURCE_CONFIG_DEF),
   converters: () => {
     const names = markdownTable(
       ['Name', 'Kafka Connect class', 'Data format'],
-      CONVERTERS.map(({ name, classes, doc }) => [`\`${name}\``, `\`${classes.join()}\``, capital(doc)]),
+      CONVERTERS.map(({ name, classes, doc }) => [`\`${name}\``, `\`${classes.join()}\``, capitalize(doc)]),
     );
-    const own = CONVERTERS.map((converter) => ({
+    const withSpecificConfigs = CONVERTERS.map((converter) => ({
       ...converter,
-      settings: Object.fromEntries(
-        Object.entries(converter.settings).filter(([name]) => !(name in REGISTRY_SETTINGS)),
+      configDef: Object.fromEntries(
+        Object.entries(converter.configDef).filter(([name]) => !(name in REGISTRY_CONFIG_DEF)),
       ),
-    })).filter(({ settings }) => Object.keys(settings).length > 0);
-    return `${names}\n\n${tableOf(own)}\n\nAll converters that use a schema registry also have these configs:\n\n${table(REGISTRY_SETTINGS)}`;
+    })).filter(({ configDef }) => Object.keys(configDef).length > 0);
+    return `${names}\n\n${combinedTable(withSpecificConfigs)}\n\nAll converters that use a schema registry also have these configs:\n\n${configTable(REGISTRY_CONFIG_DEF)}`;
   },
-  transforms: () => `${tableOf(TRANSFORMS)}\n\nEvery transform also has these configs:\n\n${table(OF_ALL_TRANSFORMS)}`,
-  predicates: () => tableOf(PREDICATES),
+  transforms: () => `${combinedTable(TRANSFORMS)}\n\nEvery transform also has these configs:\n\n${configTable(COMMON_TRANSFORM_CONFIG_DEF)}`,
+  predicates: () => combinedTable(PREDICATES),
   connectors: () =>
     CONNECTORS.map(
-      ({ name, kind, doc, settings }) =>
-        `## ${capital(name)}\n\nA ${kind}, \`connector.class: ${name}\`: ${doc}.\n\n${table(settings)}`,
+      ({ name, kind, doc, config }) =>
+        `## ${capitalize(name)}\n\nA ${kind}, \`connector.class: ${name}\`: ${doc}.\n\n${configTable(config)}`,
     ).join('\n\n'),
 };
 
@@ -76,6 +76,6 @@ export const REST_SECTIONS: Readonly<Record<string, () => string>> = {
   'rest-differences': () =>
     markdownTable(
       ['Call', 'Difference'],
-      MEANT.map(({ calls, reason }) => [capital(calls.join('; ')), reason]),
+      INTENDED_DIFFERENCES.map(({ calls, reason }) => [capitalize(calls.join('; ')), reason]),
     ),
 };

@@ -8,12 +8,12 @@ import { CONFORMANCE_SECTIONS } from './conformance-table.ts';
 import { CONNECTOR_SECTIONS, REST_SECTIONS } from './connector-tables.ts';
 import { MEMORY_SECTIONS } from './memory-table.ts';
 import { replaceSection } from './replace-section.ts';
-import { SETTINGS_SECTIONS } from './settings-tables.ts';
+import { CONFIG_SECTIONS } from './settings-tables.ts';
 import { STORAGE_SECTIONS } from './storage-limits.ts';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const PAGES: Readonly<Record<string, Readonly<Record<string, () => string>>>> = {
-  'docs/reference/configuration.md': SETTINGS_SECTIONS,
+  'docs/reference/configuration.md': CONFIG_SECTIONS,
   'docs/reference/compatibility.md': { ...API_SECTIONS, ...CONFORMANCE_SECTIONS },
   'docs/guides/connect/migrating-from-kafka-connect.md': REST_SECTIONS,
   'docs/reference/connector-configs.md': CONNECTOR_SECTIONS,

@@ -76,43 +76,43 @@ const clientModules = [
  */
 const noNodeImports = ['protocol'];
 
-function importsOf(text: string): string[] {
+function findImports(text: string): string[] {
   const found = text.matchAll(/^\s*(?:import|export)\s(?:[^'";]*?from\s*)?['"]([^'"]+)['"]/gm);
   const dynamic = text.matchAll(/\bimport\(\s*['"]([^'"]+)['"]/g);
   return [...found, ...dynamic].map((match) => match[1] ?? '');
 }
 
 /** The packages with internal layers, and how to map a file to its module. */
-const layered: Record<string, { modules: readonly string[]; moduleOf: (path: string) => string }> = {
+const layered: Record<string, { modules: readonly string[]; getModule: (path: string) => string }> = {
   broker: {
     modules: brokerModules,
-    moduleOf: (path) => folderOf(path) ?? 'broker',
+    getModule: (path) => topDirectory(path) ?? 'broker',
   },
   client: {
     modules: clientModules,
-    moduleOf: (path) =>
-      folderOf(path) ?? (clientModules.includes(path.slice(0, -3)) ? path.slice(0, -3) : 'client'),
+    getModule: (path) =>
+      topDirectory(path) ?? (clientModules.includes(path.slice(0, -3)) ? path.slice(0, -3) : 'client'),
   },
 };
 
-function folderOf(path: string): string | undefined {
+function topDirectory(path: string): string | undefined {
   const slash = path.indexOf('/');
   return slash < 0 ? undefined : path.slice(0, slash);
 }
 
 /** Returns every import that violates a rule, as `file: reason`. */
-export function layerProblems(): string[] {
-  const problems: string[] = [];
+export function findLayerViolations(): string[] {
+  const violations: string[] = [];
   for (const file of globSync('packages/*/src/**/*.ts', { cwd: root })) {
     const [, name = '', , ...rest] = file.split('/');
     const inPackage = rest.join('/');
     const isTest = /(?:\.test|-fixture)\.ts$/.test(file) || inPackage.startsWith('testing/');
-    for (const specifier of importsOf(readFileSync(join(root, file), 'utf8'))) {
-      const problem = checkImport(name, inPackage, specifier, isTest);
-      if (problem !== undefined) problems.push(`${file}: ${problem}`);
+    for (const specifier of findImports(readFileSync(join(root, file), 'utf8'))) {
+      const violation = checkImport(name, inPackage, specifier, isTest);
+      if (violation !== undefined) violations.push(`${file}: ${violation}`);
     }
   }
-  return problems;
+  return violations;
 }
 
 function checkImport(
@@ -140,10 +140,10 @@ function checkImport(
   if (target.startsWith('..')) return isTest ? undefined : `${specifier} reaches outside the package`;
   const layers = layered[name];
   if (layers === undefined || isTest) return undefined;
-  const { modules, moduleOf } = layers;
-  const from = modules.indexOf(moduleOf(inPackage));
-  const to = modules.indexOf(moduleOf(target));
+  const { modules, getModule } = layers;
+  const from = modules.indexOf(getModule(inPackage));
+  const to = modules.indexOf(getModule(target));
   if (from < 0 || to < 0)
-    return `module ${moduleOf(from < 0 ? inPackage : target)} is not in the list of tools/layers.ts`;
-  return to >= from ? undefined : `module ${moduleOf(inPackage)} may not import upwards: ${specifier}`;
+    return `module ${getModule(from < 0 ? inPackage : target)} is not in the list of tools/layers.ts`;
+  return to >= from ? undefined : `module ${getModule(inPackage)} may not import upwards: ${specifier}`;
 }

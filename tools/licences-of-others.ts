@@ -4,7 +4,7 @@ import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 /** Returns '' if no third-party code is bundled. @param inputs the bundled files, relative to `root` */
-export function licencesOf(root: string, inputs: readonly string[]): string {
+export function collectLicenses(root: string, inputs: readonly string[]): string {
   const packages = new Set(
     inputs.flatMap((file) => /^(?:.*\/)?node_modules\/(?:@[^/]+\/)?[^/]+/.exec(file)?.[0] ?? []),
   );

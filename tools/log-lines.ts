@@ -3,7 +3,7 @@ import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 /** A log message and its source file. For a template literal, `message` is the longest constant part. */
-export interface LogLine {
+export interface LogMessage {
   readonly file: string;
   readonly message: string;
 }
@@ -11,7 +11,7 @@ export interface LogLine {
 const CALL = /\b(?:#?logger)\??\.(?:warn|error|fatal)\(/g;
 const LITERAL = /'((?:[^'\\\n]|\\.)*)'|`((?:[^`\\]|\\.)*)`/g;
 
-export function logLines(root: string): LogLine[] {
+export function findLogMessages(root: string): LogMessage[] {
   const files = globSync('packages/{broker,cli}/src/**/*.ts', { cwd: root }).filter(
     (file) => !file.endsWith('.test.ts') && !file.includes('/testing/'),
   );
@@ -19,7 +19,7 @@ export function logLines(root: string): LogLine[] {
     const text = readFileSync(join(root, file), 'utf8');
     const calls = [...text.matchAll(CALL)].filter(({ index }) => !isComment(text, index));
     return calls.flatMap((call) => {
-      const message = lastLiteral(argumentsFrom(text, call.index + call[0].length));
+      const message = lastLiteral(readArguments(text, call.index + call[0].length));
       return message === undefined ? [] : [{ file, message }];
     });
   });
@@ -30,7 +30,7 @@ function isComment(text: string, at: number): boolean {
 }
 
 /** Returns the source text up to the call's closing parenthesis. */
-function argumentsFrom(text: string, begin: number): string {
+function readArguments(text: string, begin: number): string {
   let depth = 1;
   let at = begin;
   for (; at < text.length && depth > 0; at += 1) {

@@ -4,13 +4,13 @@ import { findPackageJSON } from 'node:module';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { ownImport } from './own-imports.ts';
+import { resolveSourceImport } from './own-imports.ts';
 
 const root = dirname(import.meta.dirname);
 
 test('resolves Moldau sources to the same files as Node.js', () => {
   const importer = pathToFileURL(join(root, 'packages', 'broker', 'src', 'broker.ts')).href;
-  assert.equal(ownImport('../testing/x.ts', importer), new URL('../testing/x.ts', importer).href);
+  assert.equal(resolveSourceImport('../testing/x.ts', importer), new URL('../testing/x.ts', importer).href);
   const packages = globSync('packages/*/package.json', { cwd: root });
   assert.ok(packages.length > 5);
   for (const file of packages) {
@@ -19,7 +19,7 @@ test('resolves Moldau sources to the same files as Node.js', () => {
       exports: Record<string, string>;
     };
     assert.equal(exports['./*.ts'], './src/*.ts', file);
-    const found = ownImport(`${name}/a/b.ts`, importer);
+    const found = resolveSourceImport(`${name}/a/b.ts`, importer);
     assert.equal(fileURLToPath(found!), join(root, dirname(file), 'src', 'a', 'b.ts'));
     assert.equal(realpathSync(findPackageJSON(name, importer)!), join(root, file));
   }
@@ -27,5 +27,5 @@ test('resolves Moldau sources to the same files as Node.js', () => {
 
 test('leaves third-party and built-in modules to Node.js', () => {
   for (const specifier of ['node:fs', 'pino', '@moldau/broker', '@moldau/broker.ts', '#x'])
-    assert.equal(ownImport(specifier, import.meta.url), undefined, specifier);
+    assert.equal(resolveSourceImport(specifier, import.meta.url), undefined, specifier);
 });

@@ -13,7 +13,7 @@ const PACKAGES = new URL('../packages/', import.meta.url).href;
 const SCOPE = '@moldau/';
 
 /** Returns the URL of an imported Moldau source file, or undefined for any other import. */
-export function ownImport(specifier: string, importer: string | undefined): string | undefined {
+export function resolveSourceImport(specifier: string, importer: string | undefined): string | undefined {
   if (!specifier.endsWith('.ts')) return undefined;
   if (specifier.startsWith('.')) return new URL(specifier, importer).href;
   const path = specifier.indexOf('/', SCOPE.length);
@@ -24,7 +24,7 @@ export function ownImport(specifier: string, importer: string | undefined): stri
 
 registerHooks({
   resolve(specifier, { parentURL }, next) {
-    const url = ownImport(specifier, parentURL);
+    const url = resolveSourceImport(specifier, parentURL);
     return url === undefined ? next(specifier) : { url, format: 'module-typescript', shortCircuit: true };
   },
 });

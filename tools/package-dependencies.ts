@@ -7,9 +7,9 @@ import { join } from 'node:path';
 /** Maps package names to versions. */
 export type Versions = Readonly<Record<string, string>>;
 
-export interface DependenciesOfOthers {
+export interface ThirdPartyDependencies {
   /** Direct dependencies. */
-  readonly own: Versions;
+  readonly direct: Versions;
   /** Dependencies of the @moldau packages that it uses. */
   readonly inherited: Versions;
   /** Optional dependencies, both direct and inherited. */
@@ -21,25 +21,25 @@ interface PackageJson {
   readonly optionalDependencies?: Versions;
 }
 
-const OURS = '@moldau/';
+const OWN_SCOPE = '@moldau/';
 
 /** @param name a directory in `packages` */
-export function dependenciesOfOthers(root: string, name: string): DependenciesOfOthers {
+export function findThirdPartyDependencies(root: string, name: string): ThirdPartyDependencies {
   const { dependencies = {}, optionalDependencies = {} } = JSON.parse(
     readFileSync(join(root, 'packages', name, 'package.json'), 'utf8'),
   ) as PackageJson;
-  const own: Record<string, string> = {};
+  const direct: Record<string, string> = {};
   const inherited: Record<string, string> = {};
   const optional: Record<string, string> = { ...optionalDependencies };
-  for (const [each, version] of Object.entries(dependencies)) {
-    if (!each.startsWith(OURS)) own[each] = version;
+  for (const [dependency, version] of Object.entries(dependencies)) {
+    if (!dependency.startsWith(OWN_SCOPE)) direct[dependency] = version;
     else {
-      const below = dependenciesOfOthers(root, each.slice(OURS.length));
-      Object.assign(inherited, below.own, below.inherited);
-      Object.assign(optional, below.optional);
+      const transitive = findThirdPartyDependencies(root, dependency.slice(OWN_SCOPE.length));
+      Object.assign(inherited, transitive.direct, transitive.inherited);
+      Object.assign(optional, transitive.optional);
     }
   }
-  return { own: sorted(own), inherited: sorted(inherited), optional: sorted(optional) };
+  return { direct: sorted(direct), inherited: sorted(inherited), optional: sorted(optional) };
 }
 
 function sorted(versions: Versions): Versions {

@@ -20,16 +20,16 @@ const COLUMNS = 100;
 
 const ESCAPE = '\u001b';
 /** Matches the sequences that clear the screen. */
-const SCREEN = new RegExp(String.raw`${ESCAPE}\[H${ESCAPE}\[J|${ESCAPE}\[2J${ESCAPE}\[H`);
+const CLEAR_SCREEN = new RegExp(String.raw`${ESCAPE}\[H${ESCAPE}\[J|${ESCAPE}\[2J${ESCAPE}\[H`);
 /** Matches a line that was overwritten. */
-const OVERDRAWN = new RegExp(String.raw`[^\n]*\r${ESCAPE}\[2K`, 'g');
+const OVERWRITTEN_LINE = new RegExp(String.raw`[^\n]*\r${ESCAPE}\[2K`, 'g');
 /** Matches all other control sequences. */
 const CONTROL = new RegExp(String.raw`${ESCAPE}\[[0-9;?]*[A-Za-z]`, 'g');
 
-const folder = mkdtempSync(join(tmpdir(), 'moldau-record-'));
+const directory = mkdtempSync(join(tmpdir(), 'moldau-record-'));
 const server = spawn(
   process.execPath,
-  [MAIN, 'serve', '--listen', '127.0.0.1:0', '--data', join(folder, 'data'), '--log-level', 'error'],
+  [MAIN, 'serve', '--listen', '127.0.0.1:0', '--data', join(directory, 'data'), '--log-level', 'error'],
   {
     stdio: ['ignore', 'pipe', 'inherit'],
   },
@@ -41,11 +41,11 @@ const brokers = await new Promise<string>((resolve) => {
   });
 });
 writeFileSync(
-  join(folder, 'topics.yaml'),
+  join(directory, 'topics.yaml'),
   'topics:\n  orders: { partitions: 3, configs: { retention.ms: 604800000 } }\n  customers: { partitions: 3, configs: { cleanup.policy: compact } }\n',
 );
 // Put a `moldau` wrapper on the PATH, so that the recording shows what users type.
-writeFileSync(join(folder, 'moldau'), `#!/bin/sh\nexec "${process.execPath}" "${MAIN}" "$@"\n`, {
+writeFileSync(join(directory, 'moldau'), `#!/bin/sh\nexec "${process.execPath}" "${MAIN}" "$@"\n`, {
   mode: 0o755,
 });
 
@@ -53,39 +53,39 @@ writeFileSync(join(folder, 'moldau'), `#!/bin/sh\nexec "${process.execPath}" "${
  * Runs a shell line and returns the terminal output. If the screen is redrawn, only its final state is
  * returned.
  */
-function shown(line: string): string {
+function record(line: string): string {
   const typed = `stty cols ${COLUMNS} rows 40; ${line}`;
   const output = execFileSync('script', ['-qefc', typed, '/dev/null'], {
-    cwd: folder,
+    cwd: directory,
     encoding: 'utf8',
     env: {
       ...process.env,
-      PATH: `${folder}:${process.env.PATH ?? ''}`,
+      PATH: `${directory}:${process.env.PATH ?? ''}`,
       MOLDAU_BROKERS: brokers,
-      XDG_CONFIG_HOME: folder,
+      XDG_CONFIG_HOME: directory,
       NO_COLOR: '1',
       SHELL: '/bin/sh',
       TERM: 'xterm',
     },
   });
-  const screens = output.replaceAll('\r\n', '\n').split(SCREEN);
-  const text = screens.at(-1)!.replaceAll(OVERDRAWN, '').replaceAll(CONTROL, '');
+  const screens = output.replaceAll('\r\n', '\n').split(CLEAR_SCREEN);
+  const text = screens.at(-1)!.replaceAll(OVERWRITTEN_LINE, '').replaceAll(CONTROL, '');
   return `$ ${line}\n${text.trimEnd()}`;
 }
 
 try {
   let page = readFileSync(PAGE, 'utf8');
   for (const [name, lines] of Object.entries(RECORDINGS)) {
-    const text = lines.map(quietly).join('\n\n').replaceAll(brokers, '127.0.0.1:9092');
+    const text = lines.map(recordIgnoringFailure).join('\n\n').replaceAll(brokers, '127.0.0.1:9092');
     page = replaceSection(page, `recording ${name}`, `\`\`\`console\n${text}\n\`\`\``);
   }
   writeFileSync(PAGE, page);
 } finally {
   server.kill('SIGTERM');
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 }
 
 /** Like record(), but a failing command does not throw, so that its error is recorded. */
-function quietly(line: string): string {
-  return shown(`${line} || true`).replace(' || true', '');
+function recordIgnoringFailure(line: string): string {
+  return record(`${line} || true`).replace(' || true', '');
 }

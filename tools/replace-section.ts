@@ -15,8 +15,8 @@ export function replaceSection(page: string, name: string, content: string): str
 }
 
 /** Renders a Markdown table. A `|` in a cell is escaped. */
-export function markdownTable(heads: readonly string[], rows: readonly (readonly string[])[]): string {
+export function markdownTable(headers: readonly string[], rows: readonly (readonly string[])[]): string {
   const line = (cells: readonly string[]): string =>
     `| ${cells.map((cell) => cell.replaceAll('|', String.raw`\|`)).join(' | ')} |`;
-  return [line(heads), line(heads.map(() => '---')), ...rows.map(line)].join('\n');
+  return [line(headers), line(headers.map(() => '---')), ...rows.map(line)].join('\n');
 }

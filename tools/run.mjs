@@ -23,7 +23,7 @@ const pinned = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')).opti
 
 const pinnedNode = join(modules, '.bin', process.platform === 'win32' ? 'node.cmd' : 'node');
 
-const LONGEST_INSTALL_MS = 15 * 60_000;
+const MAX_INSTALL_MS = 15 * 60_000;
 
 /** The hash of the lock file is stored in node_modules, so that a changed lock file triggers a reinstall. */
 function lockHash() {
@@ -42,24 +42,24 @@ function installed() {
  */
 async function installOnce() {
   const lock = join(root, '.cache', 'installing');
-  const own = `${lock}-${process.pid}`;
+  const tempFile = `${lock}-${process.pid}`;
   mkdirSync(dirname(lock), { recursive: true });
-  for (let said = false; !installed(); await setTimeout(200)) {
-    if (isTaken(lock)) {
-      if (!said)
+  for (let notified = false; !installed(); await setTimeout(200)) {
+    if (isLockHeld(lock)) {
+      if (!notified)
         process.stderr.write('moldau: another process is installing the dependencies; waiting for it ...\n');
-      said = true;
+      notified = true;
       continue;
     }
-    writeFileSync(own, String(process.pid));
+    writeFileSync(tempFile, String(process.pid));
     try {
       // Create the lock atomically with its content, so that no other process mistakes it for a stale one.
-      linkSync(own, lock);
+      linkSync(tempFile, lock);
     } catch (error) {
       if (error.code === 'EEXIST') continue;
       throw error;
     } finally {
-      rmSync(own);
+      rmSync(tempFile);
     }
     if (!installed()) install();
     rmSync(lock, { force: true });
@@ -70,9 +70,9 @@ async function installOnce() {
  * Returns true if a live process holds the lock. Removes the lock if its process is dead or it is too old.
  * The age check is needed because some containers never reap zombie processes.
  */
-function isTaken(lock) {
+function isLockHeld(lock) {
   try {
-    const isOld = statSync(lock).mtimeMs < Date.now() - LONGEST_INSTALL_MS;
+    const isOld = statSync(lock).mtimeMs < Date.now() - MAX_INSTALL_MS;
     if (!isOld) process.kill(Number(readFileSync(lock, 'utf8')), 0);
     else rmSync(lock, { force: true });
     return !isOld;

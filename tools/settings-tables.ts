@@ -1,32 +1,32 @@
 // The config tables in docs/reference/configuration.md, generated from the broker's own config definitions.
-import { BROKER_SETTINGS, GROUP_SETTINGS, TOPIC_SETTINGS } from '@moldau/broker/settings/all-settings.ts';
-import type { SettingDefinition, SettingDefinitions } from '@moldau/broker/settings/setting.ts';
+import { BROKER_CONFIG_DEFS, GROUP_CONFIG_DEFS, TOPIC_CONFIG_DEFS } from '@moldau/broker/settings/all-settings.ts';
+import type { ConfigDefinition, ConfigDefinitions } from '@moldau/broker/settings/setting.ts';
 import { markdownTable } from './replace-section.ts';
 
-const OURS = 'moldau.';
-const HEADS = ['config', 'type', 'default', 'valid', 'dynamic', 'description'];
+const MOLDAU_PREFIX = 'moldau.';
+const CONFIG_TABLE_HEADERS = ['config', 'type', 'default', 'valid', 'dynamic', 'description'];
 
-const honoured = (definitions: SettingDefinitions): SettingDefinition[] =>
-  [...definitions.values()].filter((setting) => setting.honoured && setting.internal !== true);
+const listSupported = (definitions: ConfigDefinitions): ConfigDefinition[] =>
+  [...definitions.values()].filter((definition) => definition.supported && definition.internal !== true);
 
-const names = (definitions: SettingDefinitions): string =>
+const formatIgnoredNames = (definitions: ConfigDefinitions): string =>
   [...definitions.values()]
-    .filter((setting) => !setting.honoured)
+    .filter((definition) => !definition.supported)
     .map(({ name }) => `\`${name}\``)
     .join(', ');
 
-function valueOf(text: string | null): string {
+function formatConfigValue(text: string | null): string {
   if (text === null) return 'none';
   return text === '' ? 'empty' : `\`${text}\``;
 }
 
-function table(settings: readonly SettingDefinition[]): string {
+function definitionTable(definitions: readonly ConfigDefinition[]): string {
   return markdownTable(
-    HEADS,
-    settings.map(({ name, type, default: text, valid, dynamic, documentation }) => [
+    CONFIG_TABLE_HEADERS,
+    definitions.map(({ name, type, default: text, valid, dynamic, documentation }) => [
       `\`${name}\``,
       type.toLowerCase(),
-      valueOf(text),
+      formatConfigValue(text),
       valid === undefined ? '' : `\`${valid}\``,
       dynamic === 'read-only' ? 'no' : dynamic,
       documentation,
@@ -35,14 +35,14 @@ function table(settings: readonly SettingDefinition[]): string {
 }
 
 /** Keyed by section name. */
-export const SETTINGS_SECTIONS: Readonly<Record<string, () => string>> = {
-  'broker settings': () => table(honoured(BROKER_SETTINGS).filter(({ name }) => !name.startsWith(OURS))),
-  'own settings': () => table(honoured(BROKER_SETTINGS).filter(({ name }) => name.startsWith(OURS))),
-  'topic settings': () => table(honoured(TOPIC_SETTINGS)),
+export const CONFIG_SECTIONS: Readonly<Record<string, () => string>> = {
+  'broker settings': () => definitionTable(listSupported(BROKER_CONFIG_DEFS).filter(({ name }) => !name.startsWith(MOLDAU_PREFIX))),
+  'own settings': () => definitionTable(listSupported(BROKER_CONFIG_DEFS).filter(({ name }) => name.startsWith(MOLDAU_PREFIX))),
+  'topic settings': () => definitionTable(listSupported(TOPIC_CONFIG_DEFS)),
   'settings without effect': () =>
     [
-      `Broker configs: ${names(BROKER_SETTINGS)}.`,
-      `Topic configs: ${names(TOPIC_SETTINGS)}.`,
-      `Group configs: ${names(GROUP_SETTINGS)}.`,
+      `Broker configs: ${formatIgnoredNames(BROKER_CONFIG_DEFS)}.`,
+      `Topic configs: ${formatIgnoredNames(TOPIC_CONFIG_DEFS)}.`,
+      `Group configs: ${formatIgnoredNames(GROUP_CONFIG_DEFS)}.`,
     ].join('\n\n'),
 };

@@ -1,31 +1,31 @@
 // The tables of storage limits, with their default values.
-import { DEFAULT_LOCAL_LOG_SETTINGS } from '@moldau/broker/log/local/settings.ts';
-import { DEFAULT_SHARED_LOG_SETTINGS } from '@moldau/broker/log/cluster/settings.ts';
+import { DEFAULT_LOCAL_LOG_CONFIG } from '@moldau/broker/log/local/settings.ts';
+import { DEFAULT_CLUSTER_LOG_CONFIG } from '@moldau/broker/log/cluster/settings.ts';
 import { MANY_SEGMENTS } from '@moldau/broker/log/local/partition/segment-roll.ts';
 import { markdownTable } from './replace-section.ts';
 
-const MB = 1024 * 1024;
-const megabytes = (bytes: number): string => `${bytes / MB} MB`;
+const BYTES_PER_MB = 1024 * 1024;
+const formatMegabytes = (bytes: number): string => `${bytes / BYTES_PER_MB} MB`;
 
 /** Keyed by section name. */
 export const STORAGE_SECTIONS: Readonly<Record<string, () => string>> = {
   'storage limits': () => {
-    const settings = DEFAULT_LOCAL_LOG_SETTINGS;
+    const config = DEFAULT_LOCAL_LOG_CONFIG;
     return markdownTable(
       ['limit', 'default', 'when it is reached'],
       [
-        ['write-ahead log', megabytes(settings.walMaxBytes), 'commits wait for a checkpoint'],
+        ['write-ahead log', formatMegabytes(config.walMaxBytes), 'commits wait for a checkpoint'],
         [
           'records in memory that are not yet in a segment',
-          megabytes(settings.pressureBytes),
+          formatMegabytes(config.pressureBytes),
           'producer connections are paused until half of the data is written',
         ],
-        ['the same, hard limit', megabytes(settings.unwrittenMaxBytes), 'KAFKA_STORAGE_ERROR'],
-        ['recent records cached in memory', megabytes(settings.tailMaxBytes), 'the oldest are evicted'],
-        ['read cache for segment data', megabytes(settings.readCacheBytes), 'the oldest are evicted'],
+        ['the same, hard limit', formatMegabytes(config.unwrittenMaxBytes), 'KAFKA_STORAGE_ERROR'],
+        ['recent records cached in memory', formatMegabytes(config.tailMaxBytes), 'the oldest are evicted'],
+        ['read cache for segment data', formatMegabytes(config.readCacheBytes), 'the oldest are evicted'],
         [
           'open segment files',
-          `${settings.maxOpenFiles}, or an eighth of the open file limit if that limit is below 8,160`,
+          `${config.maxOpenFiles}, or an eighth of the open file limit if that limit is below 8,160`,
           'the least recently used file is closed',
         ],
         [
@@ -37,38 +37,38 @@ export const STORAGE_SECTIONS: Readonly<Record<string, () => string>> = {
     );
   },
   'storage limits of a cluster': () => {
-    const settings = DEFAULT_SHARED_LOG_SETTINGS;
+    const config = DEFAULT_CLUSTER_LOG_CONFIG;
     return markdownTable(
       ['limit', 'default', 'when it is reached'],
       [
         [
           'records in memory that are not yet committed in PostgreSQL',
-          megabytes(settings.pressureBytes),
+          formatMegabytes(config.pressureBytes),
           'producer connections are paused until half of the data is committed',
         ],
-        ['the same, hard limit', megabytes(settings.unwrittenMaxBytes), 'KAFKA_STORAGE_ERROR'],
-        ['recent records cached in memory', megabytes(settings.tailMaxBytes), 'the oldest are evicted'],
+        ['the same, hard limit', formatMegabytes(config.unwrittenMaxBytes), 'KAFKA_STORAGE_ERROR'],
+        ['recent records cached in memory', formatMegabytes(config.tailMaxBytes), 'the oldest are evicted'],
         [
           'read cache for object storage',
-          megabytes(settings.readCacheBytes + settings.objectBlockBytes),
+          formatMegabytes(config.readCacheBytes + config.objectBlockBytes),
           'the least recently used are evicted',
         ],
         [
           'records stored inline in PostgreSQL',
-          `${megabytes(settings.inlineMaxBytes)} per commit, ${megabytes(settings.inlineBytesPerSecond)} per second`,
+          `${formatMegabytes(config.inlineMaxBytes)} per commit, ${formatMegabytes(config.inlineBytesPerSecond)} per second`,
           'further records are written to object storage first',
         ],
         [
           'records in the PostgreSQL journal, also held in memory',
-          megabytes(settings.settleBytes),
+          formatMegabytes(config.materializeBytes),
           'the journal is materialized; at twice the limit, commits wait for that',
         ],
         [
           'size of an object of new records; of a merged object',
-          `${megabytes(settings.objectMaxBytes)}; ${megabytes(settings.mergedMaxBytes)}`,
+          `${formatMegabytes(config.objectMaxBytes)}; ${formatMegabytes(config.mergedMaxBytes)}`,
           'a new object is started',
         ],
-        ['concurrent uploads', String(settings.maxUploads), 'records wait for the next upload'],
+        ['concurrent uploads', String(config.maxUploads), 'records wait for the next upload'],
       ],
     );
   },

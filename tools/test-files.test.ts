@@ -37,10 +37,10 @@ const FILES: readonly (readonly [name: string, body: string, passed: number, fai
 ];
 
 test('any kind of failure is reported and affects only its own file', async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'moldau-test-files-'));
-  t.after(() => rmSync(folder, { recursive: true }));
+  const directory = mkdtempSync(join(tmpdir(), 'moldau-test-files-'));
+  t.after(() => rmSync(directory, { recursive: true }));
   const files = FILES.map(([name, body]) => {
-    const file = join(folder, `${name}.test.ts`);
+    const file = join(directory, `${name}.test.ts`);
     const imports = `import assert from 'node:assert/strict';\nimport { beforeEach, describe, test } from 'node:test';\n`;
     writeFileSync(file, `${imports}${body}\nglobalThis.seen = true;\n`);
     return file;
@@ -48,7 +48,7 @@ test('any kind of failure is reported and affects only its own file', async (t) 
   const reports = new Map<string, { passed: number; failures: string }>();
   await runTestFiles({
     files,
-    longestMs: 2_000,
+    timeoutMs: 2_000,
     graceMs: 60_000,
     onReport: (file, { passed, failures }) => reports.set(file, { passed, failures: failures.join('\n') }),
   });

@@ -14,7 +14,7 @@ export interface TestRun {
   /** Absolute, or relative to the repository root. */
   readonly files: readonly string[];
   /** The test timeout. A test that exceeds it reports its own failure. */
-  readonly longestMs: number;
+  readonly timeoutMs: number;
   /** If a file has not reported this long after the timeout, its process is killed. */
   readonly graceMs: number;
   readonly onReport: (file: string, report: FileReport) => void;
@@ -23,9 +23,9 @@ export interface TestRun {
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
 export async function runTestFiles(run: TestRun): Promise<void> {
-  const isAlone = (file: string): boolean => file.endsWith('.alone.test.ts');
-  const queues = run.files.filter(isAlone).map((file) => [file]);
-  queues.push(run.files.filter((file) => !isAlone(file)));
+  const isIsolated = (file: string): boolean => file.endsWith('.alone.test.ts');
+  const queues = run.files.filter(isIsolated).map((file) => [file]);
+  queues.push(run.files.filter((file) => !isIsolated(file)));
   const worker = async (): Promise<void> => {
     for (;;) {
       const queue = queues.find(({ length }) => length > 0);
@@ -37,23 +37,23 @@ export async function runTestFiles(run: TestRun): Promise<void> {
 }
 
 /** Runs files from the queue in one process, until the queue is empty or the process exits. */
-async function runQueue(queue: string[], { longestMs, graceMs, onReport }: TestRun): Promise<void> {
+async function runQueue(queue: string[], { timeoutMs, graceMs, onReport }: TestRun): Promise<void> {
   const options = ['--import=./tools/own-imports.ts', '--test-reporter=./tools/test-reporter.ts'];
-  const program = [join('tools', 'test-process.ts'), String(longestMs)];
+  const program = [join('tools', 'test-process.ts'), String(timeoutMs)];
   const child = spawn(process.execPath, [...options, '--test-reporter-destination=stdout', ...program], {
     cwd: root,
     // Under `node --test`, this variable would make the child report to that runner instead.
     env: { ...process.env, NODE_TEST_CONTEXT: undefined },
     stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
   });
-  const ended = once(child, 'exit') as Promise<[number | null, string | null]>;
-  let begun = 0;
+  const exited = once(child, 'exit') as Promise<[number | null, string | null]>;
+  let startedAt = 0;
   let file: string | undefined;
   let timer: NodeJS.Timeout | undefined;
   const next = (): void => {
     clearTimeout(timer);
-    timer = setTimeout(() => child.kill('SIGKILL'), longestMs + graceMs);
-    begun = performance.now();
+    timer = setTimeout(() => child.kill('SIGKILL'), timeoutMs + graceMs);
+    startedAt = performance.now();
     file = queue.shift();
     if (file === undefined) child.disconnect();
     else child.send(file);
@@ -63,9 +63,9 @@ async function runQueue(queue: string[], { longestMs, graceMs, onReport }: TestR
     next();
   });
   next();
-  const [status, signal] = await ended;
+  const [status, signal] = await exited;
   clearTimeout(timer);
   if (file === undefined) return;
   const failure = `✖ ${file}: its process exited with ${signal ?? `status ${status}`}\n`;
-  onReport(file, { ms: performance.now() - begun, passed: 0, skipped: 0, failures: [failure] });
+  onReport(file, { ms: performance.now() - startedAt, passed: 0, skipped: 0, failures: [failure] });
 }

@@ -11,7 +11,7 @@ import { pathToFileURL } from 'node:url';
 
 const timeout = Number(process.argv[2]);
 /** How long closed resources may take to be released. */
-const LONGEST_END_MS = 10_000;
+const CLEANUP_TIMEOUT_MS = 10_000;
 
 let unhandled: unknown;
 for (const event of ['unhandledRejection', 'uncaughtException'])
@@ -21,20 +21,20 @@ for (const event of ['unhandledRejection', 'uncaughtException'])
  * Returns the resources that keep the process alive. A file sent as a Blob does not, although Node.js lists
  * it until it is garbage collected.
  */
-const running = (): readonly string[] =>
+const activeResources = (): readonly string[] =>
   process.getActiveResourcesInfo().filter((kind) => kind !== 'FileHandleReadWrap');
 
 /**
  * Waits until the file's resources are released, as a process would before exiting. Throws on a leak or a
  * late error.
  */
-async function end(before: number): Promise<void> {
+async function checkCleanExit(baseline: number): Promise<void> {
   // Node.js reports unhandled rejections only after the microtask queue has drained.
   await setImmediate();
-  const latest = performance.now() + LONGEST_END_MS;
-  for (let pause = 1; running().length > before; pause *= 2) {
-    if (performance.now() > latest) throw new Error(`the test file leaked resources: ${running().join(', ')}`);
-    await sleep(pause);
+  const deadline = performance.now() + CLEANUP_TIMEOUT_MS;
+  for (let delayMs = 1; activeResources().length > baseline; delayMs *= 2) {
+    if (performance.now() > deadline) throw new Error(`the test file leaked resources: ${activeResources().join(', ')}`);
+    await sleep(delayMs);
   }
   // node:test sets the exit code when an error belongs to no running test.
   if (process.exitCode === undefined) return;
@@ -45,10 +45,10 @@ async function end(before: number): Promise<void> {
 // An enclosing test keeps the run open between files.
 await test('files', async () => {
   for await (const [file] of on(process, 'message', { close: ['disconnect'] })) {
-    const before = running().length;
+    const baseline = activeResources().length;
     await describe(file, { timeout }, async () => {
       await import(pathToFileURL(resolve(file)).href);
-      after(() => end(before));
+      after(() => checkCleanExit(baseline));
     });
   }
 });

@@ -6,7 +6,7 @@ import type { TestEvent } from 'node:test/reporters';
 import { inspect } from 'node:util';
 
 /** The nesting level of a file in the test tree. */
-const FILE = 1;
+const FILE_NESTING = 1;
 
 export interface FileReport {
   readonly ms: number;
@@ -20,13 +20,13 @@ let passed = 0;
 let skipped = 0;
 let failures: string[] = [];
 
-function take({ type, data }: TestEvent): void {
-  if ((type !== 'test:pass' && type !== 'test:fail') || data.nesting < FILE) return;
+function onEvent({ type, data }: TestEvent): void {
+  if ((type !== 'test:pass' && type !== 'test:fail') || data.nesting < FILE_NESTING) return;
   if (type === 'test:fail') {
-    if (!hasOtherFailures(data)) failures.push(textOf(data));
+    if (!failedInSubtest(data)) failures.push(formatFailure(data));
   } else if (data.skip !== undefined) skipped++;
   else if (data.details.type !== 'suite') passed++;
-  if (data.nesting > FILE) return;
+  if (data.nesting > FILE_NESTING) return;
   const report: FileReport = { ms: data.details.duration_ms, passed, skipped, failures };
   process.send?.(report);
   [passed, skipped, failures] = [0, 0, []];
@@ -36,18 +36,18 @@ function take({ type, data }: TestEvent): void {
 export default new Transform({
   writableObjectMode: true,
   transform(event: TestEvent, _, done) {
-    take(event);
+    onEvent(event);
     done();
   },
 });
 
 /** Returns true if the test failed only because of a subtest, which is reported separately. */
-function hasOtherFailures({ details: { error } }: EventData.TestFail): boolean {
+function failedInSubtest({ details: { error } }: EventData.TestFail): boolean {
   return 'failureType' in error && error.failureType === 'subtestsFailed';
 }
 
-function textOf({ name, file, line, details: { duration_ms, error } }: EventData.TestFail): string {
-  const place = file === undefined ? '' : `test at ${relative('', file)}:${line}\n`;
-  const why = inspect(error.cause ?? error).replaceAll(/^/gm, '  ');
-  return `${place}✖ ${name} (${duration_ms.toFixed(0)} ms)\n${why}\n`;
+function formatFailure({ name, file, line, details: { duration_ms, error } }: EventData.TestFail): string {
+  const location = file === undefined ? '' : `test at ${relative('', file)}:${line}\n`;
+  const reason = inspect(error.cause ?? error).replaceAll(/^/gm, '  ');
+  return `${location}✖ ${name} (${duration_ms.toFixed(0)} ms)\n${reason}\n`;
 }

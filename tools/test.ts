@@ -5,7 +5,7 @@ import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { runTestFiles } from './test-files.ts';
 
-const LONGEST_FILE_MS = 240_000;
+const FILE_TIMEOUT_MS = 240_000;
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const patterns = process.argv.slice(2);
@@ -28,23 +28,23 @@ if (files.length === 0) {
   process.exit(1);
 }
 
-const say = (line: string): void => void process.stdout.write(`${line}\n`);
+const print = (line: string): void => void process.stdout.write(`${line}\n`);
 const total = { passed: 0, skipped: 0 };
 const failures: string[] = [];
-const begun = performance.now();
+const startedAt = performance.now();
 await runTestFiles({
   files,
-  longestMs: LONGEST_FILE_MS,
+  timeoutMs: FILE_TIMEOUT_MS,
   graceMs: 10_000,
   onReport(file, { ms, passed, skipped, failures: found }) {
     total.passed += passed;
     total.skipped += skipped;
     failures.push(...found);
     const counts = `${passed} passed${skipped === 0 ? '' : `, ${skipped} skipped`}`;
-    say(`${found.length === 0 ? 'ok    ' : 'FAILED'} ${file}: ${counts} (${(ms / 1000).toFixed(1)} s)`);
+    print(`${found.length === 0 ? 'ok    ' : 'FAILED'} ${file}: ${counts} (${(ms / 1000).toFixed(1)} s)`);
   },
 });
-if (failures.length > 0) say(`\n✖ failing tests:\n\n${failures.join('\n')}`);
-const seconds = ((performance.now() - begun) / 1000).toFixed(0);
-say(`${total.passed} passed, ${failures.length} failed, ${total.skipped} skipped in ${seconds} s`);
+if (failures.length > 0) print(`\n✖ failing tests:\n\n${failures.join('\n')}`);
+const seconds = ((performance.now() - startedAt) / 1000).toFixed(0);
+print(`${total.passed} passed, ${failures.length} failed, ${total.skipped} skipped in ${seconds} s`);
 process.exitCode = failures.length === 0 ? 0 : 1;

@@ -22,9 +22,9 @@ import { moldau } from '../system-moldau.ts';
 import { LOAD_CORE, type Server } from '../system.ts';
 import { BEGIN } from './driver.ts';
 import { clientReport, type CellResult, type ClientRun, type ClientSample } from './client-report.ts';
-import { turns } from './turns.ts';
+import { runOrder } from './turns.ts';
 import type { LoadName, WorkerResult } from './worker.ts';
-import { prepareWorkplace } from './workplace.ts';
+import { prepareWorkspace } from './workplace.ts';
 
 export const CLIENT_USAGE = `npm run bench -- client [OPTION...]
   --libraries NAME,...  any of moldau, kafkajs, platformatic, confluent
@@ -52,9 +52,9 @@ const AMOUNTS: Readonly<Record<LoadName, Readonly<Record<number, number>>>> = {
   consume: { 100: 4_000_000, 1024: 2_000_000, 10240: 200_000 },
 };
 /** KafkaJS and @platformatic/kafka send one request per call, so they get a smaller pipelined load. */
-const SLOW_SINGLES: readonly Library[] = ['kafkajs', 'platformatic'];
+const LIBRARIES_WITHOUT_LINGER: readonly Library[] = ['kafkajs', 'platformatic'];
 /** Size of the warm-up before the measured records, as a fraction of their number. */
-const WARMUP_SHARE = 0.2;
+const WARMUP_FRACTION = 0.2;
 /**
  * Warm-up records for the awaited load, regardless of scale. A broker is several times slower for the first
  * few thousand requests on a new topic.
@@ -66,7 +66,7 @@ const AWAITED_WARMUP = 3000;
  */
 const BROKER_WARMUP = 1_500_000;
 /** Size of the discarded run before each cell, as a fraction of the load. */
-const THROWN_AWAY_SHARE = 0.5;
+const DISCARDED_RUN_FRACTION = 0.5;
 
 interface Plan {
   readonly libraries: readonly Library[];
@@ -77,19 +77,19 @@ interface Plan {
   readonly scale: number;
 }
 
-function say(text: string): void {
+function log(text: string): void {
   process.stderr.write(`${new Date().toTimeString().slice(0, 8)} ${text}\n`);
 }
 
-function chosen<T extends string>(
+function select<T extends string>(
   flag: string,
-  given: string | undefined,
+  value: string | undefined,
   known: readonly T[],
 ): readonly T[] {
-  if (given === undefined) return known;
-  const names = given.split(',');
-  const wrong = names.filter((name) => !known.some((one) => one === name));
-  if (wrong.length > 0) throw new UsageError(`${flag} ${given}: choose from ${known.join(', ')}`);
+  if (value === undefined) return known;
+  const names = value.split(',');
+  const unknown = names.filter((name) => !known.some((candidate) => candidate === name));
+  if (unknown.length > 0) throw new UsageError(`${flag} ${value}: choose from ${known.join(', ')}`);
   return known.filter((name) => names.includes(name));
 }
 
@@ -97,16 +97,16 @@ function chosen<T extends string>(
  * Returns the Node.js binary for a library. Confluent's native addon may need an older one
  * (BENCH_CONFLUENT_NODE).
  */
-function nodeOf(library: Library): string {
+function nodeBinary(library: Library): string {
   return (library === 'confluent' ? process.env['BENCH_CONFLUENT_NODE'] : undefined) ?? process.execPath;
 }
 
-function warmupOf(load: LoadName, records: number): number {
+function warmupRecordCount(load: LoadName, records: number): number {
   if (load === 'consume') return 0;
-  return load === 'awaited' ? AWAITED_WARMUP : Math.floor(records * WARMUP_SHARE);
+  return load === 'awaited' ? AWAITED_WARMUP : Math.floor(records * WARMUP_FRACTION);
 }
 
-async function work(
+async function runWorker(
   script: string,
   server: Server,
   library: Library,
@@ -115,12 +115,12 @@ async function work(
   records: number,
   bytes: number,
 ): Promise<CellResult> {
-  const args = [library, load, server.address, topic, records, bytes, warmupOf(load, records)].map(String);
+  const args = [library, load, server.address, topic, records, bytes, warmupRecordCount(load, records)].map(String);
   const broker = server.pids();
   let output = '';
   let before: number | undefined;
   let after = 0;
-  const child = startChild(['taskset', '-c', LOAD_CORE, nodeOf(library), script, ...args], {
+  const child = startChild(['taskset', '-c', LOAD_CORE, nodeBinary(library), script, ...args], {
     cwd: root,
     onStdout: (text) => {
       output += text;
@@ -141,7 +141,7 @@ async function work(
 
 function amount(library: Library, load: LoadName, bytes: number, scale: number): number {
   const full = AMOUNTS[load][bytes] ?? 100_000;
-  const slow = load === 'pipelined' && SLOW_SINGLES.includes(library) ? 0.2 : 1;
+  const slow = load === 'pipelined' && LIBRARIES_WITHOUT_LINGER.includes(library) ? 0.2 : 1;
   return Math.ceil(full * scale * slow);
 }
 
@@ -158,48 +158,48 @@ interface Cell {
 }
 
 /** Runs one library on `fraction` of a cell's load. Producer loads use a new topic. */
-async function runOf(of: Cell, library: Library, shared: string, share: number): Promise<CellResult> {
-  const { script, server, java, plan, load, bytes } = of;
+async function runLibrary(cell: Cell, library: Library, shared: string, fraction: number): Promise<CellResult> {
+  const { script, server, java, plan, load, bytes } = cell;
   const topic = load === 'consume' ? shared : `${load}-${bytes}-${library}-${Date.now()}`;
   if (load !== 'consume') await java.createTopic(server.address, topic, PARTITIONS);
-  const records = amount(library, load, bytes, plan.scale * share);
-  return work(script, server, library, load, topic, records, bytes);
+  const records = amount(library, load, bytes, plan.scale * fraction);
+  return runWorker(script, server, library, load, topic, records, bytes);
 }
 
-function told(result: CellResult): string {
+function formatResult(result: CellResult): string {
   const rate = Math.round(result.records / result.seconds).toLocaleString('en');
   const latency =
     result.p50 === undefined ? '' : `, p50 ${result.p50.toFixed(2)} p99 ${result.p99?.toFixed(2)} ms`;
   const cpu = ((result.cpuSeconds / result.records) * 1e6).toFixed(1);
-  const [own, broker] = [result.cpuSeconds, result.brokerCpuSeconds ?? 0].map((used) =>
+  const [clientCore, broker] = [result.cpuSeconds, result.brokerCpuSeconds ?? 0].map((used) =>
     (used / result.seconds).toFixed(2),
   );
-  return `${rate}/s${latency}, ${cpu} CPU s per million, ${Math.round(result.peakBytes / 1e6)} MB, ` + `client core ${own}, broker core ${broker}`;
+  return `${rate}/s${latency}, ${cpu} CPU s per million, ${Math.round(result.peakBytes / 1e6)} MB, ` + `client core ${clientCore}, broker core ${broker}`;
 }
 
-async function cell(of: Cell, keep: (library: Library, result: CellResult | Error) => void): Promise<void> {
-  const { server, java, plan, load, bytes } = of;
+async function runCell(cell: Cell, onResult: (library: Library, result: CellResult | Error) => void): Promise<void> {
+  const { server, java, plan, load, bytes } = cell;
   const shared = `consume-${bytes}`;
   if (load === 'consume') {
     const records = amount('moldau', load, bytes, plan.scale);
     await java.createTopic(server.address, shared, PARTITIONS);
     await java.produce(server.address, { topic: shared, recordSize: bytes, records, warmupRecords: 0 });
   }
-  const { order, warmup } = turns(plan.libraries, of.index, of.round);
+  const { order, warmup } = runOrder(plan.libraries, cell.index, cell.round);
   if (warmup !== undefined) {
     // Ignore a failure here. The library's measured run reports it.
-    await runOf(of, warmup, shared, THROWN_AWAY_SHARE).catch(() => {});
+    await runLibrary(cell, warmup, shared, DISCARDED_RUN_FRACTION).catch(() => {});
   }
   for (const library of order) {
     const cores = await coresInUse();
     const noise = cores > 0.3 ? ` (NOISY: ${cores.toFixed(1)} cores in use)` : '';
     try {
-      const result = await runOf(of, library, shared, 1);
-      say(`    ${load} ${bytes} B, ${library}: ${told(result)}${noise}`);
-      keep(library, result);
+      const result = await runLibrary(cell, library, shared, 1);
+      log(`    ${load} ${bytes} B, ${library}: ${formatResult(result)}${noise}`);
+      onResult(library, result);
     } catch (error) {
-      say(`    ${load} ${bytes} B, ${library} FAILED: ${(error as Error).message}`);
-      keep(library, error as Error);
+      log(`    ${load} ${bytes} B, ${library} FAILED: ${(error as Error).message}`);
+      onResult(library, error as Error);
     }
   }
 }
@@ -218,7 +218,7 @@ async function measure(
     let index = 0;
     for (const bytes of plan.sizes) {
       for (const system of systems) {
-        say(`round ${round}/${plan.rounds}, ${bytes} B on ${system.name}`);
+        log(`round ${round}/${plan.rounds}, ${bytes} B on ${system.name}`);
         await withDataDir(dataDir, () =>
           withServer(system, dataDir, async (server) => {
             await java.createTopic(server.address, 'warmup', PARTITIONS);
@@ -229,9 +229,9 @@ async function measure(
               warmupRecords: 0,
             });
             for (const load of plan.loads) {
-              const of = { script, server, java, plan, load, bytes, index, round };
+              const cell = { script, server, java, plan, load, bytes, index, round };
               index += 1;
-              await cell(of, (library, result) => {
+              await runCell(cell, (library, result) => {
                 if (result instanceof Error) {
                   const [first = ''] = result.message.split('\n', 1);
                   failures.push(
@@ -282,16 +282,16 @@ export async function clientBench(
   const scale = Number(values.scale ?? 1);
   if (!(rounds >= 1) || !(scale > 0)) throw new UsageError('--rounds and --scale must be positive numbers');
   const plan: Plan = {
-    libraries: chosen('--libraries', values.libraries, LIBRARIES),
-    systems: chosen('--systems', values.systems, ['kafka', 'moldau']),
-    loads: chosen('--loads', values.loads, LOADS),
-    sizes: chosen('--sizes', values.sizes, ['100', '1024', '10240']).map(Number),
+    libraries: select('--libraries', values.libraries, LIBRARIES),
+    systems: select('--systems', values.systems, ['kafka', 'moldau']),
+    loads: select('--loads', values.loads, LOADS),
+    sizes: select('--sizes', values.sizes, ['100', '1024', '10240']).map(Number),
     rounds,
     scale,
   };
   mkdirSync(dataDir, { recursive: true });
   checkDataDir(dataDir);
-  const script = await prepareWorkplace(root, say);
+  const script = await prepareWorkspace(root, log);
   const run: ClientRun = {
     date: new Date().toISOString().slice(0, 10),
     name: values.name ?? 'clients',

@@ -3,7 +3,7 @@
 // client is slower or uses more resources are listed again with the bottleneck.
 import type { Machine } from '../machine.ts';
 import { median } from '../measurement.ts';
-import { limitOf, overlap } from './limits.ts';
+import { describeBottleneck, overlap } from './limits.ts';
 import type { LoadName, WorkerResult } from './worker.ts';
 
 /**
@@ -33,7 +33,7 @@ export interface ClientRun {
 
 interface Measure {
   readonly title: string;
-  readonly of: (result: CellResult, bytes: number) => number | undefined;
+  readonly extract: (result: CellResult, bytes: number) => number | undefined;
   readonly digits: number;
   /** Set if a slow broker also worsens this metric. */
   readonly bound?: 'speed';
@@ -44,32 +44,32 @@ interface Measure {
 const MEASURES: readonly Measure[] = [
   {
     title: 'records/s',
-    of: (result) => result.records / result.seconds,
+    extract: (result) => result.records / result.seconds,
     digits: 0,
     better: 'higher',
     bound: 'speed',
   },
   {
     title: 'MB/s',
-    of: (result, bytes) => (result.records * bytes) / result.seconds / 1e6,
+    extract: (result, bytes) => (result.records * bytes) / result.seconds / 1e6,
     digits: 1,
     better: 'higher',
     bound: 'speed',
   },
-  { title: 'p50, ms', of: (result) => result.p50, digits: 2, better: 'lower', bound: 'speed' },
-  { title: 'p99, ms', of: (result) => result.p99, digits: 2, better: 'lower', bound: 'speed' },
+  { title: 'p50, ms', extract: (result) => result.p50, digits: 2, better: 'lower', bound: 'speed' },
+  { title: 'p99, ms', extract: (result) => result.p99, digits: 2, better: 'lower', bound: 'speed' },
   {
     title: 'CPU s per million',
-    of: (result) => (result.cpuSeconds / result.records) * 1e6,
+    extract: (result) => (result.cpuSeconds / result.records) * 1e6,
     digits: 1,
     better: 'lower',
   },
-  { title: 'peak memory, MB', of: (result) => result.peakBytes / 1e6, digits: 0, better: 'lower' },
-  { title: 'client core, busy', of: ownCore, digits: 2, better: undefined },
-  { title: 'broker core, busy', of: brokerCore, digits: 2, better: undefined },
+  { title: 'peak memory, MB', extract: (result) => result.peakBytes / 1e6, digits: 0, better: 'lower' },
+  { title: 'client core, busy', extract: clientCore, digits: 2, better: undefined },
+  { title: 'broker core, busy', extract: brokerCore, digits: 2, better: undefined },
 ];
 
-function ownCore({ cpuSeconds, seconds }: CellResult): number {
+function clientCore({ cpuSeconds, seconds }: CellResult): number {
   return cpuSeconds / seconds;
 }
 
@@ -86,7 +86,7 @@ const TITLES: Readonly<Record<LoadName, string>> = {
   consume: 'Consuming from the beginning',
 };
 
-const HOW = 'The broker is pinned to one core and the library\'s process to the other. Topics have 6 ' + 'partitions, records have no key, and producers use acks=all.\n\n- KafkaJS and ' + '@platformatic/kafka have no linger, so each send is one request. Confluent\'s client is ' + 'idempotent and uses linger.ms=5 (0 when awaited).\n- The order of the libraries rotates with ' + 'each cell and each round. Before each cell, the last library runs half of the load to warm up ' + 'the broker, and that run is discarded.\n- A producer first sends a fifth of the records as a ' + 'warm-up (3,000 for the awaited load). A consumer is timed from its first record.\n- CPU time ' + 'is that of the library\'s process. Peak memory is the resident size.\n- Values are medians of ' + 'the rounds, with the minimum and maximum. The last column divides Moldau\'s value by the best ' + 'of the others. Above 1 is better for rates, and below 1 is better for everything else.\n- ' + 'Core utilization shows the bottleneck: 1.00 means that the core was saturated.';
+const METHOD = 'The broker is pinned to one core and the library\'s process to the other. Topics have 6 ' + 'partitions, records have no key, and producers use acks=all.\n\n- KafkaJS and ' + '@platformatic/kafka have no linger, so each send is one request. Confluent\'s client is ' + 'idempotent and uses linger.ms=5 (0 when awaited).\n- The order of the libraries rotates with ' + 'each cell and each round. Before each cell, the last library runs half of the load to warm up ' + 'the broker, and that run is discarded.\n- A producer first sends a fifth of the records as a ' + 'warm-up (3,000 for the awaited load). A consumer is timed from its first record.\n- CPU time ' + 'is that of the library\'s process. Peak memory is the resident size.\n- Values are medians of ' + 'the rounds, with the minimum and maximum. The last column divides Moldau\'s value by the best ' + 'of the others. Above 1 is better for rates, and below 1 is better for everything else.\n- ' + 'Core utilization shows the bottleneck: 1.00 means that the core was saturated.';
 
 function number(value: number, digits: number): string {
   return value.toLocaleString('en', { minimumFractionDigits: digits, maximumFractionDigits: digits });
@@ -105,18 +105,18 @@ interface Rounds {
 interface Line {
   readonly cells: readonly string[];
   /** Undefined if Moldau's client is at least as good as the best of the others. */
-  readonly behind: { readonly ratio: number; readonly best: string; readonly overlaps: boolean } | undefined;
+  readonly deficit: { readonly ratio: number; readonly best: string; readonly overlaps: boolean } | undefined;
 }
 
-function roundsOf(samples: readonly ClientSample[], library: string, of: Measure['of']): Rounds | undefined {
+function getRounds(samples: readonly ClientSample[], library: string, extract: Measure['extract']): Rounds | undefined {
   const values = samples
     .filter((sample) => sample.library === library)
-    .map(({ result, bytes }) => of(result, bytes))
+    .map(({ result, bytes }) => extract(result, bytes))
     .filter((value) => value !== undefined);
   return values.length === 0 ? undefined : { library, values };
 }
 
-function shown({ values }: Rounds, digits: number): string {
+function formatRounds({ values }: Rounds, digits: number): string {
   const middle = number(median(values), digits);
   if (values.length === 1) return middle;
   return `${middle} (${number(Math.min(...values), digits)} to ${number(Math.max(...values), digits)})`;
@@ -128,42 +128,42 @@ function line(
   libraries: readonly string[],
   measure: Measure,
 ): Line | undefined {
-  const all = libraries.map((library) => roundsOf(samples, library, measure.of));
+  const all = libraries.map((library) => getRounds(samples, library, measure.extract));
   if (all.every((rounds) => rounds === undefined)) return undefined;
-  const cells = all.map((rounds) => (rounds === undefined ? '' : shown(rounds, measure.digits)));
+  const cells = all.map((rounds) => (rounds === undefined ? '' : formatRounds(rounds, measure.digits)));
   const ours = all.find((rounds) => rounds?.library === SUBJECT);
   const others = all.filter((rounds) => rounds !== undefined && rounds !== ours);
   const sign = measure.better === 'higher' ? -1 : 1;
   const [best] = others.toSorted((a, b) => sign * (median(a!.values) - median(b!.values)));
   if (ours === undefined || best === undefined || measure.better === undefined) {
-    return { cells: [...cells, ''], behind: undefined };
+    return { cells: [...cells, ''], deficit: undefined };
   }
   const [mine, theirs] = [median(ours.values), median(best.values)];
   const ratio = mine / theirs;
-  if (sign * (mine - theirs) <= 0) return { cells: [...cells, number(ratio, 2)], behind: undefined };
+  if (sign * (mine - theirs) <= 0) return { cells: [...cells, number(ratio, 2)], deficit: undefined };
   return {
     cells: [...cells, `**${number(ratio, 2)}**`],
-    behind: { ratio, best: best.library, overlaps: overlap(ours.values, best.values) },
+    deficit: { ratio, best: best.library, overlaps: overlap(ours.values, best.values) },
   };
 }
 
 /** Explains a row in which Moldau's client is worse, based on the CPU times. */
-function why(
+function explainDeficit(
   samples: readonly ClientSample[],
   measure: Measure,
-  { ratio, best, overlaps }: NonNullable<Line['behind']>,
+  { ratio, best, overlaps }: NonNullable<Line['deficit']>,
 ): string {
   const [{ load, system, bytes }] = samples as [ClientSample, ...ClientSample[]];
-  const own = roundsOf(samples, SUBJECT, ownCore);
-  const broker = roundsOf(samples, SUBJECT, brokerCore);
-  const limit = limitOf({
-    own: own === undefined ? 0 : median(own.values),
+  const client = getRounds(samples, SUBJECT, clientCore);
+  const broker = getRounds(samples, SUBJECT, brokerCore);
+  const bottleneck = describeBottleneck({
+    client: client === undefined ? 0 : median(client.values),
     broker: broker === undefined ? undefined : median(broker.values),
   });
   // Memory and CPU time do not depend on the bottleneck.
-  const reason = measure.bound === 'speed' ? `: ${limit}` : '';
-  const chance = overlaps ? '; the rounds overlap' : '';
-  return `- ${load}, ${title(bytes)} on ${system}, ${measure.title}: ${number(ratio, 2)} of ${best}${reason}${chance}`;
+  const reason = measure.bound === 'speed' ? `: ${bottleneck}` : '';
+  const overlapNote = overlaps ? '; the rounds overlap' : '';
+  return `- ${load}, ${title(bytes)} on ${system}, ${measure.title}: ${number(ratio, 2)} of ${best}${reason}${overlapNote}`;
 }
 
 /** Renders the whole report as Markdown, including the text in `note`. */
@@ -173,20 +173,20 @@ export function clientReport(run: ClientRun, note: string): string {
     (a, b) => Number(b === SUBJECT) - Number(a === SUBJECT) || (a < b ? -1 : 1),
   );
   const tables: string[] = [];
-  const behind: string[] = [];
+  const deficits: string[] = [];
   let rows = 0;
-  for (const [load, ofLoad] of Map.groupBy(run.samples, (sample) => sample.load)) {
+  for (const [load, loadSamples] of Map.groupBy(run.samples, (sample) => sample.load)) {
     const lines = [
       `| broker | size | measure | ${libraries.join(' | ')} | ours / best |`,
       `|---|---|---|${libraries.map(() => '---:|').join('')}---:|`,
     ];
-    for (const samples of Map.groupBy(ofLoad, ({ system, bytes }) => `${system} ${bytes}`).values()) {
+    for (const samples of Map.groupBy(loadSamples, ({ system, bytes }) => `${system} ${bytes}`).values()) {
       const [{ system, bytes }] = samples as [ClientSample, ...ClientSample[]];
       for (const measure of MEASURES) {
         const found = line(samples, libraries, measure);
         if (found === undefined) continue;
         if (measure.better !== undefined) rows += 1;
-        if (found.behind !== undefined) behind.push(why(samples, measure, found.behind));
+        if (found.deficit !== undefined) deficits.push(explainDeficit(samples, measure, found.deficit));
         lines.push(`| ${system} | ${title(bytes)} | ${measure.title} | ${found.cells.join(' | ')} |`);
       }
     }
@@ -196,12 +196,12 @@ export function clientReport(run: ClientRun, note: string): string {
   return `${[
     `# ${run.date} ${run.name}`,
     `${run.rounds} ${run.rounds === 1 ? 'round' : 'rounds'}, amounts × ${run.scale}. ${machine.cores} cores of ${machine.cpu}, ${machine.memoryGb} GB, Node ${machine.node}.`,
-    `Worse than the best of the others in ${behind.length} of ${rows} rows (bold).`,
+    `Worse than the best of the others in ${deficits.length} of ${rows} rows (bold).`,
     note.trim(),
     ...tables,
-    behind.length === 0 ? '' : `## Where Moldau's client is worse\n\n${behind.join('\n')}`,
-    run.failures.length === 0 ? '' : `## Failures\n\n${run.failures.map((one) => `- ${one}`).join('\n')}`,
-    `## Method\n\n${HOW}`,
+    deficits.length === 0 ? '' : `## Where Moldau's client is worse\n\n${deficits.join('\n')}`,
+    run.failures.length === 0 ? '' : `## Failures\n\n${run.failures.map((failure) => `- ${failure}`).join('\n')}`,
+    `## Method\n\n${METHOD}`,
   ]
     .filter((part) => part !== '')
     .join('\n\n')}\n`;

@@ -12,16 +12,16 @@ interface Api {
     consumer(config: object): BatchConsumer & {
       connect(): Promise<void>;
       disconnect(): Promise<void>;
-      subscribe(what: object): Promise<void>;
+      subscribe(options: object): Promise<void>;
     };
   };
 }
 
 /** The package contains native code, so it is installed separately. BENCH_CONFLUENT gives its location. */
-const where = process.env['BENCH_CONFLUENT'] ?? '@confluentinc/kafka-javascript';
+const packagePath = process.env['BENCH_CONFLUENT'] ?? '@confluentinc/kafka-javascript';
 
 async function api(): Promise<Api> {
-  const loaded = (await import(where)) as { default: { KafkaJS: Api } };
+  const loaded = (await import(packagePath)) as { default: { KafkaJS: Api } };
   return loaded.default.KafkaJS;
 }
 

@@ -12,7 +12,7 @@ interface KafkaJs {
     consumer(config: object): BatchConsumer & {
       connect(): Promise<void>;
       disconnect(): Promise<void>;
-      subscribe(what: object): Promise<void>;
+      subscribe(options: object): Promise<void>;
     };
   };
   readonly logLevel: { readonly ERROR: number };

@@ -2,7 +2,7 @@
 import { connect } from '@moldau/client';
 import { sendingLoads, type Driver, type Load } from './driver.ts';
 
-function* same(record: { value: Uint8Array }, count: number): Generator<{ value: Uint8Array }> {
+function* repeat(record: { value: Uint8Array }, count: number): Generator<{ value: Uint8Array }> {
   for (let index = 0; index < count; index++) yield record;
 }
 
@@ -16,7 +16,7 @@ export const driver: Driver = {
         const record = { value: load.value };
         return count === 1
           ? producer.send(load.topic, record)
-          : producer.sendMany(load.topic, same(record, count));
+          : producer.sendMany(load.topic, repeat(record, count));
       },
       close: () => kafka.close(),
     };

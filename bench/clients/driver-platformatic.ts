@@ -5,11 +5,11 @@ import { sendingLoads, type Driver } from './driver.ts';
 /** The subset of the package that the driver uses. The package is not installed during type checking. */
 interface Platformatic {
   readonly Producer: new (config: object) => {
-    send(what: object): Promise<unknown>;
+    send(options: object): Promise<unknown>;
     close(): Promise<void>;
   };
   readonly Consumer: new (config: object) => {
-    consume(what: object): Promise<{
+    consume(options: object): Promise<{
       on(event: 'error', listener: (error: Error) => void): void;
       on(event: 'data', listener: (message: { value: Buffer }) => void): void;
       close(): Promise<void>;

@@ -24,7 +24,7 @@ export interface Driver {
   /** Sends one record per call, with `PIPELINED_IN_FLIGHT` calls in flight. */
   pipelined?(load: Load): Promise<void>;
   /** Sends one record per call and awaits each. `onLatency` receives each call's duration in ms. */
-  awaited?(load: Load, each: (ms: number) => void): Promise<void>;
+  awaited?(load: Load, onLatency: (ms: number) => void): Promise<void>;
   /**
    * Reads `records` from the start of the topic. Calls `start` at the first record, so that joining the group
    * is not measured.
@@ -32,7 +32,7 @@ export interface Driver {
   consume?(load: Load, start: () => void): Promise<void>;
 }
 
-const PIPELINED = 10_000;
+const PIPELINED_IN_FLIGHT = 10_000;
 /** Returns the number of records per `batches` call, which is about 1 MB. */
 function batchRecords(valueBytes: number): number {
   return Math.max(100, Math.min(10_000, Math.floor(1_000_000 / valueBytes)));
@@ -55,15 +55,15 @@ export function sendingLoads(
     async batches(load) {
       const sender = await open(load, 'batches');
       const size = batchRecords(load.value.length);
-      let left = load.records;
-      const one = async () => {
-        while (left > 0) {
-          const count = Math.min(size, left);
-          left -= count;
+      let remaining = load.records;
+      const worker = async () => {
+        while (remaining > 0) {
+          const count = Math.min(size, remaining);
+          remaining -= count;
           await sender.send(count);
         }
       };
-      await Promise.all(Array.from({ length: BATCHES_IN_FLIGHT }, one));
+      await Promise.all(Array.from({ length: BATCHES_IN_FLIGHT }, worker));
       await sender.close();
     },
     async pipelined(load) {
@@ -71,12 +71,12 @@ export function sendingLoads(
       await pipeline(load.records, () => sender.send(1));
       await sender.close();
     },
-    async awaited(load, each) {
+    async awaited(load, onLatency) {
       const sender = await open(load, 'awaited');
       for (let index = 0; index < load.records; index++) {
         const begin = performance.now();
         await sender.send(1);
-        each(performance.now() - begin);
+        onLatency(performance.now() - begin);
       }
       await sender.close();
     },
@@ -88,19 +88,19 @@ export function sendingLoads(
  */
 function pipeline(records: number, send: () => Promise<unknown>): Promise<void> {
   return new Promise((resolve, reject) => {
-    let begun = 0;
-    let ended = 0;
+    let started = 0;
+    let completed = 0;
     const acknowledged = () => {
-      ended += 1;
-      if (ended === records) resolve();
-      else if (begun < records) begin();
+      completed += 1;
+      if (completed === records) resolve();
+      else if (started < records) begin();
     };
     const begin = () => {
-      begun += 1;
+      started += 1;
       // oxlint-disable-next-line promise/no-callback-in-promise -- avoids a measured async call per record.
       send().then(acknowledged, reject);
     };
-    for (let index = Math.min(PIPELINED, records); index > 0; index--) begin();
+    for (let index = Math.min(PIPELINED_IN_FLIGHT, records); index > 0; index--) begin();
   });
 }
 

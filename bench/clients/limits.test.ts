@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
-import { limitOf, overlap } from './limits.ts';
+import { describeBottleneck, overlap } from './limits.ts';
 
-describe('limitOf', () => {
+describe('describeBottleneck', () => {
   it('names the side whose core was saturated', () => {
-    assert.match(limitOf({ own: 0.98, broker: 0.95 }), /^the client was the bottleneck/);
-    assert.match(limitOf({ own: 0.3, broker: 0.97 }), /^the broker was the bottleneck .*0\.30.*0\.97/);
-    assert.match(limitOf({ own: 0.3, broker: 0.4 }), /^neither was saturated/);
-    assert.match(limitOf({ own: 0.3, broker: undefined }), /^the client was not the bottleneck/);
+    assert.match(describeBottleneck({ client: 0.98, broker: 0.95 }), /^the client was the bottleneck/);
+    assert.match(describeBottleneck({ client: 0.3, broker: 0.97 }), /^the broker was the bottleneck .*0\.30.*0\.97/);
+    assert.match(describeBottleneck({ client: 0.3, broker: 0.4 }), /^neither was saturated/);
+    assert.match(describeBottleneck({ client: 0.3, broker: undefined }), /^the client was not the bottleneck/);
   });
 });
 

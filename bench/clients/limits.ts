@@ -3,20 +3,20 @@
 /** Core utilization during a run, from 0 to 1. All threads of a library share one core. */
 export interface BusyCores {
   /** Utilization of the library's core. */
-  readonly own: number;
+  readonly client: number;
   /** Utilization of the broker's core. Undefined if it was not measured. */
   readonly broker: number | undefined;
 }
 
 /** A core with at least this utilization is saturated. */
-const FULL = 0.9;
+const SATURATED = 0.9;
 
-export function limitOf({ own, broker }: BusyCores): string {
-  const used = `client core ${own.toFixed(2)}`;
-  if (own >= FULL) return `the client was the bottleneck (${used})`;
+export function describeBottleneck({ client, broker }: BusyCores): string {
+  const used = `client core ${client.toFixed(2)}`;
+  if (client >= SATURATED) return `the client was the bottleneck (${used})`;
   if (broker === undefined) return `the client was not the bottleneck (${used})`;
   const both = `${used}, broker core ${broker.toFixed(2)}`;
-  return broker >= FULL
+  return broker >= SATURATED
     ? `the broker was the bottleneck (${both})`
     : `neither was saturated; they waited for each other or for the disk (${both})`;
 }

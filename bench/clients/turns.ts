@@ -10,7 +10,7 @@
 //
 // Invariants: over as many rounds as there are libraries, each library has every position in every cell once.
 
-export interface Turns<Library> {
+export interface RunOrder<Library> {
   readonly order: readonly Library[];
   /**
    * The library that does the discarded run. It is the last in the order, so that no library runs twice in a
@@ -20,7 +20,7 @@ export interface Turns<Library> {
 }
 
 /** `cell` is zero-based and `round` is one-based. */
-export function turns<Library>(libraries: readonly Library[], cell: number, round: number): Turns<Library> {
+export function runOrder<Library>(libraries: readonly Library[], cell: number, round: number): RunOrder<Library> {
   const first = libraries.length === 0 ? 0 : (cell + round - 1) % libraries.length;
   const order = [...libraries.slice(first), ...libraries.slice(0, first)];
   return { order, warmup: order.at(-1) };

@@ -34,13 +34,13 @@ async function run(
   driver: Driver,
   name: LoadName,
   load: Load,
-  counted: boolean,
+  measured: boolean,
 ): Promise<Omit<WorkerResult, 'peakBytes'>> {
   const latencies: number[] = [];
   let begin = 0;
   let cpu = 0;
   const start = () => {
-    if (counted) process.stdout.write(`${BEGIN}\n`);
+    if (measured) process.stdout.write(`${BEGIN}\n`);
     begin = performance.now();
     cpu = cpuSeconds();
   };
@@ -58,8 +58,8 @@ async function run(
   };
   if (latencies.length === 0) return result;
   latencies.sort((a, b) => a - b);
-  const at = (part: number) =>
-    latencies[Math.min(latencies.length - 1, Math.floor(latencies.length * part))] ?? 0;
+  const at = (quantile: number) =>
+    latencies[Math.min(latencies.length - 1, Math.floor(latencies.length * quantile))] ?? 0;
   return { ...result, p50: at(0.5), p99: at(0.99) };
 }
 

@@ -21,30 +21,30 @@ const SCRIPTS = [
   'driver-platformatic',
   'driver-confluent',
 ];
-const OTHERS = ['kafkajs', '@platformatic'];
+const THIRD_PARTY_PACKAGES = ['kafkajs', '@platformatic'];
 
 /** Recreates the directory and returns the path of the worker script in it. */
-export async function prepareWorkplace(root: string, say: (text: string) => void): Promise<string> {
-  const beside = join(import.meta.dirname, 'node_modules');
-  if (!existsSync(join(beside, 'kafkajs'))) {
-    say('installing the other clients');
+export async function prepareWorkspace(root: string, log: (text: string) => void): Promise<string> {
+  const installed = join(import.meta.dirname, 'node_modules');
+  if (!existsSync(join(installed, 'kafkajs'))) {
+    log('installing the other clients');
     // Installs the clients that need no compiler, at the lock file's versions.
     await run(['npm', 'ci', '--no-audit', '--no-fund', '--loglevel=error'], {
       cwd: import.meta.dirname,
       timeoutMs: 300_000,
     });
   }
-  say('building Moldau\'s client');
-  const folder = join(root, '.cache', 'bench-clients');
-  rmSync(folder, { recursive: true, force: true });
-  mkdirSync(folder, { recursive: true });
+  log('building Moldau\'s client');
+  const directory = join(root, '.cache', 'bench-clients');
+  rmSync(directory, { recursive: true, force: true });
+  mkdirSync(directory, { recursive: true });
   for (const name of SCRIPTS) {
     const source = readFileSync(join(import.meta.dirname, `${name}.ts`), 'utf8');
     const plain = stripTypeScriptTypes(source).replaceAll(/\.ts(['`])/g, '.mjs$1');
-    writeFileSync(join(folder, `${name}.mjs`), plain);
+    writeFileSync(join(directory, `${name}.mjs`), plain);
   }
-  const modules = join(folder, 'node_modules');
+  const modules = join(directory, 'node_modules');
   await buildPackages(join(modules, '@moldau'), ['client']);
-  for (const name of OTHERS) symlinkSync(join(beside, name), join(modules, name), 'junction');
-  return join(folder, 'worker.mjs');
+  for (const name of THIRD_PARTY_PACKAGES) symlinkSync(join(installed, name), join(modules, name), 'junction');
+  return join(directory, 'worker.mjs');
 }

@@ -18,7 +18,7 @@ import { cpuSeconds, memory, processTree } from '../process-tree.ts';
 import { withDataDir, withServer } from '../scenario.ts';
 import { installedCommand, moldau } from '../system-moldau.ts';
 import { LOAD_CORE } from '../system.ts';
-import { COMMIT_MS, kafkaConnect, ourWorker, type Worker } from './workers.ts';
+import { COMMIT_MS, kafkaConnect, moldauWorker, type Worker } from './workers.ts';
 
 export const CONNECT_USAGE = `npm run bench -- connect [OPTION...]
   --records N     records in the topic, each 150 bytes of JSON (2000000)
@@ -28,26 +28,26 @@ export const CONNECT_USAGE = `npm run bench -- connect [OPTION...]
 
 const root = resolve(import.meta.dirname, '..', '..');
 const PARTITIONS = 3;
-const BATCH = 10_000;
-const LIMIT_MS = 600_000;
+const BATCH_SIZE = 10_000;
+const RUN_TIMEOUT_MS = 600_000;
 
-export interface Figures {
+export interface WorkerMetrics {
   readonly startMs: number;
   readonly recordsPerSecond: number;
   readonly cpuPerMillion: number;
   readonly peakMegabytes: number;
 }
 
-function say(text: string): void {
+function log(text: string): void {
   process.stderr.write(`${new Date().toTimeString().slice(0, 8)} ${text}\n`);
 }
 
 async function fill(kafka: Kafka, records: number): Promise<void> {
   await kafka.admin.topics.create({ topic: 'clicks', partitions: PARTITIONS });
   const producer = kafka.producer();
-  for (let at = 0; at < records; at += BATCH) {
-    const batch = Array.from({ length: Math.min(BATCH, records - at) }, (_, more) => ({
-      value: Buffer.from(JSON.stringify(click(at + more))),
+  for (let at = 0; at < records; at += BATCH_SIZE) {
+    const batch = Array.from({ length: Math.min(BATCH_SIZE, records - at) }, (_, index) => ({
+      value: Buffer.from(JSON.stringify(click(at + index))),
     }));
     await producer.sendMany('clicks', batch);
   }
@@ -59,7 +59,7 @@ function click(n: number): object {
     n,
     at,
     page: `/books/${n % 500}`,
-    visitor: `v-${(n * 7919) % 100_003}`,
+    probe: `v-${(n * 7919) % 100_003}`,
     source: 'newsletter',
     amount: n % 90,
   };
@@ -69,14 +69,14 @@ function click(n: number): object {
 async function committed(kafka: Kafka, group: string, records: number, worker: Child): Promise<void> {
   const assign = Array.from({ length: PARTITIONS }, (_, partition) => ({ topic: 'clicks', partition }));
   await using consumer = kafka.consumer({ group, assign });
-  const end = performance.now() + LIMIT_MS;
+  const deadline = performance.now() + RUN_TIMEOUT_MS;
   while ((await consumer.committed()).reduce((sum, { offset }) => sum + Math.max(0, offset), 0) < records) {
-    if (performance.now() > end) throw new Error(`${group} did not reach the end of the topic: ${worker.tail()}`);
+    if (performance.now() > deadline) throw new Error(`${group} did not reach the end of the topic: ${worker.tail()}`);
     await delay(100);
   }
 }
 
-async function measure(worker: Worker, kafka: Kafka, records: number): Promise<Figures> {
+async function measure(worker: Worker, kafka: Kafka, records: number): Promise<WorkerMetrics> {
   const child = startChild(['taskset', '-c', LOAD_CORE, ...worker.command], { cwd: root });
   try {
     await worker.started(child);
@@ -112,51 +112,51 @@ export async function connectorBench(args: readonly string[], dataDir: string): 
   if (!(records >= 1000) || !(rounds >= 1))
     throw new UsageError('--records must be at least 1000, and --rounds at least 1');
   const only = values.only?.split(',');
-  const wants = (name: string): boolean => only === undefined || only.includes(name);
+  const isSelected = (name: string): boolean => only === undefined || only.includes(name);
   mkdirSync(dataDir, { recursive: true });
   checkDataDir(dataDir);
-  const where = machine(dataDir);
+  const host = machine(dataDir);
   const command = await installedCommand(join(root, '.cache', 'bench'));
-  const search = wants('search') ? await KillableService.start('opensearch') : undefined;
-  const found = new Map<string, Figures[]>();
+  const search = isSelected('search') ? await KillableService.start('opensearch') : undefined;
+  const found = new Map<string, WorkerMetrics[]>();
   try {
     for (let round = 1; round <= rounds; round++)
       await withDataDir(dataDir, () =>
         withServer(moldau(root), dataDir, async ({ address }) => {
           await using kafka = connect({ brokers: [address] });
           await fill(kafka, records);
-          const place = { address, command, folder: join(dataDir, 'workers'), round };
+          const setup = { address, command, directory: join(dataDir, 'workers'), round };
           const workers: Worker[] = [];
-          if (wants('files')) {
-            const archive = { folder: join(dataDir, 'archive'), 'rotate.interval.ms': COMMIT_MS };
-            workers.push(ourWorker('files', place, archive));
+          if (isSelected('files')) {
+            const archive = { directory: join(dataDir, 'archive'), 'rotate.interval.ms': COMMIT_MS };
+            workers.push(moldauWorker('files', setup, archive));
           }
-          if (wants('file-of-kafka-connect')) workers.push(await kafkaConnect(place));
+          if (isSelected('file-of-kafka-connect')) workers.push(await kafkaConnect(setup));
           if (search !== undefined) {
             const url = `http://127.0.0.1:${search.port}`;
             const index = { 'connection.url': url, 'key.ignore': true, index: `clicks-${round}` };
-            workers.push(ourWorker('search', place, index));
+            workers.push(moldauWorker('search', setup, index));
           }
           for (const worker of workers) {
             const cores = await coresInUse();
-            const figures = await measure(worker, kafka, records);
-            found.set(worker.name, [...(found.get(worker.name) ?? []), figures]);
-            say(
-              `round ${round}/${rounds}, ${worker.name}: ${line(figures).join(', ')}${cores > 0.3 ? ` (NOISY: ${cores.toFixed(1)} cores in use)` : ''}`,
+            const metrics = await measure(worker, kafka, records);
+            found.set(worker.name, [...(found.get(worker.name) ?? []), metrics]);
+            log(
+              `round ${round}/${rounds}, ${worker.name}: ${line(metrics).join(', ')}${cores > 0.3 ? ` (NOISY: ${cores.toFixed(1)} cores in use)` : ''}`,
             );
           }
         }),
       );
   } finally {
-    await search?.end();
+    await search?.stop();
   }
-  return write(found, records, rounds, where, resolve(values.out ?? join(root, 'bench', 'results')));
+  return write(found, records, rounds, host, resolve(values.out ?? join(root, 'bench', 'results')));
 }
 
 const COLUMNS = ['records/s', 'CPU s per million', 'peak memory, MB', 'startup, ms'];
 
-function line(figures: Figures): readonly string[] {
-  const { recordsPerSecond, cpuPerMillion, peakMegabytes, startMs } = figures;
+function line(metrics: WorkerMetrics): readonly string[] {
+  const { recordsPerSecond, cpuPerMillion, peakMegabytes, startMs } = metrics;
   return [
     Math.round(recordsPerSecond).toLocaleString('en'),
     cpuPerMillion.toFixed(1),
@@ -166,19 +166,19 @@ function line(figures: Figures): readonly string[] {
 }
 
 function write(
-  found: ReadonlyMap<string, readonly Figures[]>,
+  found: ReadonlyMap<string, readonly WorkerMetrics[]>,
   records: number,
   rounds: number,
   { cores, cpu, memoryGb, node }: Machine,
   out: string,
 ): string {
   const rows = [...found].map(([name, all]) => {
-    const middle = (of: keyof Figures): number => median(all.map((figures) => figures[of]));
+    const medianFor = (key: keyof WorkerMetrics): number => median(all.map((metrics) => metrics[key]));
     const medians = {
-      startMs: middle('startMs'),
-      recordsPerSecond: middle('recordsPerSecond'),
-      cpuPerMillion: middle('cpuPerMillion'),
-      peakMegabytes: middle('peakMegabytes'),
+      startMs: medianFor('startMs'),
+      recordsPerSecond: medianFor('recordsPerSecond'),
+      cpuPerMillion: medianFor('cpuPerMillion'),
+      peakMegabytes: medianFor('peakMegabytes'),
     };
     return `| ${[name, ...line(medians)].join(' | ')} |`;
   });

@@ -2,8 +2,8 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { ConnectRest } from '../../test/connect/connect-rest.ts';
-import { workerFile } from '../../test/connect/worker.ts';
+import { ConnectRestClient } from '../../test/connect/connect-rest.ts';
+import { writeWorkerProperties } from '../../test/connect/worker.ts';
 import { JavaPrograms } from '../../test/crash/java-programs.ts';
 import type { Child } from '../child.ts';
 import { freePort } from '../free-port.ts';
@@ -20,15 +20,15 @@ export interface Worker {
   readonly begin: () => Promise<void>;
 }
 
-export interface WorkerPlace {
+export interface WorkerSetup {
   readonly address: string;
   /** Path of the installed `moldau` command. */
   readonly command: string;
-  readonly folder: string;
+  readonly directory: string;
   readonly round: number;
 }
 
-const LIMIT_MS = 120_000;
+const START_TIMEOUT_MS = 120_000;
 /** The commit interval of both workers. */
 export const COMMIT_MS = 1000;
 /** The JVM options of Kafka's own start script. */
@@ -43,15 +43,15 @@ const KAFKA_JVM = [
 ];
 
 /** `moldau connect run` with one connector. */
-export function ourWorker(kind: string, place: WorkerPlace, settings: object): Worker {
-  const name = `${kind}-${place.round}`;
-  const file = join(place.folder, `${name}.json`);
-  mkdirSync(place.folder, { recursive: true });
+export function moldauWorker(kind: string, setup: WorkerSetup, config: object): Worker {
+  const name = `${kind}-${setup.round}`;
+  const file = join(setup.directory, `${name}.json`);
+  mkdirSync(setup.directory, { recursive: true });
   const common = { 'connector.class': kind, topics: 'clicks', 'offset.flush.interval.ms': COMMIT_MS };
-  writeFileSync(file, JSON.stringify({ connectors: { [name]: { ...common, ...settings } } }));
+  writeFileSync(file, JSON.stringify({ connectors: { [name]: { ...common, ...config } } }));
   return {
     name: `Moldau, ${kind}`,
-    command: [process.execPath, place.command, 'connect', 'run', file, '--brokers', place.address],
+    command: [process.execPath, setup.command, 'connect', 'run', file, '--brokers', setup.address],
     group: `connect-${name}`,
     started: (child) => until(() => child.tail().includes('Running'), child),
     begin: () => Promise.resolve(),
@@ -59,19 +59,19 @@ export function ourWorker(kind: string, place: WorkerPlace, settings: object): W
 }
 
 /** Kafka Connect's worker with FileStreamSink. */
-export async function kafkaConnect({ address, folder, round }: WorkerPlace): Promise<Worker> {
+export async function kafkaConnect({ address, directory, round }: WorkerSetup): Promise<Worker> {
   const programs = await JavaPrograms.install(
     'java-connect',
     join(import.meta.dirname, '..', '..', 'test', 'connect'),
   );
   const port = await freePort();
-  const rest = new ConnectRest(port);
-  const own = join(folder, `kafka-${round}`);
-  const file = workerFile({ bootstrap: address, group: 'workers', port, folder: own, exactlyOnce: false });
+  const rest = new ConnectRestClient(port);
+  const workerDirectory = join(directory, `kafka-${round}`);
+  const file = writeWorkerProperties({ bootstrap: address, group: 'workers', port, directory: workerDirectory, exactlyOnce: false });
   const config = {
     'connector.class': 'org.apache.kafka.connect.file.FileStreamSinkConnector',
     topics: 'clicks',
-    file: join(own, 'sink.txt'),
+    file: join(workerDirectory, 'sink.txt'),
     'tasks.max': '1',
   };
   return {
@@ -86,16 +86,16 @@ export async function kafkaConnect({ address, folder, round }: WorkerPlace): Pro
     group: 'connect-file',
     started: () =>
       rest
-        .patiently('the worker', LIMIT_MS, async () => ({ value: await rest.call('GET', '/connectors') }))
+        .retry('the worker', START_TIMEOUT_MS, async () => ({ value: await rest.call('GET', '/connectors') }))
         .then(() => {}),
-    begin: async () => void (await rest.insist('PUT', '/connectors/file/config', config, LIMIT_MS)),
+    begin: async () => void (await rest.callWithRetry('PUT', '/connectors/file/config', config, START_TIMEOUT_MS)),
   };
 }
 
 async function until(done: () => boolean, child: Child): Promise<void> {
-  const end = performance.now() + LIMIT_MS;
+  const deadline = performance.now() + START_TIMEOUT_MS;
   while (!done()) {
-    if (performance.now() > end) throw new Error(`the worker did not start: ${child.tail()}`);
+    if (performance.now() > deadline) throw new Error(`the worker did not start: ${child.tail()}`);
     await delay(5);
   }
 }

@@ -8,17 +8,17 @@ import type { MemberLine } from './lines.ts';
 
 const [brokers = '', group = '', topic = '', members = '1', at = '0'] = process.argv.slice(2);
 /** The shortest pause to report: twice the interval between a partition's records. */
-const TOLD_PAUSE_MS = 100;
+const MIN_REPORTED_PAUSE_MS = 100;
 
-const say = (line: MemberLine): void => void process.stdout.write(`${JSON.stringify(line)}\n`);
+const print = (line: MemberLine): void => void process.stdout.write(`${JSON.stringify(line)}\n`);
 
-async function take(number: number): Promise<void> {
-  const reads = new Map<number, number>();
-  const changed = (): void =>
-    say({ member: `${process.pid}-${number}`, at: Date.now(), partitions: [...reads.keys()] });
-  const gone = (partitions: readonly { readonly partition: number }[]): void => {
-    for (const { partition } of partitions) reads.delete(partition);
-    changed();
+async function runMember(number: number): Promise<void> {
+  const lastRecordAt = new Map<number, number>();
+  const reportAssignment = (): void =>
+    print({ member: `${process.pid}-${number}`, at: Date.now(), partitions: [...lastRecordAt.keys()] });
+  const onRemoved = (partitions: readonly { readonly partition: number }[]): void => {
+    for (const { partition } of partitions) lastRecordAt.delete(partition);
+    reportAssignment();
   };
   const consumer = kafka.consumer({
     group,
@@ -26,18 +26,18 @@ async function take(number: number): Promise<void> {
     protocol: 'consumer',
     onRebalance: {
       assigned(partitions) {
-        for (const { partition } of partitions) reads.set(partition, Infinity);
-        changed();
+        for (const { partition } of partitions) lastRecordAt.set(partition, Infinity);
+        reportAssignment();
       },
-      revoked: gone,
-      lost: gone,
+      revoked: onRemoved,
+      lost: onRemoved,
     },
   });
   for await (const { partition } of consumer) {
     const now = Date.now();
-    const pauseMs = now - (reads.get(partition) ?? Infinity);
-    if (pauseMs >= TOLD_PAUSE_MS) say({ partition, at: now, pauseMs });
-    if (reads.has(partition)) reads.set(partition, now);
+    const pauseMs = now - (lastRecordAt.get(partition) ?? Infinity);
+    if (pauseMs >= MIN_REPORTED_PAUSE_MS) print({ partition, at: now, pauseMs });
+    if (lastRecordAt.has(partition)) lastRecordAt.set(partition, now);
   }
 }
 
@@ -45,4 +45,4 @@ const kafka = connect({ brokers: [brokers], clientId: 'bench-members' });
 process.once('SIGTERM', () => void kafka.close().then(() => process.exit(0)));
 await kafka.admin.cluster.describe();
 await pause(Math.max(0, Number(at) - Date.now()));
-await Promise.all(Array.from({ length: Number(members) }, (_, number) => take(number)));
+await Promise.all(Array.from({ length: Number(members) }, (_, number) => runMember(number)));

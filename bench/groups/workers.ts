@@ -11,31 +11,31 @@ const kafka = connect({ brokers: [brokers], clientId: 'bench-workers' });
 const consumers = Array.from({ length: Number(workers) }, () =>
   kafka.shareConsumer({ group, topics: [topic], maxRecords: 10 }),
 );
-const wanted = jobs.split(',').map(Number);
-let waits: number[] = [];
+const jobCounts = jobs.split(',').map(Number);
+let latencies: number[] = [];
 let begin = 0;
 
-function done(sentAt: number): void {
+function onJob(sentAt: number): void {
   const now = Date.now();
-  if (waits.length === 0) begin = now;
-  waits.push(now - sentAt);
-  if (waits.length < (wanted[0] ?? Infinity)) return;
-  wanted.shift();
-  waits.sort((one, other) => one - other);
-  const at = (part: number): number => waits[Math.floor((waits.length - 1) * part)] ?? 0;
+  if (latencies.length === 0) begin = now;
+  latencies.push(now - sentAt);
+  if (latencies.length < (jobCounts[0] ?? Infinity)) return;
+  jobCounts.shift();
+  latencies.sort((one, other) => one - other);
+  const at = (quantile: number): number => latencies[Math.floor((latencies.length - 1) * quantile)] ?? 0;
   const result: JobsDone = {
-    jobs: waits.length,
+    jobs: latencies.length,
     seconds: Math.max(1, now - begin) / 1000,
     p50: at(0.5),
     p99: at(0.99),
   };
   process.stdout.write(`${JSON.stringify(result)}\n`);
-  waits = [];
+  latencies = [];
 }
 
 for (const consumer of consumers)
   void (async () => {
-    for await (const job of consumer) if (job.deliveryCount === 1) done(job.timestamp);
+    for await (const job of consumer) if (job.deliveryCount === 1) onJob(job.timestamp);
   })();
 while (consumers.some(({ assignment }) => assignment.length === 0)) await pause(50);
 process.stdout.write(`${JOINED}\n`);

@@ -21,7 +21,7 @@ const MB = 1024 * 1024;
 /** Batches are reused after this many bytes, long after the log has released them. */
 const RING_BYTES = 160 * MB;
 /** Bytes appended per event loop iteration, about what a busy broker reads in one poll. */
-const APPENDED_PER_TURN_BYTES = 1 * MB;
+const BYTES_PER_ITERATION = 1 * MB;
 
 const { values } = parseArgs({
   options: {
@@ -62,7 +62,7 @@ class Counter implements LogObserver {
     return Infinity;
   }
 
-  lastOfProducer(): undefined {}
+  lastRecordForProducer(): undefined {}
 
   startMoved(): void {}
   takeSnapshot(): undefined {}
@@ -107,15 +107,15 @@ function diskBytes(): number {
 
 async function run(batchBytes: number, partitions: number): Promise<string> {
   rmSync(values.folder, { recursive: true, force: true });
-  const settings: Record<string, unknown> = { durability: values.durability };
-  for (const setting of values.set)
-    settings[setting.slice(0, setting.indexOf('='))] = Number(setting.slice(setting.indexOf('=') + 1));
+  const overrides: Record<string, unknown> = { durability: values.durability };
+  for (const override of values.set)
+    overrides[override.slice(0, override.indexOf('='))] = Number(override.slice(override.indexOf('=') + 1));
   const clock = new NodeClock();
   const store = await openLocalLogStore({
     disk: new NodeDisk(),
     clock,
-    folder: values.folder,
-    settings,
+    directory: values.folder,
+    config: overrides,
     onFatal: (reason) => {
       throw reason;
     },
@@ -136,19 +136,19 @@ async function run(batchBytes: number, partitions: number): Promise<string> {
   let next = 0;
   let peak = 0;
   while (appended < total) {
-    for (let bytes = 0; bytes < APPENDED_PER_TURN_BYTES && !store.pressure; bytes += batchBytes) {
+    for (let bytes = 0; bytes < BYTES_PER_ITERATION && !store.pressure; bytes += batchBytes) {
       const log = logs[next % partitions]!;
       const batch = batches[next++ % batches.length]!;
       const baseOffset = log.endOffset;
       setBatchBaseOffset(batch, 0, baseOffset);
-      const one: AppendedBatch = {
+      const appendedBatch: AppendedBatch = {
         bytes: batch,
         baseOffset,
         lastOffset: baseOffset + 15,
         leaderEpoch: 0,
         maxTimestamp: 1,
       };
-      log.append([one]);
+      log.append([appendedBatch]);
       appended += batchBytes;
     }
     await new Promise<void>((resolve) => {

@@ -4,17 +4,17 @@
 // that is computed anyway. The batches have up to 1 MB each and together exceed the CPU caches. The two
 // variants alternate, so that machine load affects both equally.
 import { batchComputedCrc, RECORD_BATCH_OVERHEAD } from '@moldau/protocol/records/batch-header.ts';
-import { RecordWalk, type RecordRules } from '@moldau/protocol/records/record-walk.ts';
+import { RecordValidator, type RecordRules } from '@moldau/protocol/records/record-walk.ts';
 import { buildBatch } from '@moldau/protocol/records/record-writer.ts';
 
 const BATCH_BYTES = 1_000_000;
 const BATCHES = 64;
 const ROUNDS = 15;
 
-const RULES: RecordRules = { needsKey: false, oldest: -Infinity, newest: Infinity, refuse: () => {} };
+const RULES: RecordRules = { requiresKey: false, minAllowedTimestamp: -Infinity, maxAllowedTimestamp: Infinity, onViolation: () => {} };
 
 function walk(batch: Uint8Array): void {
-  const records = new RecordWalk(batch, 0, RULES);
+  const records = new RecordValidator(batch, 0, RULES);
   records.push(batch, RECORD_BATCH_OVERHEAD, batch.length);
   records.finish();
 }
@@ -36,21 +36,21 @@ for (const recordBytes of [10, 100, 1000, 10_000]) {
       headers: Array.from({ length: headers }, () => ({ key: 'trace', value: Buffer.alloc(16) })),
     };
     const length = Math.floor(BATCH_BYTES / (recordBytes + 60 * headers + 8));
-    const one = buildBatch({ records: Array.from({ length }, () => record) });
-    const batches = Array.from({ length: BATCHES }, () => Buffer.from(one));
-    const bytes = one.length * BATCHES;
+    const template = buildBatch({ records: Array.from({ length }, () => record) });
+    const batches = Array.from({ length: BATCHES }, () => Buffer.from(template));
+    const bytes = template.length * BATCHES;
     const crc: number[] = [];
     const both: number[] = [];
     for (let round = 0; round < ROUNDS; round++) {
-      let begun = cpuMs();
+      let startedAt = cpuMs();
       for (const batch of batches) batchComputedCrc(batch, 0);
-      crc.push(cpuMs() - begun);
-      begun = cpuMs();
+      crc.push(cpuMs() - startedAt);
+      startedAt = cpuMs();
       for (const batch of batches) {
         batchComputedCrc(batch, 0);
         walk(batch);
       }
-      both.push(cpuMs() - begun);
+      both.push(cpuMs() - startedAt);
     }
     const perGb = (ms: number): string => ((ms * 1e9) / bytes).toFixed(0).padStart(5);
     console.log(

@@ -10,31 +10,31 @@ export interface Burst {
 }
 
 /** Mimics the default requests of the Java producer. */
-const AS_JAVA = ['batch.size=16384', 'max.in.flight=5'];
+const JAVA_PRODUCER_CONFIGS = ['batch.size=16384', 'max.in.flight=5'];
 /** Number of discarded bursts. The consume bursts read the records that these wrote. */
 export const WARMUP_BURSTS = 4;
 
 const SHAPES = [
-  { what: '1 KB, batches of 1 MB', bytes: 1_024, records: 100_000, settings: [] },
-  { what: '100 B, batches of 16 KB', bytes: 100, records: 200_000, settings: AS_JAVA },
-  { what: '1 KB, batches of 16 KB', bytes: 1_024, records: 20_000, settings: AS_JAVA },
-  { what: '10 KB, batches of 16 KB', bytes: 10_240, records: 2_000, settings: AS_JAVA },
+  { title: '1 KB, batches of 1 MB', bytes: 1_024, records: 100_000, configs: [] },
+  { title: '100 B, batches of 16 KB', bytes: 100, records: 200_000, configs: JAVA_PRODUCER_CONFIGS },
+  { title: '1 KB, batches of 16 KB', bytes: 1_024, records: 20_000, configs: JAVA_PRODUCER_CONFIGS },
+  { title: '10 KB, batches of 16 KB', bytes: 10_240, records: 2_000, configs: JAVA_PRODUCER_CONFIGS },
 ];
 const PACE = { perSecond: 1_000, recordSize: 1_024, warmupSeconds: 0, seconds: 1 };
 
 export const BURSTS: readonly Burst[] = [
-  ...SHAPES.flatMap(({ what, bytes, records, settings }, index): Burst[] => {
+  ...SHAPES.flatMap(({ title, bytes, records, configs }, index): Burst[] => {
     const topic = `shape-${index}`;
     const metric = 'recordsPerSecond';
     return [
       {
-        row: `${what}: produce`,
+        row: `${title}: produce`,
         topic,
         metric,
-        run: (load, address) => load.produce(address, topic, bytes, records, settings),
+        run: (load, address) => load.produce(address, topic, bytes, records, configs),
       },
       {
-        row: `${what}: consume`,
+        row: `${title}: consume`,
         topic,
         metric,
         run: (load, address) => load.consume(address, topic, WARMUP_BURSTS * records),

@@ -26,7 +26,7 @@ export const PAIRED_USAGE = `npm run bench -- paired --before DIR [--rounds 3] [
 
 const root = resolve(import.meta.dirname, '..', '..');
 const SYNC_TIMEOUT_MS = 120_000;
-const PAIRS_A_ROUND = 12;
+const PAIRS_PER_ROUND = 12;
 
 interface Both<T> {
   readonly now: T;
@@ -51,7 +51,7 @@ export async function pairedBench(args: readonly string[], dataDir: string): Pro
         withServer(moldau(resolve(checkout)), join(dataDir, 'before'), async (before) => {
           for (const server of [now, before]) await createTopics(server);
           for (const [burst, pairs] of found)
-            pairs.push(...(await inTurn(burst, load, { now, before }, round)));
+            pairs.push(...(await runPairs(burst, load, { now, before }, round)));
         }),
       ),
     );
@@ -69,13 +69,13 @@ async function createTopics({ address }: Server): Promise<void> {
     await kafka.admin.topics.create({ topic, partitions: 1 });
 }
 
-async function inTurn(
+async function runPairs(
   burst: Burst,
   load: LibrdkafkaLoad,
   { now, before }: Both<Server>,
   round: number,
 ): Promise<Both<Measured>[]> {
-  const on = async (server: Server): Promise<Measured> => {
+  const measure = async (server: Server): Promise<Measured> => {
     // Flush the previous burst's data, so that it is not written during this one.
     await run(['sync'], { timeoutMs: SYNC_TIMEOUT_MS });
     const pids = server.pids();
@@ -84,9 +84,9 @@ async function inTurn(
     return { value, cpu: threadSeconds(pids) - used };
   };
   const pairs: Both<Measured>[] = [];
-  while (pairs.length < WARMUP_BURSTS + PAIRS_A_ROUND) {
-    if ((pairs.length + round) % 2 === 0) pairs.push({ now: await on(now), before: await on(before) });
-    else pairs.push({ before: await on(before), now: await on(now) });
+  while (pairs.length < WARMUP_BURSTS + PAIRS_PER_ROUND) {
+    if ((pairs.length + round) % 2 === 0) pairs.push({ now: await measure(now), before: await measure(before) });
+    else pairs.push({ before: await measure(before), now: await measure(now) });
   }
   return pairs.slice(WARMUP_BURSTS);
 }
@@ -96,15 +96,15 @@ function page(name: string, rounds: number, found: ReadonlyMap<Burst, readonly B
     const { title, unit, digits } = METRICS[metric];
     const value = (side: keyof Both<unknown>) =>
       number(median(pairs.map((pair) => pair[side].value)), digits);
-    const ratio = (of: keyof Measured) => {
-      const all = pairedRatio(pairs.map(({ now, before }) => now[of] / before[of]));
-      return `${number(all.median, 2)} (${number(all.least, 2)} to ${number(all.most, 2)})`;
+    const ratio = (key: keyof Measured) => {
+      const all = pairedRatio(pairs.map(({ now, before }) => now[key] / before[key]));
+      return `${number(all.median, 2)} (${number(all.lower, 2)} to ${number(all.upper, 2)})`;
     };
     return `| ${row} | ${title}, ${unit} | ${value('now')} | ${value('before')} | ${ratio('value')} | ${ratio('cpu')} |`;
   });
   return `# ${name}
 
-${rounds * PAIRS_A_ROUND} pairs of bursts per row, over ${rounds} starts of both brokers. Ratios are medians of the pairs, with their 95% confidence interval.
+${rounds * PAIRS_PER_ROUND} pairs of bursts per row, over ${rounds} starts of both brokers. Ratios are medians of the pairs, with their 95% confidence interval.
 
 | workload | metric | now | before | now / before | server CPU, now / before |
 |---|---|---:|---:|---:|---:|

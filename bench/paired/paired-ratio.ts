@@ -4,17 +4,17 @@ import { median } from '../measurement.ts';
 
 export interface PairedRatio {
   readonly median: number;
-  readonly least: number;
-  readonly most: number;
+  readonly lower: number;
+  readonly upper: number;
 }
 
 /** The z-score for a two-sided 95% interval. */
-const DEVIATIONS = 1.96;
+const Z_95 = 1.96;
 
 export function pairedRatio(ratios: readonly number[]): PairedRatio {
   const sorted = ratios.toSorted((one, other) => one - other);
   const { length } = sorted;
   // The number of values below the true median follows a binomial distribution.
-  const outside = Math.max(0, Math.round((length - DEVIATIONS * Math.sqrt(length)) / 2) - 1);
-  return { median: median(sorted), least: sorted[outside]!, most: sorted[length - 1 - outside]! };
+  const outside = Math.max(0, Math.round((length - Z_95 * Math.sqrt(length)) / 2) - 1);
+  return { median: median(sorted), lower: sorted[outside]!, upper: sorted[length - 1 - outside]! };
 }

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { test } from 'node:test';
-import type { PageNews } from './page-news.ts';
+import type { DashboardUpdate } from './page-news.ts';
 import type { ShopEvent } from './shop-event.ts';
 
 void test('a purchase reaches the dashboard, after posts that are not shop events', async () => {
@@ -15,7 +15,7 @@ void test('a purchase reaches the dashboard, after posts that are not shop event
   const program = [join(import.meta.dirname, 'main.ts'), '--port', '0', '--visitors', '0', '--data', data];
   const shop = spawn(process.execPath, program, { stdio: ['ignore', 'pipe', 'inherit'] });
   try {
-    const page = await addressOf(shop.stdout);
+    const page = await readDashboardUrl(shop.stdout);
     const { collector } = (await (await fetch(`${page}/offer`)).json()) as { collector: string };
     const event: ShopEvent = {
       step: 'pay',
@@ -32,9 +32,9 @@ void test('a purchase reaches the dashboard, after posts that are not shop event
       JSON.stringify({ ...event, amount: 1e308 }),
     ])
       assert.equal((await fetch(collector, { method: 'POST', body })).status, 204, body);
-    const answer = await fetch(collector, { method: 'POST', body: JSON.stringify(event) });
-    assert.equal(answer.status, 204);
-    assert.deepEqual(await firstSellers(page), [{ product: 'cup', sold: 1, money: 18_000 }]);
+    const response = await fetch(collector, { method: 'POST', body: JSON.stringify(event) });
+    assert.equal(response.status, 204);
+    assert.deepEqual(await waitForSellers(page), [{ product: 'cup', sold: 1, money: 18_000 }]);
   } finally {
     shop.kill('SIGTERM');
     await once(shop, 'exit');
@@ -42,7 +42,7 @@ void test('a purchase reaches the dashboard, after posts that are not shop event
   }
 });
 
-async function addressOf(output: NodeJS.ReadableStream): Promise<string> {
+async function readDashboardUrl(output: NodeJS.ReadableStream): Promise<string> {
   for await (const line of createInterface({ input: output })) {
     const found = /Dashboard: +(http\S+)/.exec(line)?.[1];
     if (found !== undefined) return found;
@@ -51,14 +51,14 @@ async function addressOf(output: NodeJS.ReadableStream): Promise<string> {
 }
 
 /** Resolves with the first non-empty list of best sellers. */
-async function firstSellers(page: string): Promise<PageNews['view']['sellers']> {
+async function waitForSellers(page: string): Promise<DashboardUpdate['view']['sellers']> {
   const { body } = await fetch(`${page}/updates`);
   let text = '';
   for await (const chunk of body!.pipeThrough(new TextDecoderStream())) {
     text += chunk;
-    const whole = text.split('\n\n').slice(0, -1);
-    for (const news of whole.filter((each) => each.startsWith('data: '))) {
-      const { sellers } = (JSON.parse(news.slice(6)) as PageNews).view;
+    const completeEvents = text.split('\n\n').slice(0, -1);
+    for (const update of completeEvents.filter((each) => each.startsWith('data: '))) {
+      const { sellers } = (JSON.parse(update.slice(6)) as DashboardUpdate).view;
       if (sellers.length > 0) return sellers;
     }
   }

@@ -13,11 +13,11 @@ import { parseArgs } from 'node:util';
 import { bytes, connect, json, type Kafka, nullable, string, topic } from '@moldau/client';
 import { runConnectors, type RunningConnectors } from '@moldau/connect';
 import { startBroker } from './own-broker.ts';
-import type { PageNews } from './page-news.ts';
+import type { DashboardUpdate } from './page-news.ts';
 import { PageServer } from './page-server.ts';
-import { askSearch } from './search-numbers.ts';
+import { querySearchEngine } from './search-numbers.ts';
 import { parseEvent, PRICES, type ShopEvent } from './shop-event.ts';
-import { MINUTES, ShopNumbers } from './shop-numbers.ts';
+import { MINUTES, ShopStats } from './shop-numbers.ts';
 import { visit, visitorsAt } from './traffic.ts';
 
 const { values } = parseArgs({
@@ -34,47 +34,47 @@ const { values } = parseArgs({
 const PARTITIONS = 3;
 const MINUTE_MS = 60_000;
 /** Interval between dashboard updates. */
-const NEWS_MS = 250;
-const say = (line: string): void => void process.stdout.write(`${line}\n`);
+const UPDATE_INTERVAL_MS = 250;
+const print = (line: string): void => void process.stdout.write(`${line}\n`);
 const clicks = topic('clicks', { key: string(), value: json<ShopEvent>() });
 /** Anyone can post to the collector, so the reader must accept any key and value, and validate them itself. */
 const rawClicks = topic('clicks', { key: nullable(bytes()), value: nullable(bytes()) });
 
-const own = values.brokers === undefined ? await startBroker(join(values.data, 'broker')) : undefined;
-const kafka = connect({ brokers: values.brokers?.split(',') ?? [own!.address] });
-const there = (await kafka.admin.topics.list()).some(({ name }) => name === 'clicks');
-if (!there) {
+const localBroker = values.brokers === undefined ? await startBroker(join(values.data, 'broker')) : undefined;
+const kafka = connect({ brokers: values.brokers?.split(',') ?? [localBroker!.address] });
+const topicExists = (await kafka.admin.topics.list()).some(({ name }) => name === 'clicks');
+if (!topicExists) {
   await kafka.admin.topics.create({ topic: 'clicks', partitions: PARTITIONS });
-  await pastVisitors(kafka);
+  await produceHistory(kafka);
 }
 const connectors = await runConnectors({
   kafka,
-  connectors: connectorSettings(),
-  tell: ({ connector, message }) => say(`${connector}: ${message}`),
+  connectors: connectorConfigs(),
+  log: ({ connector, message }) => print(`${connector}: ${message}`),
 });
 const collector = connectors.status.find(({ name }) => name === 'collect')!.address!;
 const pages = new PageServer({ collector, prices: PRICES });
 pages.server.listen(Number(values.port), '127.0.0.1');
 await once(pages.server, 'listening');
 const site = `http://localhost:${(pages.server.address() as AddressInfo).port}`;
-say(`\nDashboard:  ${site}\nShop:       ${site}/shop`);
-say(`Archive:    ${values.hdfs ?? join(values.data, 'archive')}\n\nPress Ctrl-C to stop.`);
+print(`\nDashboard:  ${site}\nShop:       ${site}/shop`);
+print(`Archive:    ${values.hdfs ?? join(values.data, 'archive')}\n\nPress Ctrl-C to stop.`);
 
-const numbers = new ShopNumbers();
+const stats = new ShopStats();
 const reader = kafka.consumer({
   assign: Array.from({ length: PARTITIONS }, (_, partition) => ({ topic: rawClicks, partition })),
   from: { time: Date.now() - MINUTES * MINUTE_MS },
 });
-if (values.search === undefined) void count();
+if (values.search === undefined) void countClicks();
 /** The latest view sent to the dashboard. */
-let last: PageNews['view'] | undefined;
+let latestView: DashboardUpdate['view'] | undefined;
 const visitors = setInterval(sendVisitors, 1000);
-void keepTelling();
+void publishUpdates();
 
-process.once('SIGINT', () => void end());
-process.once('SIGTERM', () => void end());
+process.once('SIGINT', () => void shutDown());
+process.once('SIGTERM', () => void shutDown());
 
-function connectorSettings(): Record<string, Record<string, unknown>> {
+function connectorConfigs(): Record<string, Record<string, unknown>> {
   const archive = {
     topics: 'clicks',
     'partitioner.class': 'hourly',
@@ -91,7 +91,7 @@ function connectorSettings(): Record<string, Record<string, unknown>> {
     },
     archive:
       values.hdfs === undefined
-        ? { ...archive, 'connector.class': 'files', folder: join(values.data, 'archive') }
+        ? { ...archive, 'connector.class': 'files', directory: join(values.data, 'archive') }
         : {
             ...archive,
             'connector.class': 'hdfs',
@@ -118,48 +118,48 @@ function connectorSettings(): Record<string, Record<string, unknown>> {
   };
 }
 
-async function count(): Promise<void> {
-  for await (const { value } of reader) numbers.add(parseEvent(value), Date.now());
+async function countClicks(): Promise<void> {
+  for await (const { value } of reader) stats.add(parseEvent(value), Date.now());
 }
 
 /** Sends updates sequentially, so that queries do not pile up on a slow search engine. */
-async function keepTelling(): Promise<void> {
+async function publishUpdates(): Promise<void> {
   for (;;) {
-    await tellNews(connectors);
-    await delay(NEWS_MS, undefined, { ref: false });
+    await publishUpdate(connectors);
+    await delay(UPDATE_INTERVAL_MS, undefined, { ref: false });
   }
 }
 
-async function tellNews({ status }: RunningConnectors): Promise<void> {
-  let away = false;
-  if (values.search === undefined) last = numbers.view(Date.now());
+async function publishUpdate({ status }: RunningConnectors): Promise<void> {
+  let stale = false;
+  if (values.search === undefined) latestView = stats.view(Date.now());
   else
-    await askSearch(values.search, Date.now()).then(
-      (view) => (last = view),
-      () => (away = true),
+    await querySearchEngine(values.search, Date.now()).then(
+      (view) => (latestView = view),
+      () => (stale = true),
     );
-  if (last === undefined) return;
-  const ways = status.flatMap(({ name, lag, state }) =>
-    name === 'collect' ? [] : [{ name: name as 'index' | 'archive', lag, waits: state !== 'running' }],
+  if (latestView === undefined) return;
+  const destinations = status.flatMap(({ name, lag, state }) =>
+    name === 'collect' ? [] : [{ name: name as 'index' | 'archive', lag, retrying: state !== 'running' }],
   );
-  const page = { name: 'page', lag: 0, waits: false } as const;
+  const page = { name: 'page', lag: 0, retrying: false } as const;
   const stored = status.find(({ name }) => name === 'collect')!.records;
-  const news: PageNews = {
-    view: last,
+  const update: DashboardUpdate = {
+    view: latestView,
     stored,
-    ways: values.search === undefined ? [page, ...ways] : ways,
-    away,
+    destinations: values.search === undefined ? [page, ...destinations] : destinations,
+    stale,
   };
-  pages.tell(news);
+  pages.broadcast(update);
 }
 
 /** Produces half an hour of history, so that the dashboard has data immediately. */
-async function pastVisitors(client: Kafka): Promise<void> {
+async function produceHistory(client: Kafka): Promise<void> {
   const now = Date.now();
   const events: ShopEvent[] = [];
   for (let minute = now - MINUTES * MINUTE_MS; minute < now; minute += MINUTE_MS) {
-    const coming = visitorsAt(minute, Number(values.visitors), Math.random);
-    for (let each = 0; each < coming; each++)
+    const arrivals = visitorsAt(minute, Number(values.visitors), Math.random);
+    for (let each = 0; each < arrivals; each++)
       events.push(...visit(minute + Math.random() * MINUTE_MS, Math.random));
   }
   const past = events.filter(({ at }) => Date.parse(at) < now).sort((a, b) => (a.at < b.at ? -1 : 1));
@@ -172,9 +172,9 @@ async function pastVisitors(client: Kafka): Promise<void> {
 /** Simulates this second's visitors. Each click is posted at its own time, as a browser would post it. */
 function sendVisitors(): void {
   const now = Date.now();
-  const coming = visitorsAt(now, Number(values.visitors), Math.random) / 60;
-  const whole = Math.floor(coming) + (Math.random() < coming % 1 ? 1 : 0);
-  for (let each = 0; each < whole; each++)
+  const arrivals = visitorsAt(now, Number(values.visitors), Math.random) / 60;
+  const visitorCount = Math.floor(arrivals) + (Math.random() < arrivals % 1 ? 1 : 0);
+  for (let each = 0; each < visitorCount; each++)
     for (const event of visit(now + Math.random() * 1000, Math.random))
       setTimeout(() => void post(event), Date.parse(event.at) - now).unref();
 }
@@ -184,11 +184,11 @@ async function post(event: ShopEvent): Promise<void> {
   await fetch(collector, { method: 'POST', body: JSON.stringify(event) }).catch(() => {});
 }
 
-async function end(): Promise<void> {
+async function shutDown(): Promise<void> {
   clearInterval(visitors);
   pages.close();
   await connectors.close();
   await kafka.close();
-  await own?.close();
+  await localBroker?.close();
   process.exit();
 }

@@ -8,10 +8,10 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 
 void test('the broker exits when its parent process is killed', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'moldau-own-broker-'));
+  const directory = mkdtempSync(join(tmpdir(), 'moldau-own-broker-'));
   const program = `
     import { startBroker } from ${JSON.stringify(join(import.meta.dirname, 'local-broker.ts'))};
-    process.stdout.write((await startBroker(${JSON.stringify(folder)})).address);`;
+    process.stdout.write((await startBroker(${JSON.stringify(directory)})).address);`;
   const owner = spawn(process.execPath, ['--input-type=module', '--eval', program], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
@@ -24,5 +24,5 @@ void test('the broker exits when its parent process is killed', async () => {
   await closed;
   assert.equal(socket.bytesRead, 0);
   // The broker may still be writing while it shuts down.
-  rmSync(folder, { recursive: true, force: true, maxRetries: 10, retryDelay: 200 });
+  rmSync(directory, { recursive: true, force: true, maxRetries: 10, retryDelay: 200 });
 });

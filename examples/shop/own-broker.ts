@@ -4,30 +4,30 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 
-export interface OwnBroker {
+export interface LocalBroker {
   readonly address: string;
   close(): Promise<void>;
 }
 
-export async function startBroker(folder: string): Promise<OwnBroker> {
+export async function startBroker(directory: string): Promise<LocalBroker> {
   const program = join(import.meta.dirname, '..', '..', 'packages', 'cli', 'src', 'main.ts');
   const broker = spawn(
     process.execPath,
-    [program, 'serve', '--listen', '127.0.0.1:0', '--data', folder],
+    [program, 'serve', '--listen', '127.0.0.1:0', '--data', directory],
     // Use a separate process group, so that Ctrl-C reaches only this process and the broker outlives its
     // clients. The broker also exits when the IPC channel closes.
     { stdio: ['ignore', 'pipe', 'pipe', 'ipc'], detached: true },
   );
-  let said = '';
+  let output = '';
   const address = await new Promise<string>((resolve, reject) => {
     const read = (chunk: Buffer): void => {
-      said = (said + chunk.toString()).slice(-4000);
-      const found = /127\.0\.0\.1:[1-9]\d*/.exec(said)?.[0];
+      output = (output + chunk.toString()).slice(-4000);
+      const found = /127\.0\.0\.1:[1-9]\d*/.exec(output)?.[0];
       if (found !== undefined) resolve(found);
     };
     broker.stdout!.on('data', read);
     broker.stderr!.on('data', read);
-    broker.once('exit', () => reject(new Error(`the broker exited: ${said}`)));
+    broker.once('exit', () => reject(new Error(`the broker exited: ${output}`)));
   });
   return {
     address,

@@ -7,7 +7,7 @@ import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { transformSync } from 'esbuild';
 
-const FOLDER = join(import.meta.dirname, 'page');
+const PAGE_DIRECTORY = join(import.meta.dirname, 'page');
 const PAGES: Readonly<Record<string, readonly [file: string, type: string]>> = {
   '/': ['index.html', 'text/html'],
   '/shop': ['shop.html', 'text/html'],
@@ -19,7 +19,7 @@ const PAGES: Readonly<Record<string, readonly [file: string, type: string]>> = {
 
 export class PageServer {
   readonly server: Server;
-  readonly #readers = new Set<ServerResponse>();
+  readonly #subscribers = new Set<ServerResponse>();
 
   /** @param offer the collector URL and prices for the shop page */
   constructor(offer: object) {
@@ -34,20 +34,20 @@ export class PageServer {
       const page = Object.hasOwn(PAGES, url) ? PAGES[url] : undefined;
       if (page !== undefined) {
         const [file, type] = page;
-        const text = readFileSync(join(FOLDER, file), 'utf8');
+        const text = readFileSync(join(PAGE_DIRECTORY, file), 'utf8');
         response.setHeader('content-type', `${type}; charset=utf-8`);
         response.end(file.endsWith('.ts') ? transformSync(text, { loader: 'ts' }).code : text);
       } else if (url === '/echarts.mjs') {
         response.setHeader('content-type', 'text/javascript');
         createReadStream(charts).pipe(response);
       } else if (url === '/offer') response.end(JSON.stringify(offer));
-      else if (url === '/updates') this.#read(response);
+      else if (url === '/updates') this.#subscribe(response);
       else response.writeHead(404).end();
     });
   }
 
-  tell(news: object): void {
-    for (const reader of this.#readers) reader.write(`data: ${JSON.stringify(news)}\n\n`);
+  broadcast(update: object): void {
+    for (const subscriber of this.#subscribers) subscriber.write(`data: ${JSON.stringify(update)}\n\n`);
   }
 
   close(): void {
@@ -55,10 +55,10 @@ export class PageServer {
     this.server.closeAllConnections();
   }
 
-  #read(response: ServerResponse): void {
+  #subscribe(response: ServerResponse): void {
     response.writeHead(200, { 'content-type': 'text/event-stream', 'cache-control': 'no-store' });
     response.write('retry: 1000\n\n');
-    this.#readers.add(response);
-    response.once('close', () => this.#readers.delete(response));
+    this.#subscribers.add(response);
+    response.once('close', () => this.#subscribers.delete(response));
   }
 }

@@ -12,7 +12,7 @@ interface Bucket {
   readonly money?: { readonly value: number };
 }
 
-interface Answer {
+interface SearchResponse {
   readonly aggregations?: Readonly<
     Record<'minutes' | 'steps' | 'sources', { readonly buckets: readonly Bucket[] }>
   > & {
@@ -21,7 +21,7 @@ interface Answer {
 }
 
 /** @throws if the search engine is unreachable or returns an error */
-export async function askSearch(url: string, now: number): Promise<ShopView> {
+export async function querySearchEngine(url: string, now: number): Promise<ShopView> {
   const first = (Math.floor(now / MINUTE_MS) - MINUTES + 1) * MINUTE_MS;
   const visitors = { cardinality: { field: 'visitor.keyword' } };
   const money = { sum: { field: 'amount' } };
@@ -45,10 +45,10 @@ export async function askSearch(url: string, now: number): Promise<ShopView> {
     signal: AbortSignal.timeout(3000),
   });
   if (!response.ok) throw new Error(`the search engine responded with HTTP status ${response.status}`);
-  return viewOf((await response.json()) as Answer, first);
+  return toView((await response.json()) as SearchResponse, first);
 }
 
-function viewOf({ aggregations }: Answer, first: number): ShopView {
+function toView({ aggregations }: SearchResponse, first: number): ShopView {
   const byKey = (buckets: readonly Bucket[] = []): Map<unknown, Bucket> =>
     new Map(buckets.map((bucket) => [bucket.key, bucket]));
   const minutes = byKey(aggregations?.minutes.buckets);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SOURCES, type ShopEvent, STEPS } from './shop-event.ts';
-import { MINUTES, ShopNumbers } from './shop-numbers.ts';
+import { MINUTES, ShopStats } from './shop-numbers.ts';
 import { visit } from './traffic.ts';
 
 const NOW = Date.UTC(2026, 11, 20, 12, 0, 30);
@@ -15,15 +15,15 @@ const event = (minutesAgo: number, step: ShopEvent['step'], visitor: string, amo
 });
 
 void test('counts distinct visitors and all clicks, and evicts data older than half an hour', () => {
-  const numbers = new ShopNumbers();
-  numbers.add(event(MINUTES, 'view', 'old'), NOW);
-  numbers.add(event(5, 'view', 'a'), NOW);
-  numbers.add(event(0, 'view', 'a'), NOW);
-  numbers.add(event(0, 'view', 'b'), NOW);
-  numbers.add(event(0, 'pay', 'b', 18_000), NOW);
-  for (const strange of [null, 'text', {}, { ...event(0, 'view', 'c'), step: 'fly' }])
-    numbers.add(strange, NOW);
-  const view = numbers.view(NOW);
+  const stats = new ShopStats();
+  stats.add(event(MINUTES, 'view', 'old'), NOW);
+  stats.add(event(5, 'view', 'a'), NOW);
+  stats.add(event(0, 'view', 'a'), NOW);
+  stats.add(event(0, 'view', 'b'), NOW);
+  stats.add(event(0, 'pay', 'b', 18_000), NOW);
+  for (const invalid of [null, 'text', {}, { ...event(0, 'view', 'c'), step: 'fly' }])
+    stats.add(invalid, NOW);
+  const view = stats.view(NOW);
   assert.equal(view.minutes.length, MINUTES);
   assert.deepEqual(
     view.minutes.filter(({ clicks }) => clicks > 0).map(({ clicks, money }) => [clicks, money]),
@@ -36,15 +36,15 @@ void test('counts distinct visitors and all clicks, and evicts data older than h
   assert.deepEqual(view.sellers, [{ product: 'cup', sold: 1, money: 18_000 }]);
   assert.deepEqual(view.sources[0], { source: 'search', visitors: 2 });
   assert.equal(view.orders, 1);
-  const later = numbers.view(NOW + MINUTES * 60_000);
+  const later = stats.view(NOW + MINUTES * 60_000);
   assert.equal(later.orders, 0);
 });
 
 void test('simulated visitors go through the purchase steps in order', () => {
   let seed = 1;
-  const chance = (): number => (seed = (seed * 16_807) % 2_147_483_647) / 2_147_483_647;
+  const random = (): number => (seed = (seed * 16_807) % 2_147_483_647) / 2_147_483_647;
   for (let round = 0; round < 500; round++) {
-    const events = visit(NOW, chance);
+    const events = visit(NOW, random);
     assert.equal(events[0]!.step, 'view');
     assert.equal(new Set(events.map(({ visitor }) => visitor)).size, 1);
     for (const [at, { step, source }] of events.entries()) {

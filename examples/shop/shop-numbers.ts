@@ -33,7 +33,7 @@ interface Minute {
   readonly sold: Map<string, Sold>;
 }
 
-export class ShopNumbers {
+export class ShopStats {
   readonly #minutes = new Map<number, Minute>();
 
   /** Ignores invalid events, because anyone can post to the collector. */
@@ -54,23 +54,23 @@ export class ShopNumbers {
 
   view(now: number): ShopView {
     const current = Math.floor(now / MINUTE_MS);
-    const numbers = Array.from({ length: MINUTES }, (_, at) => current - MINUTES + 1 + at);
-    const minutes = numbers.flatMap((number) => this.#minutes.get(number) ?? []);
+    const minuteIndexes = Array.from({ length: MINUTES }, (_, at) => current - MINUTES + 1 + at);
+    const minutes = minuteIndexes.flatMap((number) => this.#minutes.get(number) ?? []);
     const all = new Map<string, Sold>();
     for (const minute of minutes) for (const [product, sold] of minute.sold) addSold(all, product, sold);
-    const visitorsOf = (step: Step): number => countAll(minutes.map(({ visitors }) => visitors[step]));
+    const countVisitors = (step: Step): number => countDistinct(minutes.map(({ visitors }) => visitors[step]));
     return {
-      minutes: numbers.map((number) => {
+      minutes: minuteIndexes.map((number) => {
         const { clicks = 0, money = 0 } = this.#minutes.get(number) ?? {};
         return { at: number * MINUTE_MS, clicks, money };
       }),
-      funnel: Object.fromEntries(STEPS.map((step) => [step, visitorsOf(step)])) as Record<Step, number>,
+      funnel: Object.fromEntries(STEPS.map((step) => [step, countVisitors(step)])) as Record<Step, number>,
       sellers: [...all]
         .map(([product, sold]) => ({ product, ...sold }))
         .sort((a, b) => b.sold - a.sold || b.money - a.money),
       sources: SOURCES.map((source) => ({
         source,
-        visitors: countAll(minutes.map(({ sources }) => sources.get(source) ?? new Set())),
+        visitors: countDistinct(minutes.map(({ sources }) => sources.get(source) ?? new Set())),
       })).sort((a, b) => b.visitors - a.visitors),
       orders: [...all.values()].reduce((sum, { sold }) => sum + sold, 0),
     };
@@ -88,8 +88,8 @@ function emptyMinute(): Minute {
 }
 
 function addSold(all: Map<string, Sold>, product: string, { sold, money }: Sold): void {
-  const there = all.get(product) ?? { sold: 0, money: 0 };
-  all.set(product, { sold: there.sold + sold, money: there.money + money });
+  const existing = all.get(product) ?? { sold: 0, money: 0 };
+  all.set(product, { sold: existing.sold + sold, money: existing.money + money });
 }
 
 function addTo<K>(sets: Map<K, Set<string>>, key: K, value: string): void {
@@ -97,7 +97,7 @@ function addTo<K>(sets: Map<K, Set<string>>, key: K, value: string): void {
   sets.set(key, set.add(value));
 }
 
-function countAll(sets: readonly ReadonlySet<string>[]): number {
+function countDistinct(sets: readonly ReadonlySet<string>[]): number {
   const all = new Set<string>();
   for (const set of sets) for (const each of set) all.add(each);
   return all.size;

@@ -11,13 +11,13 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { startBrokers, type RunningBrokers } from '@moldau/broker';
-import { brokerSettingsFrom } from '@moldau/broker/settings/broker-settings.ts';
+import { parseBrokerConfig } from '@moldau/broker/settings/broker-settings.ts';
 import { createLogger } from '@moldau/broker/telemetry/logger.ts';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { NodeDisk } from '@moldau/runtime/node/node-disk.ts';
 import { NodeNetwork } from '@moldau/runtime/node/node-network.ts';
 import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
-import { TEST_SETTINGS } from './test-settings.ts';
+import { TEST_CONFIGS } from './test-settings.ts';
 
 export interface ClusterUnderTest {
   readonly kind: 'moldau' | 'kafka';
@@ -35,31 +35,31 @@ const BROKERS = 3;
 
 /** Returns the cluster from the environment, or starts three brokers in a temporary directory. */
 export async function clusterUnderTest(): Promise<ClusterUnderTest> {
-  const named = process.env['MOLDAU_TEST_BROKERS'];
-  if (named !== undefined && named !== '') {
+  const bootstrap = process.env['MOLDAU_TEST_BROKERS'];
+  if (bootstrap !== undefined && bootstrap !== '') {
     const kind = process.env['MOLDAU_TEST_KIND'] ?? 'moldau';
     if (kind !== 'moldau' && kind !== 'kafka')
       throw new Error(`MOLDAU_TEST_KIND must be moldau or kafka, not ${kind}`);
-    return cluster(kind, named.split(','), async () => {});
+    return createClusterUnderTest(kind, bootstrap.split(','), async () => {});
   }
-  const folder = await mkdtemp(join(tmpdir(), 'moldau-client-test-'));
+  const directory = await mkdtemp(join(tmpdir(), 'moldau-client-test-'));
   let running: RunningBrokers;
   try {
-    running = await startOwn(folder);
+    running = await startInProcessBrokers(directory);
   } catch (error) {
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
     throw error;
   }
   const brokers = running.addresses.map(({ host, port }) => `${host}:${port}`);
-  return cluster('moldau', brokers, async () => {
+  return createClusterUnderTest('moldau', brokers, async () => {
     await running.stop();
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
   });
 }
 
-function startOwn(folder: string): Promise<RunningBrokers> {
-  const { settings, problems } = brokerSettingsFrom('', TEST_SETTINGS);
-  if (problems.length > 0) throw new Error(problems.join('; '));
+function startInProcessBrokers(directory: string): Promise<RunningBrokers> {
+  const { config, errors } = parseBrokerConfig('', TEST_CONFIGS);
+  if (errors.length > 0) throw new Error(errors.join('; '));
   const clock = new NodeClock();
   return startBrokers({
     runtime: {
@@ -68,12 +68,12 @@ function startOwn(folder: string): Promise<RunningBrokers> {
       disk: new NodeDisk(),
       network: new NodeNetwork(),
     },
-    folder,
+    dir: directory,
     listen: { host: '127.0.0.1', port: 0 },
     brokers: BROKERS,
     // This suite tests the client. test/crash covers durability.
     durability: 'os',
-    settings,
+    config,
     logger: createLogger('error', false, clock),
     onFatal(reason) {
       throw reason;
@@ -81,7 +81,7 @@ function startOwn(folder: string): Promise<RunningBrokers> {
   });
 }
 
-function cluster(kind: 'moldau' | 'kafka', brokers: string[], stop: () => Promise<void>): ClusterUnderTest {
+function createClusterUnderTest(kind: 'moldau' | 'kafka', brokers: string[], stop: () => Promise<void>): ClusterUnderTest {
   const run = `${Date.now().toString(36)}-${process.pid.toString(36)}`;
   let names = 0;
   let stopped: Promise<void> | undefined;

@@ -11,7 +11,7 @@ import { installKafka } from '../interop/java/tools.ts';
 import { installRelease } from './kafka-versions/install-release.ts';
 import type { KafkaRelease } from './kafka-versions/release.ts';
 import { ZookeeperKafka } from './kafka-versions/zookeeper-kafka.ts';
-import { KAFKA_TEST_SETTINGS, TEST_SETTINGS } from './test-settings.ts';
+import { KAFKA_TEST_CONFIGS, TEST_CONFIGS } from './test-settings.ts';
 
 export interface StartedCluster {
   readonly kind: 'moldau' | 'kafka';
@@ -20,43 +20,43 @@ export interface StartedCluster {
   /** `host:port[,host:port...]` */
   readonly bootstrap: string;
   /** Stops the cluster and removes its data, if it was started here. */
-  end(): Promise<void>;
+  stop(): Promise<void>;
 }
 
 const MOLDAU_BROKERS = 3;
 
 export async function startMoldau(): Promise<StartedCluster> {
   const data = await mkdtemp(join(tmpdir(), 'moldau-client-test-'));
-  const sets = TEST_SETTINGS.flatMap((setting) => ['--set', setting]);
+  const sets = TEST_CONFIGS.flatMap((config) => ['--set', config]);
   const flags = ['--brokers', String(MOLDAU_BROKERS), '--log-level', 'warn', ...sets];
   const broker = new BrokerProcess(data, await freePorts(MOLDAU_BROKERS), flags);
-  const end = async (): Promise<void> => {
+  const stop = async (): Promise<void> => {
     await broker.stop();
     await rm(data, { recursive: true, force: true });
   };
   try {
     await broker.start();
   } catch (error) {
-    await end();
+    await stop();
     throw error;
   }
-  return { kind: 'moldau', name: 'moldau', bootstrap: broker.bootstrap, end };
+  return { kind: 'moldau', name: 'moldau', bootstrap: broker.bootstrap, stop };
 }
 
 /**
  * Starts three processes on PostgreSQL and S3.
  *
- * @throws MissingTool
+ * @throws MissingToolError
  */
 export async function startMoldauCluster(): Promise<StartedCluster> {
-  const flags = ['--log-level', 'warn', ...TEST_SETTINGS.flatMap((setting) => ['--set', setting])];
+  const flags = ['--log-level', 'warn', ...TEST_CONFIGS.flatMap((config) => ['--set', config])];
   const { brokers, end } = await startCluster({ on: 'cluster', count: MOLDAU_BROKERS, flags, seed: 0 });
-  return { kind: 'moldau', name: 'moldau (cluster mode)', bootstrap: brokers.bootstrap, end: () => end() };
+  return { kind: 'moldau', name: 'moldau (cluster mode)', bootstrap: brokers.bootstrap, stop: () => end() };
 }
 
 /**
  * @param release defaults to 4.4.0
- * @throws MissingTool if Java or Maven is missing, or Error if the version cannot be installed
+ * @throws MissingToolError if Java or Maven is missing, or Error if the version cannot be installed
  */
 export async function startKafka(release?: KafkaRelease): Promise<StartedCluster> {
   const installation = await (release === undefined ? installKafka() : installRelease(release));
@@ -65,21 +65,21 @@ export async function startKafka(release?: KafkaRelease): Promise<StartedCluster
   let kafka: KafkaProcess | ZookeeperKafka;
   try {
     kafka = await (release?.metadata === 'zookeeper'
-      ? ZookeeperKafka.start(installation, data, KAFKA_TEST_SETTINGS)
-      : KafkaProcess.start(installation, data, KAFKA_TEST_SETTINGS));
+      ? ZookeeperKafka.start(installation, data, KAFKA_TEST_CONFIGS)
+      : KafkaProcess.start(installation, data, KAFKA_TEST_CONFIGS));
   } catch (error) {
     await removeData();
     throw error;
   }
-  const end = async (): Promise<void> => {
-    await kafka.end('SIGKILL');
+  const stop = async (): Promise<void> => {
+    await kafka.stop('SIGKILL');
     await removeData();
   };
   const name = release === undefined ? 'kafka' : `kafka ${release.version}`;
-  return { kind: 'kafka', name, bootstrap: kafka.bootstrap, end };
+  return { kind: 'kafka', name, bootstrap: kafka.bootstrap, stop };
 }
 
 /** Wraps a Kafka cluster that is already running. */
 export function runningKafka(bootstrap: string): StartedCluster {
-  return { kind: 'kafka', name: 'kafka', bootstrap, end: async () => {} };
+  return { kind: 'kafka', name: 'kafka', bootstrap, stop: async () => {} };
 }

@@ -5,37 +5,37 @@ import type { Clock, Timer } from '@moldau/runtime';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 
 /** The real time between two jumps, which lets responses and connection errors arrive. */
-const BETWEEN = 2;
+const JUMP_INTERVAL_MS = 2;
 
-interface Waiting {
+interface PendingTimer {
   readonly due: number;
   readonly callback: () => void;
   readonly real: Timer;
 }
 
-export class LeapingClock implements Clock {
-  readonly #real = new NodeClock({ holdsProcess: true });
-  readonly #waiting = new Set<Waiting>();
+export class FastForwardClock implements Clock {
+  readonly #real = new NodeClock({ keepAlive: true });
+  readonly #pending = new Set<PendingTimer>();
   /** The number of milliseconds by which this clock is ahead of real time. */
-  #ahead = 0;
-  #leaping: NodeJS.Timeout | undefined;
+  #offsetMs = 0;
+  #jumpTimer: NodeJS.Timeout | undefined;
 
   now(): number {
-    return this.#real.now() + Math.round(this.#ahead);
+    return this.#real.now() + Math.round(this.#offsetMs);
   }
 
   monotonic(): number {
-    return this.#real.monotonic() + this.#ahead;
+    return this.#real.monotonic() + this.#offsetMs;
   }
 
   setTimer(delayMs: number, callback: () => void): Timer {
-    const waiting: Waiting = {
+    const pending: PendingTimer = {
       due: this.monotonic() + delayMs,
       callback,
-      real: this.#real.setTimer(delayMs, () => this.#run(waiting)),
+      real: this.#real.setTimer(delayMs, () => this.#run(pending)),
     };
-    this.#waiting.add(waiting);
-    return { cancel: () => this.#forget(waiting) };
+    this.#pending.add(pending);
+    return { cancel: () => this.#remove(pending) };
   }
 
   defer(callback: () => void): void {
@@ -43,23 +43,23 @@ export class LeapingClock implements Clock {
   }
 
   /** Fast-forwards until the returned object is disposed. */
-  leap(): Disposable {
-    this.#leaping = setInterval(() => {
-      const [next] = [...this.#waiting].sort((a, b) => a.due - b.due);
+  fastForward(): Disposable {
+    this.#jumpTimer = setInterval(() => {
+      const [next] = [...this.#pending].sort((a, b) => a.due - b.due);
       if (next === undefined) return;
-      this.#ahead += Math.max(0, next.due - this.monotonic());
+      this.#offsetMs += Math.max(0, next.due - this.monotonic());
       this.#run(next);
-    }, BETWEEN);
-    return { [Symbol.dispose]: () => clearInterval(this.#leaping) };
+    }, JUMP_INTERVAL_MS);
+    return { [Symbol.dispose]: () => clearInterval(this.#jumpTimer) };
   }
 
-  #run(waiting: Waiting): void {
-    this.#forget(waiting);
-    waiting.callback();
+  #run(pending: PendingTimer): void {
+    this.#remove(pending);
+    pending.callback();
   }
 
-  #forget(waiting: Waiting): void {
-    waiting.real.cancel();
-    this.#waiting.delete(waiting);
+  #remove(pending: PendingTimer): void {
+    pending.real.cancel();
+    this.#pending.delete(pending);
   }
 }

@@ -3,7 +3,7 @@ import { globSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { isToleratedGap } from '../interop/missing-tool.ts';
+import { isSkippable } from '../interop/missing-tool.ts';
 import {
   runningKafka,
   startKafka,
@@ -24,7 +24,7 @@ interface Totals {
 }
 
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
-const say = (line: string): void => void process.stdout.write(`${line}\n`);
+const print = (line: string): void => void process.stdout.write(`${line}\n`);
 
 function readOptions() {
   const { values } = parseArgs({
@@ -47,27 +47,27 @@ function readOptions() {
   if (version !== undefined && values.kafka !== undefined)
     throw new Error('--kafka and --kafka-version cannot be combined');
   const release = version === undefined ? undefined : kafkaRelease(version);
-  const on = values.on ?? (release === undefined ? ['moldau', 'kafka', 'alone'] : ['kafka']);
-  for (const where of on)
-    if (!['moldau', 'cluster', 'kafka', 'alone'].includes(where))
-      throw new Error(`--on must be moldau, cluster, kafka or isolated, not ${where}`);
+  const on = values.on ?? (release === undefined ? ['moldau', 'kafka', 'isolated'] : ['kafka']);
+  for (const target of on)
+    if (!['moldau', 'cluster', 'kafka', 'isolated'].includes(target))
+      throw new Error(`--on must be moldau, cluster, kafka or isolated, not ${target}`);
   return { only: values.only, except: values.except, on, kafka: values.kafka, release, limitMs, parallel };
 }
 
 type Options = ReturnType<typeof readOptions>;
 
-function filesOf(pattern: string, { only, except }: Options): string[] {
-  const isAmong = (file: string, parts: readonly string[]): boolean =>
+function findFiles(pattern: string, { only, except }: Options): string[] {
+  const matchesAny = (file: string, parts: readonly string[]): boolean =>
     parts.some((part) => file.slice('test/client/'.length).includes(part));
   return globSync(pattern, { cwd: root })
-    .filter((file) => isAmong(file, only ?? ['']) && !isAmong(file, except))
+    .filter((file) => matchesAny(file, only ?? ['']) && !matchesAny(file, except))
     .sort();
 }
 
 /** Runs several files concurrently, because these tests spend most of their time waiting. */
 async function runFiles(
   files: readonly string[],
-  where: string,
+  target: string,
   cluster: StartedCluster | undefined,
   options: Options,
   totals: Totals,
@@ -75,14 +75,14 @@ async function runFiles(
   const queue = [...files];
   const worker = async (): Promise<void> => {
     for (let file = queue.shift(); file !== undefined; file = queue.shift()) {
-      const { ok, passed, skipped, seconds, said } = await runFile(file, cluster, options.limitMs);
+      const { ok, passed, skipped, seconds, failureOutput } = await runFile(file, cluster, options.limitMs);
       totals.passed += passed;
       totals.skipped += skipped;
       if (!ok) totals.failed += 1;
       const counts = skipped === 0 ? `${passed} passed` : `${passed} passed, ${skipped} skipped`;
       const name = file.slice('test/client/'.length);
-      say(`${ok ? 'ok    ' : 'FAILED'} ${where.padEnd(8)} ${name}: ${counts} (${seconds.toFixed(1)} s)`);
-      if (!ok) say(said.replaceAll(/^/gm, '    '));
+      print(`${ok ? 'ok    ' : 'FAILED'} ${target.padEnd(8)} ${name}: ${counts} (${seconds.toFixed(1)} s)`);
+      if (!ok) print(failureOutput.replaceAll(/^/gm, '    '));
     }
   };
   await Promise.all(Array.from({ length: options.parallel }, worker));
@@ -95,36 +95,36 @@ async function runOn(
   options: Options,
   totals: Totals,
 ): Promise<void> {
-  const files = filesOf('test/client/**/*.integration.ts', options);
+  const files = findFiles('test/client/**/*.integration.ts', options);
   if (files.length === 0) return;
   let cluster: StartedCluster;
   try {
     cluster = await start();
   } catch (error) {
-    const tolerated = isToleratedGap(error);
+    const tolerated = isSkippable(error);
     totals[tolerated ? 'skipped' : 'failed'] += 1;
-    say(
+    print(
       `${tolerated ? 'skip  ' : 'FAILED'} ${kind}: ${error instanceof Error ? error.message : String(error)}`,
     );
     return;
   }
-  say(`${cluster.name} at ${cluster.bootstrap}`);
+  print(`${cluster.name} at ${cluster.bootstrap}`);
   try {
     await runFiles(files, kind, cluster, options, totals);
   } finally {
-    await cluster.end();
+    await cluster.stop();
   }
 }
 
 /** Installs slow dependencies up front, so that they do not count toward the timeout of a test file. */
-async function installFirst(options: Options): Promise<void> {
-  if (!filesOf('test/client/group/mixed-*.integration.ts', options).length) return;
-  if (!options.on.some((where) => where !== 'alone')) return;
+async function installDependencies(options: Options): Promise<void> {
+  if (!findFiles('test/client/group/mixed-*.integration.ts', options).length) return;
+  if (!options.on.some((target) => target !== 'isolated')) return;
   try {
     await installJavaMembers();
   } catch (error) {
     // The tests that need the Java members report the failure themselves.
-    say(`Java members: ${error instanceof Error ? error.message : String(error)}`);
+    print(`Java members: ${error instanceof Error ? error.message : String(error)}`);
   }
 }
 
@@ -136,7 +136,7 @@ async function main(): Promise<number> {
     process.stderr.write(`${error instanceof Error ? error.message : String(error)}\n${USAGE}\n`);
     return 2;
   }
-  await installFirst(options);
+  await installDependencies(options);
   const started = performance.now();
   const totals: Totals = { passed: 0, failed: 0, skipped: 0 };
   const { kafka, release } = options;
@@ -146,10 +146,10 @@ async function main(): Promise<number> {
     const start = kafka === undefined ? () => startKafka(release) : async () => runningKafka(kafka);
     await runOn('kafka', start, options, totals);
   }
-  if (options.on.includes('alone'))
-    await runFiles(filesOf('test/client/**/*.alone.ts', options), 'alone', undefined, options, totals);
+  if (options.on.includes('isolated'))
+    await runFiles(findFiles('test/client/**/*.isolated.ts', options), 'isolated', undefined, options, totals);
   const seconds = ((performance.now() - started) / 1000).toFixed(0);
-  say(
+  print(
     `client: ${seconds} s; ${totals.passed} tests passed, ${totals.failed} files failed, ${totals.skipped} skipped`,
   );
   return totals.failed === 0 && totals.passed > 0 ? 0 : 1;

@@ -7,7 +7,7 @@ import type { StartedCluster } from './clusters.ts';
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 
 /** The maximum number of output characters to show for a failed file. */
-const SHOWN = 6000;
+const MAX_OUTPUT_CHARS = 6000;
 
 export interface FileResult {
   readonly ok: boolean;
@@ -15,7 +15,7 @@ export interface FileResult {
   readonly skipped: number;
   readonly seconds: number;
   /** The exit reason and output of a failed file. Empty on success. */
-  readonly said: string;
+  readonly failureOutput: string;
 }
 
 /**
@@ -28,7 +28,7 @@ export function runFile(
   limitMs: number,
 ): Promise<FileResult> {
   const started = performance.now();
-  const named =
+  const clusterEnv =
     cluster === undefined ? {} : { MOLDAU_TEST_BROKERS: cluster.bootstrap, MOLDAU_TEST_KIND: cluster.kind };
   const options = ['--import=./tools/own-imports.ts', '--expose-gc', '--test', '--test-reporter=spec'];
   const child = spawn(process.execPath, [...options, file], {
@@ -36,20 +36,20 @@ export function runFile(
     env: {
       ...process.env,
       NODE_COMPILE_CACHE: join(root, 'node_modules', '.cache', 'moldau-compile'),
-      ...named,
+      ...clusterEnv,
     },
     stdio: ['ignore', 'pipe', 'pipe'],
     // Use a separate process group, so that we can also kill the child processes of the test.
     detached: true,
   });
   let output = '';
-  const take = (bytes: Buffer): void => {
+  const capture = (bytes: Buffer): void => {
     output += bytes.toString();
   };
-  child.stdout.on('data', take);
-  child.stderr.on('data', take);
-  let late = false;
-  const endGroup = (): void => {
+  child.stdout.on('data', capture);
+  child.stderr.on('data', capture);
+  let timedOut = false;
+  const killGroup = (): void => {
     try {
       process.kill(-(child.pid ?? 0), 'SIGKILL');
     } catch {
@@ -57,31 +57,31 @@ export function runFile(
     }
   };
   const timer = setTimeout(() => {
-    late = true;
-    endGroup();
+    timedOut = true;
+    killGroup();
   }, limitMs);
-  process.once('exit', endGroup);
+  process.once('exit', killGroup);
   return new Promise((resolve, reject) => {
     child.on('error', reject);
     child.on('close', (code, signal) => {
       clearTimeout(timer);
-      process.off('exit', endGroup);
-      const passed = figure(output, 'pass');
-      const skipped = figure(output, 'skipped');
-      const ok = code === 0 && !late && passed + skipped > 0;
-      const how = late ? `timed out after ${limitMs / 1000} s` : `exited with ${signal ?? `status ${code}`}`;
+      process.off('exit', killGroup);
+      const passed = summaryCount(output, 'pass');
+      const skipped = summaryCount(output, 'skipped');
+      const ok = code === 0 && !timedOut && passed + skipped > 0;
+      const exitReason = timedOut ? `timed out after ${limitMs / 1000} s` : `exited with ${signal ?? `status ${code}`}`;
       resolve({
         ok,
         passed,
         skipped,
         seconds: (performance.now() - started) / 1000,
-        said: ok ? '' : `${how}\n${output.trim().slice(-SHOWN)}`,
+        failureOutput: ok ? '' : `${exitReason}\n${output.trim().slice(-MAX_OUTPUT_CHARS)}`,
       });
     });
   });
 }
 
 /** Reads a count from the node:test summary, for example `ℹ pass 3`. */
-function figure(output: string, name: string): number {
+function summaryCount(output: string, name: string): number {
   return Number(new RegExp(`^\\S+ ${name} (\\d+)$`, 'm').exec(output)?.[1] ?? 0);
 }

@@ -10,7 +10,7 @@ import {
 } from '@moldau/protocol/generated/api-versions.ts';
 
 /** The minimum version that a test needs, by API name. */
-export type Needs = Readonly<Record<string, number>>;
+export type RequiredApis = Readonly<Record<string, number>>;
 
 const API = { request: apiVersionsRequest, response: apiVersionsResponse };
 
@@ -27,17 +27,17 @@ export async function highestVersions(brokers: readonly string[]): Promise<Reado
  * Skips the test and returns true if an API is missing: `if (await skipUnlessSupported(t, brokers, {
  * ListTransactions: 0 })) return;`
  */
-export async function skipWithout(
+export async function skipUnlessSupported(
   t: TestContext,
   brokers: readonly string[],
-  needs: Needs,
+  required: RequiredApis,
 ): Promise<boolean> {
   const highest = await highestVersions(brokers);
-  const missing = Object.entries(needs)
+  const missing = Object.entries(required)
     .filter(([api, version]) => (highest.get(api) ?? -1) < version)
     .map(([api, version]) => {
-      const has = highest.get(api);
-      return has === undefined ? `do not support ${api}` : `support ${api} up to v${has}, not v${version}`;
+      const supported = highest.get(api);
+      return supported === undefined ? `do not support ${api}` : `support ${api} up to v${supported}, not v${version}`;
     });
   if (missing.length > 0) t.skip(`these brokers ${missing.join(' and ')}`);
   return missing.length > 0;

@@ -5,7 +5,7 @@ import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { BrokerProcess } from '../crash/broker-process.ts';
 import { freePorts } from '../crash/free-ports.ts';
-import { Routes } from './routes.ts';
+import { ServiceProxies } from './routes.ts';
 import type { Services } from './services.ts';
 
 export interface BrokersOptions {
@@ -17,7 +17,7 @@ export interface BrokersOptions {
   readonly command?: string | undefined;
   readonly count: number;
   /** Directory that receives a data directory and a log file for each process. */
-  readonly folder: string;
+  readonly directory: string;
   /** Additional flags for `moldau serve`. */
   readonly flags: readonly string[];
   readonly seed: number;
@@ -26,34 +26,34 @@ export interface BrokersOptions {
 export class Brokers {
   readonly processes: readonly BrokerProcess[];
   /** The service proxies of each process. Empty in embedded mode. */
-  readonly routes: readonly Routes[];
+  readonly proxies: readonly ServiceProxies[];
 
-  private constructor(processes: readonly BrokerProcess[], routes: readonly Routes[]) {
+  private constructor(processes: readonly BrokerProcess[], proxies: readonly ServiceProxies[]) {
     this.processes = processes;
-    this.routes = routes;
+    this.proxies = proxies;
   }
 
   static async start(options: BrokersOptions): Promise<Brokers> {
-    const { services, count, folder, seed, flags } = options;
-    const routes: Routes[] = [];
+    const { services, count, directory, seed, flags } = options;
+    const proxies: ServiceProxies[] = [];
     if (services !== undefined)
-      for (let i = 0; i < count; i++) routes.push(await Routes.open(services, seed + i * 10));
+      for (let i = 0; i < count; i++) proxies.push(await ServiceProxies.open(services, seed + i * 10));
     const first = await freePorts(count);
     const processes = Array.from({ length: services === undefined ? 1 : count }, (_, i) => {
-      const engine = routes[i]?.flags ?? ['--brokers', String(count)];
-      return new BrokerProcess(join(folder, `broker-${i}`), first + i, [...engine, ...flags], {
+      const engine = proxies[i]?.flags ?? ['--brokers', String(count)];
+      return new BrokerProcess(join(directory, `broker-${i}`), first + i, [...engine, ...flags], {
         command: options.command,
         env: services?.credentials ?? {},
-        logFile: join(folder, `broker-${i}.log`),
+        logFile: join(directory, `broker-${i}.log`),
       });
     });
-    await mkdir(folder, { recursive: true });
-    const brokers = new Brokers(processes, routes);
+    await mkdir(directory, { recursive: true });
+    const brokers = new Brokers(processes, proxies);
     try {
       // Start the processes concurrently, so that they race to create the schema.
       await Promise.all(processes.map((process) => process.start()));
     } catch (error) {
-      await brokers.end();
+      await brokers.stop();
       throw error;
     }
     return brokers;
@@ -68,8 +68,8 @@ export class Brokers {
     return this.processes.map(({ log }, i) => `broker ${i}: ${log.slice(-1500)}`).join('\n');
   }
 
-  async end(): Promise<void> {
+  async stop(): Promise<void> {
     await Promise.all(this.processes.map((process) => process.kill()));
-    await Promise.all(this.routes.map((routes) => routes.close()));
+    await Promise.all(this.proxies.map((proxies) => proxies.close()));
   }
 }

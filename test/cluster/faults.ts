@@ -10,18 +10,18 @@ import type { Services } from './services.ts';
 /** How long an unresponsive broker keeps its partitions. Matches the cluster's default lease. */
 const LEASE_MS = 6000;
 /** Maximum time from lease expiry to the end of the outage. */
-const TAKE_OVER_MS = 5000;
-export const OUTAGE_MS: number = LEASE_MS + TAKE_OVER_MS;
+const FAILOVER_MS = 5000;
+export const OUTAGE_MS: number = LEASE_MS + FAILOVER_MS;
 /**
  * A graceful shutdown hands over partitions within a second. The limit is higher on machines with few cores,
  * where the restarting process starves the other brokers, the services and the clients of CPU.
  */
-export const HAND_OVER_MS = availableParallelism() < 6 ? 4000 : 1000;
+export const HANDOVER_MS = availableParallelism() < 6 ? 4000 : 1000;
 /** Long enough for the partitions of an unavailable broker to fail over. */
-const AWAY_MS = 9000;
-const SETTLED_MS = 2500;
+const DOWNTIME_MS = 9000;
+const STABILIZE_MS = 2500;
 
-export interface Scene {
+export interface FaultContext {
   readonly brokers: Brokers;
   readonly services: Services | undefined;
   readonly random: SeededRandom;
@@ -40,15 +40,15 @@ export interface Fault {
   /** The longest pause that clients may see, in ms. Default: OUTAGE_MS. */
   readonly limitMs?: number;
   /** Whether any error seen by a client is a violation. */
-  readonly silent?: true;
+  readonly expectsNoErrors?: true;
   /**
    * Injects the fault and resolves once it is removed. The cluster may still be recovering. If a service with
    * no standby was down, resolves to its downtime in ms, which is added to the allowed outage.
    */
-  readonly strike: (scene: Scene) => Promise<number | void>;
+  readonly inject: (context: FaultContext) => Promise<number | void>;
 }
 
-function some({ brokers, random }: Scene): BrokerProcess {
+function randomBroker({ brokers, random }: FaultContext): BrokerProcess {
   return brokers.processes[random.integer(brokers.processes.length)] as BrokerProcess;
 }
 
@@ -57,20 +57,20 @@ export const FAULTS: readonly Fault[] = [
     name: 'kill',
     embedded: true,
     short: true,
-    async strike(scene) {
-      const broker = some(scene);
+    async inject(context) {
+      const broker = randomBroker(context);
       await broker.kill();
-      if (scene.services !== undefined) await delay(AWAY_MS);
+      if (context.services !== undefined) await delay(DOWNTIME_MS);
       await broker.start();
     },
   },
   {
     name: 'kill-two',
-    async strike({ brokers, random }) {
-      const left = random.integer(brokers.processes.length);
-      const killed = brokers.processes.filter((_, index) => index !== left).slice(0, 2);
+    async inject({ brokers, random }) {
+      const survivor = random.integer(brokers.processes.length);
+      const killed = brokers.processes.filter((_, index) => index !== survivor).slice(0, 2);
       await Promise.all(killed.map((broker) => broker.kill()));
-      await delay(AWAY_MS);
+      await delay(DOWNTIME_MS);
       await Promise.all(killed.map((broker) => broker.start()));
     },
   },
@@ -78,52 +78,52 @@ export const FAULTS: readonly Fault[] = [
     name: 'pause',
     embedded: true,
     short: true,
-    async strike(scene) {
-      const broker = some(scene);
+    async inject(context) {
+      const broker = randomBroker(context);
       broker.pause();
-      await delay(scene.services === undefined ? LEASE_MS : AWAY_MS + scene.random.integer(3000));
+      await delay(context.services === undefined ? LEASE_MS : DOWNTIME_MS + context.random.integer(3000));
       broker.resume();
     },
   },
   {
     name: 'hiccup',
-    async strike(scene) {
+    async inject(context) {
       // Pause for about one lease, so that the broker may resume just after failover has started.
-      const broker = some(scene);
+      const broker = randomBroker(context);
       broker.pause();
-      await delay(LEASE_MS - 2000 + scene.random.integer(3000));
+      await delay(LEASE_MS - 2000 + context.random.integer(3000));
       broker.resume();
     },
   },
   {
     name: 'planned-stop',
     short: true,
-    silent: true,
-    limitMs: HAND_OVER_MS,
-    async strike({ brokers }) {
+    expectsNoErrors: true,
+    limitMs: HANDOVER_MS,
+    async inject({ brokers }) {
       // Rolling restart: stop each broker only after the previous one is serving again.
       for (const broker of brokers.processes) {
         await broker.stop();
-        await delay(SETTLED_MS);
+        await delay(STABILIZE_MS);
         await broker.start();
-        await delay(SETTLED_MS);
+        await delay(STABILIZE_MS);
       }
     },
   },
   {
     name: 'store-killed',
-    async strike({ services }) {
-      const begun = performance.now();
+    async inject({ services }) {
+      const startedAt = performance.now();
       await services?.killStore();
       await services?.startStore();
-      return performance.now() - begun;
+      return performance.now() - startedAt;
     },
   },
   {
     name: 'cut',
-    async strike({ brokers, random }) {
-      for (let times = 0; times < 10; times++) {
-        for (const routes of brokers.routes) routes.cut();
+    async inject({ brokers, random }) {
+      for (let attempt = 0; attempt < 10; attempt++) {
+        for (const routes of brokers.proxies) routes.disconnect();
         await delay(random.integer(1000));
       }
     },
@@ -131,40 +131,40 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'lost-answers',
     short: true,
-    async strike({ brokers, random }) {
-      for (const routes of brokers.routes) routes.spoil('lost responses');
+    async inject({ brokers, random }) {
+      for (const routes of brokers.proxies) routes.injectFault('lost responses');
       await delay(1000 + random.integer(3000));
-      for (const routes of brokers.routes) routes.mend();
+      for (const routes of brokers.proxies) routes.restore();
     },
   },
   {
     name: 'cut-off',
-    async strike({ brokers, random }) {
-      const routes = brokers.routes[random.integer(brokers.routes.length)];
-      routes?.spoil(random.integer(2) === 0 ? 'black hole' : 'cut');
-      await delay(AWAY_MS);
-      routes?.mend();
+    async inject({ brokers, random }) {
+      const routes = brokers.proxies[random.integer(brokers.proxies.length)];
+      routes?.injectFault(random.integer(2) === 0 ? 'black hole' : 'cut');
+      await delay(DOWNTIME_MS);
+      routes?.restore();
     },
   },
   {
     // Not a fault, but a catch-up read must not affect other clients.
     name: 'catch-up',
     embedded: true,
-    strike: ({ catchUp }) => catchUp(),
+    inject: ({ catchUp }) => catchUp(),
   },
   {
     name: 'slow',
-    async strike({ brokers }) {
-      for (const routes of brokers.routes) routes.spoil('delay');
-      await delay(AWAY_MS);
-      for (const routes of brokers.routes) routes.mend();
+    async inject({ brokers }) {
+      for (const routes of brokers.proxies) routes.injectFault('delay');
+      await delay(DOWNTIME_MS);
+      for (const routes of brokers.proxies) routes.restore();
     },
   },
   {
     name: 'primary-killed',
     short: true,
     last: true,
-    async strike({ services, random }) {
+    async inject({ services, random }) {
       const stallMs = 500 + random.integer(2000);
       await services?.failOver(stallMs);
       return stallMs;

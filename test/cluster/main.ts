@@ -2,12 +2,12 @@
 // injected faults. See README.md.
 import { parseArgs } from 'node:util';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import { isToleratedGap } from '../interop/missing-tool.ts';
+import { isSkippable } from '../interop/missing-tool.ts';
 import { FAULTS, type Fault } from './faults.ts';
 import { CLIENTS, installClients, type ClientName } from './load/load.ts';
 import { ENGINES, startCluster } from './start-cluster.ts';
-import { StorageWatch } from './storage-watch.ts';
-import { NO_FAULT, Trial, type Outcome } from './trial.ts';
+import { StorageMonitor } from './storage-watch.ts';
+import { NO_FAULT, FaultRun, type FaultImpact } from './trial.ts';
 
 const USAGE = `usage: npm run test:cluster -- [--minutes 10 | --short] [--seed N] [--only FAULT]... [--on cluster|embedded]
                               [--brokers 3] [--rate 60] [--clients ${CLIENTS.join(',')}] [--set KEY=VALUE]... [--keep]
@@ -18,8 +18,8 @@ const USAGE = `usage: npm run test:cluster -- [--minutes 10 | --short] [--seed N
   --on        embedded runs all brokers in one process, to validate the test itself
   --broker    with --on embedded: "COMMAND {port} {data}" starts another broker, such as Apache Kafka as an oracle`;
 
-const SETTINGS = ['group.initial.rebalance.delay.ms=0'];
-const say = (line: string): void => void process.stdout.write(`${line}\n`);
+const BROKER_CONFIGS = ['group.initial.rebalance.delay.ms=0'];
+const print = (line: string): void => void process.stdout.write(`${line}\n`);
 
 function readOptions() {
   const { values } = parseArgs({
@@ -52,7 +52,7 @@ function readOptions() {
       (only?.includes(fault.name) ?? (!short || fault.short === true)) &&
       (on === 'cluster' || fault.embedded),
   );
-  const flags = [...SETTINGS, ...values.set].flatMap((one) => ['--set', one]);
+  const flags = [...BROKER_CONFIGS, ...values.set].flatMap((one) => ['--set', one]);
   const command = values.broker;
   if (command !== undefined && on === 'cluster') throw new Error('--broker requires --on embedded');
   return { command, minutes, count, rate, seed, on, clients, faults, short, flags, keep: values.keep };
@@ -70,65 +70,65 @@ async function run(options: Options): Promise<readonly string[]> {
   const { seed } = options;
   const installed = await installClients();
   const cluster = await startCluster(options);
-  const { brokers, folder } = cluster;
-  say(`cluster: ${options.on}, ${options.count} brokers at ${brokers.bootstrap}, seed ${seed}`);
+  const { brokers, directory } = cluster;
+  print(`cluster: ${options.on}, ${options.count} brokers at ${brokers.bootstrap}, seed ${seed}`);
   const random = new SeededRandom(seed);
-  const trial = new Trial({ ...options, ...cluster, installed, random, say });
-  const storage = cluster.services && new StorageWatch(cluster.services);
+  const trial = new FaultRun({ ...options, ...cluster, installed, random, print });
+  const storage = cluster.services && new StorageMonitor(cluster.services);
   try {
-    await trial.begin();
-    await strikeAll(trial, options, random);
-    await trial.end();
+    await trial.start();
+    await injectFaults(trial, options, random);
+    await trial.finish();
     if (storage !== undefined) {
-      const { figures, violations } = await storage.orphans(!options.short);
-      say(figures);
+      const { summary, violations } = await storage.orphans(!options.short);
+      print(summary);
       trial.violations.push(...violations);
     }
   } catch (error) {
     trial.violations.push(`the run was aborted: ${(error as Error).stack}`);
   }
-  if (trial.outcomes.length > 0) say(`\n${table(trial.outcomes)}\n`);
-  if (storage !== undefined) say(`${await storage.stop()}\n`);
+  if (trial.impacts.length > 0) print(`\n${formatTable(trial.impacts)}\n`);
+  if (storage !== undefined) print(`${await storage.stop()}\n`);
   await trial.kill();
   const keep = options.keep || trial.violations.length > 0;
   await cluster.end(keep);
-  if (keep) say(`broker and client logs: ${folder}`);
+  if (keep) print(`broker and client logs: ${directory}`);
   return trial.violations;
 }
 
 /**
  * Injects the faults in random order until the time is up. Faults that can occur only once run at the end.
  */
-async function strikeAll(trial: Trial, options: Options, random: SeededRandom): Promise<void> {
+async function injectFaults(trial: FaultRun, options: Options, random: SeededRandom): Promise<void> {
   const last = options.faults.filter((fault) => fault.last);
   const others = options.faults.filter((fault) => !fault.last);
   const end = Date.now() + options.minutes * 60_000;
   do {
     for (const fault of shuffled(others, random)) {
-      await trial.strike(fault);
+      await trial.inject(fault);
       if (!options.short && Date.now() > end) break;
     }
   } while (!options.short && others.length > 0 && Date.now() < end);
-  for (const fault of last) await trial.strike(fault);
+  for (const fault of last) await trial.inject(fault);
 }
 
 function shuffled(faults: readonly Fault[], random: SeededRandom): Fault[] {
-  const left = [...faults];
-  return faults.map(() => left.splice(random.integer(left.length), 1)[0] as Fault);
+  const remaining = [...faults];
+  return faults.map(() => remaining.splice(random.integer(remaining.length), 1)[0] as Fault);
 }
 
-function table(outcomes: readonly Outcome[]): string {
+function formatTable(outcomes: readonly FaultImpact[]): string {
   const rows = [...FAULTS.map(({ name }) => name), NO_FAULT].flatMap((name) => {
-    const those = outcomes.filter(({ fault }) => fault === name);
-    if (those.length === 0) return [];
-    const most = (of: (outcome: Outcome) => number): string => String(Math.max(...those.map(of)));
-    const errors = those.reduce((sum, one) => sum + one.errors, 0);
+    const matching = outcomes.filter(({ fault }) => fault === name);
+    if (matching.length === 0) return [];
+    const max = (select: (outcome: FaultImpact) => number): string => String(Math.max(...matching.map(select)));
+    const errors = matching.reduce((sum, one) => sum + one.errors, 0);
     return [
       [
         name,
-        String(those.length),
-        most(({ writeMs }) => writeMs),
-        most(({ readMs }) => readMs),
+        String(matching.length),
+        max(({ writeMs }) => writeMs),
+        max(({ readMs }) => readMs),
         String(errors),
       ],
     ];
@@ -156,14 +156,14 @@ async function main(): Promise<number> {
   try {
     violations = await run(options);
   } catch (error) {
-    if (isToleratedGap(error)) {
-      say(`cluster: skipped: ${(error as Error).message}`);
+    if (isSkippable(error)) {
+      print(`cluster: skipped: ${(error as Error).message}`);
       return 0;
     }
     violations = [error instanceof Error ? (error.stack ?? error.message) : String(error)];
   }
-  for (const violation of violations.slice(0, 20)) say(`VIOLATION ${violation.slice(0, 1500)}`);
-  say(`cluster: ${violations.length} violations (seed ${options.seed})`);
+  for (const violation of violations.slice(0, 20)) print(`VIOLATION ${violation.slice(0, 1500)}`);
+  print(`cluster: ${violations.length} violations (seed ${options.seed})`);
   return violations.length === 0 ? 0 : 1;
 }
 

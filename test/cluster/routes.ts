@@ -3,15 +3,15 @@
 //   broker ==> proxy ==> PostgreSQL's primary
 //          ==> proxy ==> its standby
 //          ==> proxy ==> the S3 store
-import { DEFAULT_PLAN, FlakyProxy, QUIET_PLAN, type Fate } from '../client/faults/flaky-proxy.ts';
+import { DEFAULT_PLAN, FlakyProxy, NO_FAULTS_PLAN, type Fault } from '../client/faults/flaky-proxy.ts';
 import { BUCKET, type Services } from './services.ts';
 
 const DATABASE = 'postgres';
 const SLOW_MS = [20, 120] as const;
 /** Longer than any fault lasts. `restore` ends the black hole. */
-const FOR_EVER_MS = [600_000, 600_000] as const;
+const FOREVER_MS = [600_000, 600_000] as const;
 
-export class Routes {
+export class ServiceProxies {
   readonly #postgres: readonly FlakyProxy[];
   readonly #store: FlakyProxy;
 
@@ -20,12 +20,12 @@ export class Routes {
     this.#store = store;
   }
 
-  static async open(services: Services, seed: number): Promise<Routes> {
+  static async open(services: Services, seed: number): Promise<ServiceProxies> {
     const ports = [services.primaryPort, services.standbyPort, services.storePort];
     const proxies = await Promise.all(
-      ports.map((port, i) => FlakyProxy.listen(0, { host: '127.0.0.1', port }, QUIET_PLAN, seed + i)),
+      ports.map((port, i) => FlakyProxy.listen(0, { host: '127.0.0.1', port }, NO_FAULTS_PLAN, seed + i)),
     );
-    return new Routes(proxies.slice(0, 2), proxies[2] as FlakyProxy);
+    return new ServiceProxies(proxies.slice(0, 2), proxies[2] as FlakyProxy);
   }
 
   /** Flags that point `moldau serve` at the proxies. */
@@ -37,35 +37,35 @@ export class Routes {
   }
 
   /** Closes open connections. New connections succeed. */
-  cut(): void {
-    for (const proxy of this.#all) proxy.cutAll();
+  disconnect(): void {
+    for (const proxy of this.#all) proxy.resetAll();
   }
 
   /** Applies the fault to all current and future connections until `restore` is called. */
-  spoil(fate: Exclude<Fate, 'none' | 'half-close'>): void {
-    const shares = {
-      cut: fate === 'cut' ? 1 : 0,
-      delay: fate === 'delay' ? 1 : 0,
-      blackHole: fate === 'black hole' ? 1 : 0,
-      lostAnswers: fate === 'lost responses' ? 1 : 0,
+  injectFault(fault: Exclude<Fault, 'none' | 'half-close'>): void {
+    const probabilities = {
+      cut: fault === 'cut' ? 1 : 0,
+      delay: fault === 'delay' ? 1 : 0,
+      blackHole: fault === 'black hole' ? 1 : 0,
+      lostResponses: fault === 'lost responses' ? 1 : 0,
     };
     for (const proxy of this.#all) {
       proxy.plan = {
         ...DEFAULT_PLAN,
-        ...shares,
+        ...probabilities,
         halfClose: 0,
         afterMs: [0, 0],
         delayMs: SLOW_MS,
-        blackHoleMs: FOR_EVER_MS,
+        blackHoleMs: FOREVER_MS,
       };
-      proxy.befallAll(fate);
+      proxy.injectAll(fault);
     }
   }
 
-  mend(): void {
+  restore(): void {
     for (const proxy of this.#all) {
-      proxy.plan = QUIET_PLAN;
-      proxy.cutAll();
+      proxy.plan = NO_FAULTS_PLAN;
+      proxy.resetAll();
     }
   }
 

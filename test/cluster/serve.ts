@@ -13,10 +13,10 @@ const { values } = parseArgs({
 });
 const count = Number(values.brokers);
 const flags = values.set.flatMap((one) => ['--set', one]);
-const { brokers, services, folder, end } = await startCluster({ on: 'cluster', count, flags, seed: 0 });
+const { brokers, services, directory, end } = await startCluster({ on: 'cluster', count, flags, seed: 0 });
 const postgres = `postgres://postgres@127.0.0.1:${services?.primaryPort}/postgres`;
 process.stderr.write(
-  `PostgreSQL: ${postgres}, S3: http://127.0.0.1:${services?.storePort}, logs: ${folder}\n`,
+  `PostgreSQL: ${postgres}, S3: http://127.0.0.1:${services?.storePort}, logs: ${directory}\n`,
 );
 process.stdout.write(`READY ${brokers.bootstrap}\n`);
 await new Promise<void>((resolve) => {

@@ -15,13 +15,13 @@ import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
 import { openBucket } from '@moldau/runtime/node/open-bucket.ts';
 import { freePorts, isFree } from '../crash/free-ports.ts';
-import { cacheFolder, installOnce, root } from '../interop/cache-folder.ts';
-import { findCommand, MissingTool } from '../interop/missing-tool.ts';
+import { cacheDirectory, installOnce, root } from '../interop/cache-folder.ts';
+import { findCommand, MissingToolError } from '../interop/missing-tool.ts';
 
 const run = promisify(execFile);
 
 /** Includes installation time. */
-const SCRIPT_LIMIT_MS = 300_000;
+const SCRIPT_TIMEOUT_MS = 300_000;
 const KEYS = { S3_ACCESS_KEY: 'access', S3_SECRET_KEY: 'secretsecret' } as const;
 /** Differs from the bucket that the script creates, so that the first broker has to create it. */
 export const BUCKET = 'moldau';
@@ -32,18 +32,18 @@ const WARM_WAL_FILES = 32;
 
 /** Port offsets. The S3 store uses four consecutive ports, and the same four plus 10,000. */
 const STORE_PORTS = [0, 1, 2, 3] as const;
-const STORE_PORTS_AGAIN = 10_000;
+const STORE_SECOND_RANGE_OFFSET = 10_000;
 
 /**
  * Returns the directory of the service scripts.
- * @throws MissingTool if the scripts are missing or cannot run on this machine
+ * @throws MissingToolError if the scripts are missing or cannot run on this machine
  */
 export function serviceScripts(): string {
   const scripts = join(process.env['MOLDAU_SHARED'] ?? resolve(root, '..', 'shared'), 'services');
   if (!existsSync(join(scripts, 'postgres.sh')))
-    throw new MissingTool(`the scripts that start PostgreSQL and the S3 store were not found in ${scripts}; set MOLDAU_SHARED`);
+    throw new MissingToolError(`the scripts that start PostgreSQL and the S3 store were not found in ${scripts}; set MOLDAU_SHARED`);
   if (process.getuid?.() !== 0 || findCommand(['runuser']) === undefined)
-    throw new MissingTool('starting PostgreSQL and the S3 store requires root on Debian');
+    throw new MissingToolError('starting PostgreSQL and the S3 store requires root on Debian');
   return scripts;
 }
 
@@ -51,13 +51,13 @@ export class Services {
   readonly primaryPort: number;
   readonly standbyPort: number;
   readonly storePort: number;
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #scripts: string;
   #promoted = false;
 
-  private constructor(scripts: string, folder: string, postgresPort: number, storePort: number) {
+  private constructor(scripts: string, directory: string, postgresPort: number, storePort: number) {
     this.#scripts = scripts;
-    this.#folder = folder;
+    this.#directory = directory;
     this.primaryPort = postgresPort;
     this.standbyPort = postgresPort + 1;
     this.storePort = storePort;
@@ -66,23 +66,23 @@ export class Services {
   /**
    * @param options.store false starts PostgreSQL only
    * @param options.standby false starts no standby
-   * @throws MissingTool
+   * @throws MissingToolError
    */
   static async start({ store = true, standby = true } = {}): Promise<Services> {
     const scripts = serviceScripts();
-    const folder = await mkdtemp(join(tmpdir(), 'moldau-services-'));
+    const directory = await mkdtemp(join(tmpdir(), 'moldau-services-'));
     // PostgreSQL runs as a different user.
-    await chmod(folder, 0o755);
-    await installStore(scripts, folder);
-    const services = new Services(scripts, folder, await freePorts(2), await freeStorePort());
+    await chmod(directory, 0o755);
+    await installStore(scripts, directory);
+    const services = new Services(scripts, directory, await freePorts(2), await freeStorePort());
     process.once('exit', () => services.#stopNow());
     try {
       await Promise.all([
-        store && services.#script('s3', 'start'),
+        store && services.#runScript('s3', 'start'),
         services.postgres('start').then(() => (standby ? services.postgres('start-replica') : undefined)),
       ]);
     } catch (error) {
-      await services.end();
+      await services.stop();
       throw error;
     }
     return services;
@@ -105,17 +105,17 @@ export class Services {
   async postgres(
     command: 'start' | 'stop' | 'start-replica' | 'stop-replica' | 'kill-primary' | 'promote',
   ): Promise<void> {
-    await this.#script('postgres', command);
+    await this.#runScript('postgres', command);
     if (command === 'promote') this.#promoted = true;
   }
 
   /** Kills the S3 store with SIGKILL. */
   killStore(): Promise<void> {
-    return this.#script('s3', 'stop');
+    return this.#runScript('s3', 'stop');
   }
 
   startStore(): Promise<void> {
-    return this.#script('s3', 'start');
+    return this.#runScript('s3', 'start');
   }
 
   /**
@@ -126,14 +126,14 @@ export class Services {
     const standby = await this.#standbyProcesses();
     for (const pid of standby) process.kill(pid, 'SIGSTOP');
     await delay(stallMs);
-    await this.#script('postgres', 'kill-primary');
+    await this.#runScript('postgres', 'kill-primary');
     for (const pid of standby) process.kill(pid, 'SIGCONT');
     await this.postgres('promote');
   }
 
   /** Returns the PIDs of the standby's postmaster and its children. */
   async #standbyProcesses(): Promise<number[]> {
-    const file = await readFile(join(this.#folder, 'postgres', 'replica', 'postmaster.pid'), 'utf8');
+    const file = await readFile(join(this.#directory, 'postgres', 'replica', 'postmaster.pid'), 'utf8');
     const first = Number(file.split('\n')[0]);
     const { stdout } = await run('ps', ['-o', 'pid=', '--ppid', String(first)]);
     return [
@@ -206,24 +206,24 @@ export class Services {
   }
 
   /** Stops both services and deletes their data. */
-  async end(): Promise<void> {
-    await Promise.allSettled([this.#script('s3', 'clean'), this.#script('postgres', 'clean')]);
-    await rm(this.#folder, { recursive: true, force: true });
+  async stop(): Promise<void> {
+    await Promise.allSettled([this.#runScript('s3', 'clean'), this.#runScript('postgres', 'clean')]);
+    await rm(this.#directory, { recursive: true, force: true });
   }
 
   get #environment(): NodeJS.ProcessEnv {
     return {
       ...process.env,
       ...KEYS,
-      SERVICES_DIR: this.#folder,
+      SERVICES_DIR: this.#directory,
       PG_PORT: String(this.primaryPort),
       PG_REPLICA_PORT: String(this.standbyPort),
       S3_PORT: String(this.storePort),
     };
   }
 
-  async #script(name: 'postgres' | 's3', command: string): Promise<void> {
-    const options = { env: this.#environment, timeout: SCRIPT_LIMIT_MS };
+  async #runScript(name: 'postgres' | 's3', command: string): Promise<void> {
+    const options = { env: this.#environment, timeout: SCRIPT_TIMEOUT_MS };
     try {
       await run(join(this.#scripts, `${name}.sh`), [command], options);
     } catch (cause) {
@@ -234,7 +234,7 @@ export class Services {
 
   /** Synchronous cleanup on process exit, so that an aborted run leaves no services running. */
   #stopNow(): void {
-    if (!existsSync(this.#folder)) return;
+    if (!existsSync(this.#directory)) return;
     for (const name of ['s3', 'postgres']) {
       try {
         execFileSync(join(this.#scripts, `${name}.sh`), ['clean'], {
@@ -245,27 +245,27 @@ export class Services {
         // The service was not running.
       }
     }
-    rmSync(this.#folder, { recursive: true, force: true });
+    rmSync(this.#directory, { recursive: true, force: true });
   }
 }
 
 /** Installs the S3 store once for all runs. Each run uses a separate data directory. */
-async function installStore(scripts: string, folder: string): Promise<void> {
-  const installed = join(cacheFolder, 'services');
+async function installStore(scripts: string, directory: string): Promise<void> {
+  const installed = join(cacheDirectory, 'services');
   await installOnce('services', installed, [join(scripts, 's3.sh')], async () => {
     const env = { ...process.env, SERVICES_DIR: installed, S3_PORT: String(await freeStorePort()) };
     for (const command of ['start', 'clean'])
-      await run(join(scripts, 's3.sh'), [command], { env, timeout: SCRIPT_LIMIT_MS });
+      await run(join(scripts, 's3.sh'), [command], { env, timeout: SCRIPT_TIMEOUT_MS });
   });
-  await mkdir(join(folder, 's3'));
-  await symlink(join(installed, 's3', 'venv'), join(folder, 's3', 'venv'));
+  await mkdir(join(directory, 's3'));
+  await symlink(join(installed, 's3', 'venv'), join(directory, 's3', 'venv'));
 }
 
 /** Finds free ports for an S3 store and returns the first. */
 export async function freeStorePort(): Promise<number> {
   for (;;) {
-    const first = (await freePorts(STORE_PORTS.length)) - STORE_PORTS_AGAIN;
-    const free = await Promise.all(STORE_PORTS.map((further) => isFree(first + further)));
+    const first = (await freePorts(STORE_PORTS.length)) - STORE_SECOND_RANGE_OFFSET;
+    const free = await Promise.all(STORE_PORTS.map((offset) => isFree(first + offset)));
     if (free.every(Boolean)) return first;
   }
 }

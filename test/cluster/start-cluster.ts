@@ -4,7 +4,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { BrokerProcess } from '../crash/broker-process.ts';
-import type { TestedBroker } from '../crash/tested-broker.ts';
+import type { BrokerUnderTest } from '../crash/tested-broker.ts';
 import type { MoldauProcess } from '../interop/moldau-process.ts';
 import { Brokers } from './brokers.ts';
 import { Services } from './services.ts';
@@ -12,9 +12,9 @@ import { Services } from './services.ts';
 export const ENGINES = ['cluster', 'embedded'] as const;
 export type Engine = (typeof ENGINES)[number];
 
-const ENDED_WELL = 'ended with status 0';
+const CLEAN_EXIT = 'ended with status 0';
 
-export interface ClusterChoice {
+export interface TestClusterOptions {
   readonly on: Engine;
   readonly count: number;
   /** Additional flags for `moldau serve`. */
@@ -29,36 +29,36 @@ export interface TestCluster {
   /** Undefined in embedded mode. */
   readonly services: Services | undefined;
   /** Contains the data directories and the logs. */
-  readonly folder: string;
+  readonly directory: string;
   /** Stops everything and removes the directory, unless the caller asks to keep it. */
-  readonly end: (keepFolder?: boolean) => Promise<void>;
+  readonly end: (keepDirectory?: boolean) => Promise<void>;
 }
 
-/** @throws MissingTool if PostgreSQL or the S3 store cannot be started */
-export async function startCluster(choice: ClusterChoice): Promise<TestCluster> {
-  const services = choice.on === 'cluster' ? await Services.start() : undefined;
-  const folder = await mkdtemp(join(tmpdir(), 'moldau-cluster-'));
+/** @throws MissingToolError if PostgreSQL or the S3 store cannot be started */
+export async function startCluster(options: TestClusterOptions): Promise<TestCluster> {
+  const services = options.on === 'cluster' ? await Services.start() : undefined;
+  const directory = await mkdtemp(join(tmpdir(), 'moldau-cluster-'));
   let brokers: Brokers | undefined;
-  const end = async (keepFolder = false): Promise<void> => {
-    await brokers?.end();
-    await services?.end();
-    if (!keepFolder) await rm(folder, { recursive: true, force: true });
+  const end = async (keepDirectory = false): Promise<void> => {
+    await brokers?.stop();
+    await services?.stop();
+    if (!keepDirectory) await rm(directory, { recursive: true, force: true });
   };
   try {
-    brokers = await Brokers.start({ ...choice, services, folder });
+    brokers = await Brokers.start({ ...options, services, directory });
   } catch (error) {
     await end();
     throw error;
   }
-  return { brokers, services, folder, end };
+  return { brokers, services, directory, end };
 }
 
 /** Starts a cluster for suites that kill and restart one broker. Each kill targets the next process. */
-export async function startClusterAsBroker(flags: readonly string[]): Promise<TestedBroker> {
-  const { brokers, end } = await startCluster({ on: 'cluster', count: 3, flags, seed: 0 });
+export async function startClusterAsBroker(flags: readonly string[]): Promise<BrokerUnderTest> {
+  const { brokers, end: stop } = await startCluster({ on: 'cluster', count: 3, flags, seed: 0 });
   const { processes } = brokers;
-  let turn = 0;
-  const next = (): BrokerProcess => processes[turn % processes.length] as BrokerProcess;
+  let index = 0;
+  const next = (): BrokerProcess => processes[index % processes.length] as BrokerProcess;
   const process = {
     get log(): string {
       return brokers.log;
@@ -68,27 +68,27 @@ export async function startClusterAsBroker(flags: readonly string[]): Promise<Te
     },
     async start() {
       await next().start();
-      turn += 1;
+      index += 1;
     },
   };
-  return { bootstrap: brokers.bootstrap, process, end };
+  return { bootstrap: brokers.bootstrap, process, stop };
 }
 
 /** Starts a cluster for suites that need one broker to stay up throughout. */
 export async function startClusterAsMoldau(flags: readonly string[]): Promise<MoldauProcess> {
-  const begun = performance.now();
+  const startedAt = performance.now();
   const { brokers, end } = await startCluster({ on: 'cluster', count: 3, flags, seed: 0 });
   const { processes } = brokers;
   return {
     bootstrap: brokers.bootstrap,
     pid: processes[0]?.pid ?? 0,
-    readyMs: performance.now() - begun,
+    readyMs: performance.now() - startedAt,
     log: () => brokers.log,
     exited: () => (processes.every(({ running }) => running) ? undefined : 'lost a process'),
     async stop() {
-      const ends = await Promise.all(processes.map((process) => process.stop()));
+      const exits = await Promise.all(processes.map((process) => process.stop()));
       await end();
-      return ends.find((how) => how !== ENDED_WELL) ?? ENDED_WELL;
+      return exits.find((exit) => exit !== CLEAN_EXIT) ?? CLEAN_EXIT;
     },
   };
 }

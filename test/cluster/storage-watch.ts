@@ -4,9 +4,9 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { StoredObject } from '@moldau/runtime';
 import type { Services } from './services.ts';
 
-const EVERY_MS = 15_000;
+const INTERVAL_MS = 15_000;
 /** Number of samples in the printed table. */
-const SHOWN = 12;
+const MAX_SHOWN = 12;
 
 interface Sample {
   readonly seconds: number;
@@ -22,34 +22,34 @@ const TABLES = `
 
 const OBJECTS = `select id, exists (select from batches where object_id = id) from objects`;
 /** Longer than the default deletion grace period. */
-const HOURS_PASS = `update objects set since = since - interval '25 hours'`;
+const EXPIRE_GRACE_PERIOD = `update objects set since = since - interval '25 hours'`;
 /** Deletion takes two garbage collection passes, and each process runs a pass at least every 90 s. */
-const SWEPT_WITHIN_MS = 240_000;
-const SWEEP_LOOK_MS = 2_000;
+const GC_TIMEOUT_MS = 240_000;
+const GC_POLL_MS = 2_000;
 
 interface BucketObject {
   readonly key: string;
   /** Undefined if the object has no row. */
-  readonly isNeeded: boolean | undefined;
+  readonly isReferenced: boolean | undefined;
 }
 
-export class StorageWatch {
+export class StorageMonitor {
   readonly #services: Services;
-  readonly #begun = performance.now();
+  readonly #startedAt = performance.now();
   readonly #samples: Sample[] = [];
   readonly #stop = new AbortController();
-  readonly #over: Promise<void>;
+  readonly #done: Promise<void>;
 
   constructor(services: Services) {
     this.#services = services;
-    this.#over = this.#watch();
+    this.#done = this.#watch();
   }
 
   /** Stops sampling and returns the samples as a table. */
   async stop(): Promise<string> {
     this.#stop.abort();
-    await this.#over;
-    await this.#look().catch(() => {});
+    await this.#done;
+    await this.#sample().catch(() => {});
     return this.#table();
   }
 
@@ -58,34 +58,34 @@ export class StorageWatch {
    * @param awaitsGc also verify that the brokers delete every object that is currently unreferenced
    */
   async orphans(
-    awaitsSweep: boolean,
-  ): Promise<{ readonly figures: string; readonly violations: readonly string[] }> {
+    awaitsGc: boolean,
+  ): Promise<{ readonly summary: string; readonly violations: readonly string[] }> {
     const found = await this.#bucket();
-    const keys = (isNeeded: boolean | undefined): string[] =>
-      found.filter((object) => object.isNeeded === isNeeded).map(({ key }) => key);
-    const waiting = keys(false);
-    const left = awaitsSweep ? await this.#leftBySweepers(new Set(waiting)) : [];
-    const told = (some: readonly string[], what: string): string[] =>
-      some.length === 0 ? [] : [`${some.length} objects ${what}: ${some.slice(0, 5).join(', ')}`];
-    const end = awaitsSweep ? `; ${left.length} of those remain after the grace period` : '';
+    const keys = (isReferenced: boolean | undefined): string[] =>
+      found.filter((object) => object.isReferenced === isReferenced).map(({ key }) => key);
+    const unreferenced = keys(false);
+    const remaining = awaitsGc ? await this.#remainingAfterGc(new Set(unreferenced)) : [];
+    const describe = (objectKeys: readonly string[], problem: string): string[] =>
+      objectKeys.length === 0 ? [] : [`${objectKeys.length} objects ${problem}: ${objectKeys.slice(0, 5).join(', ')}`];
+    const end = awaitsGc ? `; ${remaining.length} of those remain after the grace period` : '';
     return {
-      figures: `${found.length} objects: ${keys(true).length} referenced, ${waiting.length} awaiting garbage ` + `collection${end}`,
+      summary: `${found.length} objects: ${keys(true).length} referenced, ${unreferenced.length} awaiting garbage ` + `collection${end}`,
       violations: [
-        ...told(keys(undefined), 'have no row'),
-        ...told(left, 'are unreferenced but were not deleted'),
+        ...describe(keys(undefined), 'have no row'),
+        ...describe(remaining, 'are unreferenced but were not deleted'),
       ],
     };
   }
 
-  async #leftBySweepers(waiting: ReadonlySet<string>): Promise<readonly string[]> {
-    const end = performance.now() + SWEPT_WITHIN_MS;
+  async #remainingAfterGc(unreferenced: ReadonlySet<string>): Promise<readonly string[]> {
+    const end = performance.now() + GC_TIMEOUT_MS;
     for (;;) {
-      await this.#services.query(HOURS_PASS);
-      await delay(SWEEP_LOOK_MS);
-      const left = (await this.#bucket()).filter(
-        ({ key, isNeeded }) => waiting.has(key) && isNeeded !== true,
+      await this.#services.query(EXPIRE_GRACE_PERIOD);
+      await delay(GC_POLL_MS);
+      const remaining = (await this.#bucket()).filter(
+        ({ key, isReferenced }) => unreferenced.has(key) && isReferenced !== true,
       );
-      if (left.length === 0 || performance.now() > end) return left.map(({ key }) => key);
+      if (remaining.length === 0 || performance.now() > end) return remaining.map(({ key }) => key);
     }
   }
 
@@ -97,31 +97,31 @@ export class StorageWatch {
     );
     const rows = await this.#services.query(OBJECTS);
     const known = new Map(rows.map(([id = '', needed]) => [id, needed === 't']));
-    return objects.map(({ key }) => ({ key, isNeeded: known.get(key.slice(key.lastIndexOf('/') + 1)) }));
+    return objects.map(({ key }) => ({ key, isReferenced: known.get(key.slice(key.lastIndexOf('/') + 1)) }));
   }
 
   async #watch(): Promise<void> {
     const { signal } = this.#stop;
     while (!signal.aborted) {
       // PostgreSQL or the S3 store may be down.
-      await this.#look().catch(() => {});
-      await delay(EVERY_MS, undefined, { signal }).catch(() => {});
+      await this.#sample().catch(() => {});
+      await delay(INTERVAL_MS, undefined, { signal }).catch(() => {});
     }
   }
 
-  async #look(): Promise<void> {
+  async #sample(): Promise<void> {
     const rows = await this.#services.query(TABLES);
     const counts = new Map(
       rows.map(([name = '', bytes, count]) => [name, { rows: Number(count), bytes: Number(bytes) }]),
     );
     const objects = await this.#services.objects();
-    counts.set('bucket', { rows: objects.length, bytes: sizeOf(objects) });
-    this.#samples.push({ seconds: (performance.now() - this.#begun) / 1000, counts });
+    counts.set('bucket', { rows: objects.length, bytes: totalBytes(objects) });
+    this.#samples.push({ seconds: (performance.now() - this.#startedAt) / 1000, counts });
   }
 
   #table(): string {
     const names = [...new Set(this.#samples.flatMap(({ counts }) => [...counts.keys()]))];
-    const step = Math.max(1, (this.#samples.length - 1) / (SHOWN - 1));
+    const step = Math.max(1, (this.#samples.length - 1) / (MAX_SHOWN - 1));
     const chosen = this.#samples.filter((_, i) => Math.floor(i / step) > Math.floor((i - 1) / step));
     return ['rows and MB over time', ...names.map((name) => line(name, chosen))].join('\n');
   }
@@ -135,6 +135,6 @@ function line(name: string, samples: readonly Sample[]): string {
   return name.padEnd(22) + cells.join('');
 }
 
-function sizeOf(objects: readonly StoredObject[]): number {
+function totalBytes(objects: readonly StoredObject[]): number {
   return objects.reduce((sum, { bytes }) => sum + bytes, 0);
 }

@@ -17,8 +17,8 @@ import { globSync } from 'node:fs';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { cacheFolder, installOnce } from '../interop/cache-folder.ts';
-import { needCommand } from '../interop/missing-tool.ts';
+import { cacheDirectory, installOnce } from '../interop/cache-folder.ts';
+import { requireCommand } from '../interop/missing-tool.ts';
 import { runCommand } from '../interop/run-command.ts';
 import { shortName, type TestResult } from './outcome.ts';
 import { extraConfigs } from './suites.ts';
@@ -28,7 +28,7 @@ import { TestBrokers, type Target } from './test-brokers.ts';
 export const PORTS_PER_JVM = 30;
 
 /** Timeout for a test that hangs. The longest timeout in Apache's tests is 150 seconds. */
-const TEST_LIMIT_MS = 240_000;
+const TEST_TIMEOUT_MS = 240_000;
 const MAX_LOG_LINES = 2000;
 const JVM_OPTIONS = ['-Xmx1500m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'];
 const JUNIT_OPTIONS = [
@@ -41,16 +41,16 @@ const JUNIT_OPTIONS = [
 
 /**
  * Downloads the jars and compiles the shim, unless that is already done. Returns the class path.
- * @throws MissingTool without a JDK or Maven
+ * @throws MissingToolError without a JDK or Maven
  */
 export async function installJars(): Promise<string> {
-  needCommand(['java'], "run Apache's tests");
-  const javac = needCommand(['javac'], 'compile the shim');
-  const maven = needCommand(['mvn'], "download Apache's test jars");
+  requireCommand(['java'], "run Apache's tests");
+  const javac = requireCommand(['javac'], 'compile the shim');
+  const maven = requireCommand(['mvn'], "download Apache's test jars");
   const pom = join(import.meta.dirname, 'pom.xml');
   const shim = join(import.meta.dirname, 'shim');
   const sources = globSync(join(shim, '*.java')).sort();
-  const target = join(cacheFolder, 'conformance');
+  const target = join(cacheDirectory, 'conformance');
   const jars = join(target, '*');
   await installOnce('conformance', target, [pom, ...sources], async () => {
     await rm(target, { recursive: true, force: true });
@@ -135,7 +135,7 @@ export class JUnitProcess {
     await closed;
     if (this.#test === undefined) return true;
     await this.#end(
-      `The JVM exited during the test, or the test took longer than ${TEST_LIMIT_MS / 1000} s.`,
+      `The JVM exited during the test, or the test took longer than ${TEST_TIMEOUT_MS / 1000} s.`,
     );
     return false;
   }
@@ -152,7 +152,7 @@ export class JUnitProcess {
         return this.#test?.brokers?.start();
       case 'stop':
       case 'kill':
-        return this.#test?.brokers?.end(verb);
+        return this.#test?.brokers?.terminate(verb);
       case 'end':
         return this.#end(first);
       default:
@@ -166,7 +166,7 @@ export class JUnitProcess {
       name,
       directory: join(this.#options.directory, shortName(name)),
       startedMs: performance.now(),
-      watchdog: setTimeout(() => this.#child.kill('SIGKILL'), TEST_LIMIT_MS),
+      watchdog: setTimeout(() => this.#child.kill('SIGKILL'), TEST_TIMEOUT_MS),
     };
   }
 

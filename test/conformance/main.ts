@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { Services } from '../cluster/services.ts';
 import { freePorts } from '../crash/free-ports.ts';
-import { isToleratedGap } from '../interop/missing-tool.ts';
+import { isSkippable } from '../interop/missing-tool.ts';
 import { DIFFERENCES } from './differences.ts';
 import { installJars, JUnitProcess, PORTS_PER_JVM, type JUnitOptions } from './junit-process.ts';
 import { classify, methodName, shortName, type Outcome } from './outcome.ts';
@@ -62,7 +62,7 @@ if (selected.length === 0) fail('The options select no test.');
 
 const differences = on === 'kafka' ? [] : DIFFERENCES;
 const outcomes = new Map<string, Outcome>();
-const outcomeOf = (test: string): Outcome => outcomes.get(test) ?? 'failed';
+const getOutcome = (test: string): Outcome => outcomes.get(test) ?? 'failed';
 
 type Environment = Pick<JUnitOptions, 'classPath' | 'target' | 'directory'>;
 
@@ -102,7 +102,7 @@ async function runAll(environment: Environment): Promise<void> {
   while (ports.length < jobs) ports.push(await freePorts(PORTS_PER_JVM));
   await runRound(selected, ports, environment);
   for (let retry = 1; retry <= retries; retry++) {
-    const failed = selected.filter((test) => outcomeOf(test) === 'failed');
+    const failed = selected.filter((test) => getOutcome(test) === 'failed');
     if (failed.length === 0) return;
     print(`retry ${retry} of ${retries}: ${failed.length} tests`);
     await runRound(failed, ports.slice(0, 1), {
@@ -114,19 +114,19 @@ async function runAll(environment: Environment): Promise<void> {
 
 /** Returns whether the run succeeded. */
 function report(): boolean {
-  const having = (tests: readonly string[], outcome: Outcome): string[] =>
-    tests.filter((test) => outcomeOf(test) === outcome);
+  const withOutcome = (tests: readonly string[], outcome: Outcome): string[] =>
+    tests.filter((test) => getOutcome(test) === outcome);
   const failures = selected.flatMap((test) => {
-    const problem = outcomes.has(test) ? PROBLEMS[outcomeOf(test)] : 'did not run';
+    const problem = outcomes.has(test) ? PROBLEMS[getOutcome(test)] : 'did not run';
     return problem === undefined ? [] : [`FAILED ${shortName(test)}: ${problem}`];
   });
   for (const failure of failures) print(failure);
   for (const { suite, tests } of suites) {
     if (tests.length === 0) continue;
-    const [passed, different] = [having(tests, 'passed').length, having(tests, 'different').length];
+    const [passed, different] = [withOutcome(tests, 'passed').length, withOutcome(tests, 'different').length];
     print(`${suite} on ${on}: ${passed} of ${tests.length} passed, ${different} known differences`);
   }
-  print(`${having(selected, 'passed').length} passed, ${failures.length} failed, 0 skipped`);
+  print(`${withOutcome(selected, 'passed').length} passed, ${failures.length} failed, 0 skipped`);
   return failures.length === 0;
 }
 
@@ -141,8 +141,8 @@ try {
   if (report()) await rm(directory, { recursive: true, force: true });
   else process.exitCode = 1;
 } catch (error) {
-  if (!isToleratedGap(error)) throw error;
+  if (!isSkippable(error)) throw error;
   print(`${(error as Error).message}\n0 passed, 0 failed, ${selected.length} skipped`);
 } finally {
-  await services?.end();
+  await services?.stop();
 }

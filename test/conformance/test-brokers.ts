@@ -70,16 +70,16 @@ export class TestBrokers {
   }
 
   /** `stop` sends SIGTERM and `kill` sends SIGKILL. */
-  async end(how: 'stop' | 'kill'): Promise<void> {
+  async terminate(method: 'stop' | 'kill'): Promise<void> {
     this.#hasCrashed ||= this.#isStarted && this.#processes.some(({ running }) => !running);
     this.#isStarted = false;
-    await Promise.all(this.#processes.map((process) => process[how]()));
+    await Promise.all(this.#processes.map((process) => process[method]()));
   }
 
   /** Kills the brokers and deletes their data. */
   async destroy(): Promise<void> {
     const { target, directory } = this.#options;
-    await this.end('kill');
+    await this.terminate('kill');
     await rm(join(directory, 'data'), { recursive: true, force: true });
     if (target.on === 'cluster')
       await target.services.query(`drop database if exists ${this.#database} with (force)`);

@@ -8,7 +8,7 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
-import { pythonWith } from '../interop/python-environment.ts';
+import { installPythonEnvironment } from '../interop/python-environment.ts';
 import { runCommand } from '../interop/run-command.ts';
 import { KillableService } from '../pipeline/killable-service.ts';
 
@@ -38,7 +38,7 @@ export interface Destinations extends AsyncDisposable {
 
 /**
  * @param running ports of services that are already running and should be used
- * @throws MissingTool if a service or Python is not available
+ * @throws MissingToolError if a service or Python is not available
  */
 export async function startDestinations(
   sinks: readonly Sink[],
@@ -51,11 +51,11 @@ export async function startDestinations(
   const start = async (sink: Sink, service: 'postgres' | 'opensearch'): Promise<void> => {
     if (!sinks.includes(sink) || ports[sink] !== undefined) return;
     const started = await KillableService.start(service);
-    stack.defer(() => started.end());
+    stack.defer(() => started.stop());
     ports[sink] = started.port;
   };
   const [interpreter] = await Promise.all([
-    pythonWith('connect-readers', join(import.meta.dirname, '../connect/requirements.txt')),
+    installPythonEnvironment('connect-readers', join(import.meta.dirname, '../connect/requirements.txt')),
     start('postgres', 'postgres'),
     start('search', 'opensearch'),
   ]);
@@ -103,7 +103,7 @@ function sinkConfig({ sink, name: path, port }: Location, name: string): Readonl
         'batching.enabled': true,
       };
     default:
-      return { 'connector.class': 'files', folder: path, 'format.class': sink, 'rotate.interval.ms': 1000 };
+      return { 'connector.class': 'files', directory: path, 'format.class': sink, 'rotate.interval.ms': 1000 };
   }
 }
 

@@ -3,7 +3,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { isToleratedGap } from '../interop/missing-tool.ts';
+import { isSkippable } from '../interop/missing-tool.ts';
 import { type Destinations, SINKS, startDestinations } from './destinations.ts';
 import { renderPage } from './matrix-page.ts';
 import { type Outcome, runMatrix } from './run-matrix.ts';
@@ -20,7 +20,7 @@ const { values } = parseArgs({
     'search-port': { type: 'string' },
   },
 });
-const PAGE = join(import.meta.dirname, '../../docs/connect/fidelity.md');
+const PAGE = join(import.meta.dirname, '../../docs/reference/connector-fidelity.md');
 const sinks = SINKS.filter((sink) => values.sinks.split(',').includes(sink));
 const count = { passed: 0, failed: 0, skipped: 0 };
 const print = (line: string): void => void process.stdout.write(`${line}\n`);
@@ -32,9 +32,9 @@ function fail(message: string): void {
 
 async function runSearchCases(destinations: Destinations): Promise<void> {
   const { port } = destinations.locate('search', '');
-  for (const [at, [name, run]] of Object.entries(SEARCH_CASES).entries()) {
+  for (const [index, [name, run]] of Object.entries(SEARCH_CASES).entries()) {
     try {
-      await run(new TestIndex(port!, `case${process.pid}_${at}`));
+      await run(new TestIndex(port!, `case${process.pid}_${index}`));
       count.passed++;
     } catch (error) {
       fail(`search: ${name}\n${(error as Error).stack}`);
@@ -54,8 +54,8 @@ function report(outcomes: readonly Outcome[]): void {
     for (const { result, boundary, detail } of cell)
       if (result === 'rejected' && boundary) print(`rejected ${name}: ${detail}`);
   }
-  const total = (wanted: Outcome['result']): number =>
-    outcomes.filter(({ result }) => result === wanted).length;
+  const total = (expected: Outcome['result']): number =>
+    outcomes.filter(({ result }) => result === expected).length;
   print(
     `${outcomes.length} values: ${total('exact')} exact, ${total('converted')} converted, ${total('rejected')} rejected, ${total('violation')} violations`,
   );
@@ -67,7 +67,7 @@ function checkPage(outcomes: readonly Outcome[]): void {
   const rendered = renderPage(published, outcomes);
   if (values.update) return writeFileSync(PAGE, rendered);
   const lines = published.split('\n');
-  const changed = rendered.split('\n').filter((line, at) => line !== lines[at]);
+  const changed = rendered.split('\n').filter((line, index) => line !== lines[index]);
   if (changed.length === 0) count.passed++;
   else
     fail(
@@ -95,7 +95,7 @@ try {
   report(outcomes);
   if (sinks.length === SINKS.length) checkPage(outcomes);
 } catch (error) {
-  count[isToleratedGap(error) ? 'skipped' : 'failed']++;
+  count[isSkippable(error) ? 'skipped' : 'failed']++;
   print(`fidelity: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`);
 }
 print(`${count.passed} passed, ${count.failed} failed, ${count.skipped} skipped`);

@@ -66,7 +66,7 @@ interface Route {
   readonly samples: readonly Sample[];
 }
 
-interface Encoded {
+interface EncodedTopic {
   readonly topic: string;
   readonly route: Route;
   /** The samples that the converter wrote. The index is both the offset and the ID. */
@@ -107,7 +107,7 @@ export async function runMatrix(options: MatrixOptions): Promise<readonly Outcom
   await using broker = await startBroker();
   await using kafka = connect({ brokers: broker.brokers, requestTimeout: 120_000 });
   const run = `r${process.pid}`;
-  const produced: Encoded[] = [];
+  const produced: EncodedTopic[] = [];
   for (const [at, route] of createRoutes(options, registry.url).entries())
     produced.push(await produce(kafka, `${run}_${at}`, route));
   const outcomes: Outcome[] = [];
@@ -126,9 +126,9 @@ export async function runMatrix(options: MatrixOptions): Promise<readonly Outcom
     writeFileSync(file, `[${jobs.join()}]`);
     const stored = JSON.parse(
       await destinations.python('compare.py', file),
-    ) as readonly (readonly Compared[])[];
+    ) as readonly (readonly ComparedRecord[])[];
     for (const [at, topic] of topics.entries())
-      outcomes.push(...judge(topic, sink, stored[at]!, deadLetters));
+      outcomes.push(...classifyResults(topic, sink, stored[at]!, deadLetters));
   }
   return outcomes;
 }
@@ -185,14 +185,14 @@ function createRoutes({ seed, randomValues }: MatrixOptions, registryUrl: string
   return routes.filter(({ samples }) => samples.length > 0);
 }
 
-async function produce(kafka: Kafka, topic: string, route: Route): Promise<Encoded> {
+async function produce(kafka: Kafka, topic: string, route: Route): Promise<EncodedTopic> {
   const names = {
     'key.converter': undefined,
     'value.converter': route.converter,
     transforms: [],
     predicates: [],
   };
-  const plan = planConversion(names, converterConfig(route), { of: topic, providers: new Map() }, []);
+  const plan = planConversion(names, converterConfig(route), { connector: topic, providers: new Map() }, []);
   const converter = plan(new NodeClock()).value!;
   const schemaless = route.converter === 'json' && route.config['schemas.enable'] === undefined;
   const rowSchemas = new Map<string, DataSchema>();
@@ -225,10 +225,10 @@ async function produce(kafka: Kafka, topic: string, route: Route): Promise<Encod
       continue;
     }
     // Without a schema, the input of the sink is the JSON text in the topic.
-    const wire = schemaless
+    const connection = schemaless
       ? Buffer.from(bytes!).toString().replace(`"${field}":`, `"field":"${field}","value":`)
       : undefined;
-    inputs.push(wire ?? JSON.stringify({ id, field, schema, value: physical(schema, value) }));
+    inputs.push(connection ?? JSON.stringify({ id, field, schema, value: toPhysicalValue(schema, value) }));
     records.push({ key: null, value: bytes });
     sent.push(sample);
   }
@@ -245,20 +245,20 @@ function converterConfig({ config }: Route): Record<string, string> {
 }
 
 /** Encodes a value for compare.py without interpreting it. */
-function physical(schema: DataSchema | undefined, value: unknown): unknown {
+function toPhysicalValue(schema: DataSchema | undefined, value: unknown): unknown {
   if (value === null || schema === undefined) return value;
   if (value instanceof Date) return { millis: value.getTime() };
   if (value instanceof Uint8Array) return Buffer.from(value).toString('hex');
   if (schema.type === 'float' || schema.type === 'double')
     return Object.is(value, -0) ? '-0' : (value as number).toString();
-  if (schema.type === 'array') return (value as unknown[]).map((item) => physical(schema.items, item));
+  if (schema.type === 'array') return (value as unknown[]).map((item) => toPhysicalValue(schema.items, item));
   if (schema.type !== 'struct' && schema.type !== 'map') return value;
   const entries: [unknown, unknown][] = value instanceof Map ? [...value] : Object.entries(value as object);
-  if (schema.type === 'map') return entries.map(([key, each]) => [key, physical(schema.values, each)]);
+  if (schema.type === 'map') return entries.map(([key, each]) => [key, toPhysicalValue(schema.values, each)]);
   return Object.fromEntries(
     entries.map(([name, each]) => [
       name,
-      physical(
+      toPhysicalValue(
         schema.fields!.find(({ field }) => field === name),
         each,
       ),
@@ -276,7 +276,7 @@ async function runSink(
   kafka: Kafka,
   destinations: Destinations,
   sink: Sink,
-  topics: readonly Encoded[],
+  topics: readonly EncodedTopic[],
 ): Promise<ReadonlyMap<string, readonly DeadLetter[]>> {
   const deadLetterTopic = `dead-letters-${sink}`;
   await kafka.admin.topics.create({ topic: deadLetterTopic, partitions: 1 });
@@ -302,7 +302,7 @@ async function runSink(
   await using running = await runConnectors({ kafka, connectors: Object.fromEntries(connectors) });
   for (const deadline = performance.now() + TIMEOUT_MS; ; await delay(100)) {
     const unfinished = running.status.filter(
-      ({ records, passedOver, lag }, at) => lag > 0 || records + passedOver < topics[at]!.sent.length,
+      ({ records, skipped, lag }, at) => lag > 0 || records + skipped < topics[at]!.sent.length,
     );
     if (unfinished.length === 0) break;
     const stuck = unfinished.find(({ state }) => state === 'failed' || performance.now() > deadline);
@@ -326,23 +326,23 @@ async function runSink(
 }
 
 /** A stored record, as compare.py describes it. */
-interface Compared {
+interface ComparedRecord {
   readonly id: number;
   readonly type: string | null;
   readonly difference: string | null;
   readonly converted: boolean;
 }
 
-function judge(
-  { topic, route, sent, unwritable }: Encoded,
+function classifyResults(
+  { topic, route, sent, unwritable }: EncodedTopic,
   sink: Sink,
-  stored: readonly Compared[],
+  stored: readonly ComparedRecord[],
   deadLetters: ReadonlyMap<string, readonly DeadLetter[]>,
 ): readonly Outcome[] {
   const byId = Map.groupBy(stored, ({ id }) => id);
   const outcome = (
     { type, boundary }: Sample,
-    rows: readonly Compared[],
+    rows: readonly ComparedRecord[],
     errors: readonly DeadLetter[],
   ): Outcome => {
     const cell = { type, boundary, converter: route.label, sink };

@@ -4,8 +4,8 @@ import assert from 'node:assert/strict';
 import { RetriableError, type SinkRecord } from '@moldau/connect';
 import { parseJson } from '@moldau/connect/data/json.ts';
 import { decimalSchema, TIMESTAMP } from '@moldau/connect/data/schema.ts';
-import { startCuttingProxy } from '@moldau/connect/testing/cutting-proxy.ts';
-import { bring, openSink, sinkRecord } from '@moldau/connect/testing/open-sink.ts';
+import { startDisconnectingProxy } from '@moldau/connect/testing/cutting-proxy.ts';
+import { writeAndFlush, openSink, sinkRecord } from '@moldau/connect/testing/open-sink.ts';
 
 /** One index of a running search engine. */
 export class TestIndex {
@@ -32,7 +32,7 @@ export class TestIndex {
     });
     const writer = await sink.openPartition(records[0]!, new AbortController().signal);
     beforeFlush();
-    return bring(writer, records);
+    return writeAndFlush(writer, records);
   }
 
   async call(method: string, path: string, body?: object): Promise<Record<string, unknown>> {
@@ -171,7 +171,7 @@ export const SEARCH_CASES: Readonly<Record<string, (index: TestIndex) => Promise
   },
 
   async 'a write block or a closed index is retried instead of rejecting records'(index) {
-    await index.call('PUT', '', { settings: { 'index.blocks.write': true } });
+    await index.call('PUT', '', { config: { 'index.blocks.write': true } });
     await assert.rejects(index.write({}, json('{"n":1}')), RetriableError);
     await index.call('PUT', '/_settings', { 'index.blocks.write': false });
     await index.call('POST', '/_close');
@@ -179,7 +179,7 @@ export const SEARCH_CASES: Readonly<Record<string, (index: TestIndex) => Promise
   },
 
   async 'a batch is complete after a retry when the connection breaks at any step'({ port, name }) {
-    const proxy = await startCuttingProxy(port);
+    const proxy = await startDisconnectingProxy(port);
     try {
       const steps = await proxy.atEveryStep(async (arm, step) => {
         const index = new TestIndex(port, `${name}_${step}`);

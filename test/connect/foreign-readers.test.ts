@@ -12,7 +12,7 @@ import { runCommand } from '../interop/run-command.ts';
 import { pythonForTest } from './python-for-test.ts';
 
 const HERE = import.meta.dirname;
-const AT = Date.UTC(2026, 11, 20, 9);
+const BASE_TIMESTAMP = Date.UTC(2026, 11, 20, 9);
 const COLUMNS =
   'page, amount:long, score:double, new:boolean, at:timestamp, buyer.country, tags, @offset:long, @timestamp:timestamp';
 /** Larger than one row group. */
@@ -22,12 +22,12 @@ const COUNT = 12_000;
 function click(n: number): string {
   if (n % 7 === 6) return '{"page":null}';
   const amount = n === 0 ? '9223372036854775807' : n === 1 ? '-9223372036854775808' : String(n * 1000);
-  const at = n % 2 === 0 ? JSON.stringify(new Date(AT + n).toISOString()) : String(AT + n);
+  const at = n % 2 === 0 ? JSON.stringify(new Date(BASE_TIMESTAMP + n).toISOString()) : String(BASE_TIMESTAMP + n);
   return `{"page":"/책/${n}, \\"new\\"","amount":${amount},"score":${n / 8},"new":${n % 2 === 0},"at":${at},"buyer":{"country":"KR"},"tags":["a",${n}]}`;
 }
 
 /** The row as the Python reader prints it. Integers are strings, because JSON.parse would round them. */
-function row(n: number): Readonly<Record<string, unknown>> {
+function expectedRow(n: number): Readonly<Record<string, unknown>> {
   const empty = n % 7 === 6;
   const amount = n === 0 ? '9223372036854775807' : n === 1 ? '-9223372036854775808' : String(n * 1000);
   return {
@@ -35,11 +35,11 @@ function row(n: number): Readonly<Record<string, unknown>> {
     amount: empty ? null : amount,
     score: empty ? null : n / 8,
     new: empty ? null : n % 2 === 0,
-    at: empty ? null : `time ${AT + n}`,
+    at: empty ? null : `time ${BASE_TIMESTAMP + n}`,
     buyer_country: empty ? null : 'KR',
     tags: empty ? null : `["a",${n}]`,
     offset: String(n),
-    timestamp: `time ${AT + n}`,
+    timestamp: `time ${BASE_TIMESTAMP + n}`,
   };
 }
 
@@ -47,8 +47,8 @@ for (const format of ['parquet', 'avro'])
   void test(`Python reads every record of a ${format} file unchanged`, async (t) => {
     const reader = await pythonForTest(t);
     if (reader === undefined) return;
-    const folder = mkdtempSync(join(tmpdir(), 'moldau-foreign-'));
-    t.after(() => rmSync(folder, { recursive: true }));
+    const directory = mkdtempSync(join(tmpdir(), 'moldau-foreign-'));
+    t.after(() => rmSync(directory, { recursive: true }));
     await using broker = await startBroker({ topics: { clicks: 1 } });
     await using kafka = connect({ brokers: broker.brokers });
     await kafka.producer().sendMany(
@@ -56,21 +56,21 @@ for (const format of ['parquet', 'avro'])
       Array.from({ length: COUNT }, (_, n) => ({
         key: null,
         value: Buffer.from(click(n)),
-        timestamp: AT + n,
+        timestamp: BASE_TIMESTAMP + n,
       })),
     );
     const archive = {
       'connector.class': 'files',
       topics: 'clicks',
-      folder,
+      directory,
       'format.class': format,
       columns: COLUMNS,
     };
     const running = await runConnectors({ kafka: { brokers: broker.brokers }, connectors: { archive } });
     while (running.status[0]!.records < COUNT) await new Promise((resolve) => setTimeout(resolve, 20));
     await running.close();
-    const files = globSync(`${folder}/clicks/*.${format}`).sort();
+    const files = globSync(`${directory}/clicks/*.${format}`).sort();
     const lines = (await runCommand(reader, [join(HERE, 'read_files.py'), ...files])).trim().split('\n');
     assert.equal(lines.length, COUNT);
-    for (const [n, line] of lines.entries()) assert.deepEqual(JSON.parse(line), row(n));
+    for (const [n, line] of lines.entries()) assert.deepEqual(JSON.parse(line), expectedRow(n));
   });

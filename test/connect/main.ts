@@ -3,8 +3,8 @@
 // SIGKILL. See README.md.
 import { parseArgs } from 'node:util';
 import { JavaPrograms } from '../crash/java-programs.ts';
-import { startTestedBroker } from '../crash/tested-broker.ts';
-import { isToleratedGap } from '../interop/missing-tool.ts';
+import { startBrokerUnderTest } from '../crash/tested-broker.ts';
+import { isSkippable } from '../interop/missing-tool.ts';
 import { runConnect } from './run-connect.ts';
 
 const { values } = parseArgs({
@@ -18,45 +18,45 @@ const { values } = parseArgs({
     seed: { type: 'string' },
   },
 });
-const say = (line: string): void => void process.stdout.write(`${line}\n`);
+const print = (line: string): void => void process.stdout.write(`${line}\n`);
 const seed = Number(values.seed ?? Date.now() % 1_000_000);
 const exactlyOnce = !values['at-least-once'];
 const count = { passed: 0, failed: 0, skipped: 0 };
 
 async function run(): Promise<void> {
   const programs = await JavaPrograms.install('java-connect', import.meta.dirname);
-  const broker = await startTestedBroker({
+  const broker = await startBrokerUnderTest({
     bootstrap: values.bootstrap,
     command: values.broker,
     brokers: Number(values.brokers),
   });
   try {
-    const { figures, violations } = await runConnect({
+    const { summary, violations } = await runConnect({
       broker,
       programs,
       lines: Number(values.lines),
       kills: !values['no-kills'],
       exactlyOnce,
       seed,
-      say,
+      print,
     });
-    for (const violation of violations.slice(0, 10)) say(`VIOLATION ${violation}`);
+    for (const violation of violations.slice(0, 10)) print(`VIOLATION ${violation}`);
     const name = `connect, source ${exactlyOnce ? 'exactly once' : 'at least once'}`;
-    say(`${name}: ${figures}; ${violations.length} violations (seed ${seed})`);
+    print(`${name}: ${summary}; ${violations.length} violations (seed ${seed})`);
     count[violations.length === 0 ? 'passed' : 'failed'] += 1;
   } catch (error) {
-    say(`end of the broker log: ${broker.process?.log.slice(-1500) ?? ''}`);
+    print(`end of the broker log: ${broker.process?.log.slice(-1500) ?? ''}`);
     throw error;
   } finally {
-    await broker.end();
+    await broker.stop();
   }
 }
 
 try {
   await run();
 } catch (error) {
-  count[isToleratedGap(error) ? 'skipped' : 'failed'] += 1;
-  say(`connect (seed ${seed}): ${error instanceof Error ? error.message : String(error)}`);
+  count[isSkippable(error) ? 'skipped' : 'failed'] += 1;
+  print(`connect (seed ${seed}): ${error instanceof Error ? error.message : String(error)}`);
 }
-say(`${count.passed} passed, ${count.failed} failed, ${count.skipped} skipped`);
+print(`${count.passed} passed, ${count.failed} failed, ${count.skipped} skipped`);
 process.exitCode = count.failed === 0 ? 0 : 1;

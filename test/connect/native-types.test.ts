@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { ExactNumber } from '@moldau/connect/data/exact-number.ts';
 import { type DataSchema, DATE, decimalSchema, TIME } from '@moldau/connect/data/schema.ts';
-import { bring, openSink, sinkRecord } from '@moldau/connect/testing/open-sink.ts';
+import { writeAndFlush, openSink, sinkRecord } from '@moldau/connect/testing/open-sink.ts';
 import { runCommand } from '../interop/run-command.ts';
 import { pythonForTest } from './python-for-test.ts';
 
@@ -66,17 +66,17 @@ for (const [format, codec] of [
   void test(`Python reads native types from ${format} files with the codec ${codec}`, async (t) => {
     const python = await pythonForTest(t);
     if (python === undefined) return;
-    const folder = mkdtempSync(join(tmpdir(), 'moldau-native-'));
-    t.after(() => rmSync(folder, { recursive: true }));
+    const directory = mkdtempSync(join(tmpdir(), 'moldau-native-'));
+    t.after(() => rmSync(directory, { recursive: true }));
     const sink = await openSink({
       'connector.class': 'files',
-      folder,
+      directory,
       'value.converter.schemas.enable': true,
       'format.class': format,
       [`${format}.codec`]: codec,
     });
     const writer = await sink.openPartition({ topic: 'clicks', partition: 0 }, t.signal);
-    assert.deepEqual(await bring(writer, [{ ...sinkRecord(0, null, value), valueSchema }]), []);
+    assert.deepEqual(await writeAndFlush(writer, [{ ...sinkRecord(0, null, value), valueSchema }]), []);
     await sink.close?.();
-    assert.equal(await runCommand(python, ['-c', READ, folder]), EXPECTED);
+    assert.equal(await runCommand(python, ['-c', READ, directory]), EXPECTED);
   });

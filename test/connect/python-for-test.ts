@@ -1,15 +1,15 @@
 // Provides the Python environment that reads the connectors' output.
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { isToleratedGap } from '../interop/missing-tool.ts';
-import { pythonWith } from '../interop/python-environment.ts';
+import { isSkippable } from '../interop/missing-tool.ts';
+import { installPythonEnvironment } from '../interop/python-environment.ts';
 
 /** Returns the interpreter's path. If Python is not available, skips the test and returns undefined. */
 export async function pythonForTest(t: TestContext): Promise<string | undefined> {
   try {
-    return await pythonWith('connect-readers', join(import.meta.dirname, 'requirements.txt'));
+    return await installPythonEnvironment('connect-readers', join(import.meta.dirname, 'requirements.txt'));
   } catch (error) {
-    if (!isToleratedGap(error)) throw error;
+    if (!isSkippable(error)) throw error;
     t.skip((error as Error).message);
     return undefined;
   }

@@ -6,13 +6,13 @@ import { test } from 'node:test';
 import { CONVERTERS } from '@moldau/connect/converters/known-converters.ts';
 import type { Converter } from '@moldau/connect/converters/converter.ts';
 import { type DataSchema, TIMESTAMP } from '@moldau/connect/data/schema.ts';
-import { checkSection } from '@moldau/connect/settings/check-section.ts';
+import { parseConfigSection } from '@moldau/connect/settings/check-section.ts';
 import { startTestRegistry } from '@moldau/connect/testing/test-registry.ts';
 import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
 import { runCommand } from '../interop/run-command.ts';
 import { pythonForTest } from './python-for-test.ts';
 
-const AT = new Date(Date.UTC(2026, 11, 20, 9));
+const TIMESTAMP_VALUE = new Date(Date.UTC(2026, 11, 20, 9));
 const SCHEMA: DataSchema = {
   type: 'struct',
   name: 'shop.Click',
@@ -25,9 +25,9 @@ const SCHEMA: DataSchema = {
 
 function converter(name: string, url: string): Converter {
   const definition = CONVERTERS.find((each) => each.name === name)!;
-  const options = { of: 'test', providers: new Map() };
-  const settings = checkSection('', definition, { 'schema.registry.url': url }, options, []);
-  return definition.open(settings, { part: 'value', byClass: false, clock: new SimulatedClock() });
+  const options = { connector: 'test', providers: new Map() };
+  const config = parseConfigSection('', definition, { 'schema.registry.url': url }, options, []);
+  return definition.open(config, { part: 'value', byClass: false, clock: new SimulatedClock() });
 }
 
 void test('the converters interoperate with Confluent\'s Python client in both directions', async (t) => {
@@ -41,12 +41,12 @@ void test('the converters interoperate with Confluent\'s Python client in both d
     read.push((await converter(name!, registry.url).read(Buffer.from(record!, 'base64'), 'x')).value);
   }
   const record = { page: '/책', n: 7, tags: ['a'] };
-  assert.deepEqual(read, [{ ...record, at: AT }, record]);
+  assert.deepEqual(read, [{ ...record, at: TIMESTAMP_VALUE }, record]);
 
   const written: string[] = [];
   for (const name of ['avro', 'json-schema'])
     for (const n of [7, null]) {
-      const data = { schema: SCHEMA, value: { page: '/책', n, at: AT } };
+      const data = { schema: SCHEMA, value: { page: '/책', n, at: TIMESTAMP_VALUE } };
       const bytes = await converter(name, registry.url).write(data, `ours-${name}`);
       written.push(`${name} ${Buffer.from(bytes!).toString('base64')}\n`);
     }
@@ -55,7 +55,7 @@ void test('the converters interoperate with Confluent\'s Python client in both d
     .split('\n');
   assert.deepEqual(
     lines.map((line) => JSON.parse(line) as unknown),
-    ['2026-12-20T09:00:00+00:00', AT.getTime()].flatMap((at) =>
+    ['2026-12-20T09:00:00+00:00', TIMESTAMP_VALUE.getTime()].flatMap((at) =>
       [7, null].map((n) => ({ page: '/책', n, at })),
     ),
   );

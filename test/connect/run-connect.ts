@@ -12,74 +12,74 @@ import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import { freePorts } from '../crash/free-ports.ts';
 import type { JavaPrograms } from '../crash/java-programs.ts';
 import type { ProgramProcess } from '../crash/program-process.ts';
-import type { TestedBroker } from '../crash/tested-broker.ts';
+import type { BrokerUnderTest } from '../crash/tested-broker.ts';
 import { TopicTool } from '../crash/topic-tool.ts';
-import { cacheFolder } from '../interop/cache-folder.ts';
-import { ConnectRest } from './connect-rest.ts';
+import { cacheDirectory } from '../interop/cache-folder.ts';
+import { ConnectRestClient } from './connect-rest.ts';
 import { startWorker } from './worker.ts';
 
 /** Timeout for any step. The clients' own timeouts are up to one minute. */
-const PATIENCE_MS = 150_000;
+const TIMEOUT_MS = 150_000;
 /** Lines per source transaction. */
-const BATCH = 50;
+const BATCH_SIZE = 50;
 /**
  * An unnumbered line that wakes up the source. If a batch fills up just before the end of the file,
  * FileStreamSource keeps the remaining lines buffered until more input arrives.
  */
-const NUDGE = 'more\n';
+const FILLER_LINE = 'more\n';
 
 export interface ConnectOptions {
-  readonly broker: TestedBroker;
+  readonly broker: BrokerUnderTest;
   readonly programs: JavaPrograms;
   readonly lines: number;
   readonly kills: boolean;
   readonly exactlyOnce: boolean;
   readonly seed: number;
-  readonly say: (line: string) => void;
+  readonly print: (line: string) => void;
 }
 
 export interface ConnectResult {
   readonly violations: readonly string[];
   /** A human-readable summary of the run. */
-  readonly figures: string;
+  readonly summary: string;
 }
 
 export async function runConnect(options: ConnectOptions): Promise<ConnectResult> {
   const name = `connect-${process.pid}-${Date.now()}`;
-  const folder = join(cacheFolder, name);
-  mkdirSync(folder, { recursive: true });
-  const run = new ConnectRun(options, name, folder, await freePorts(1));
+  const directory = join(cacheDirectory, name);
+  mkdirSync(directory, { recursive: true });
+  const run = new ConnectRun(options, name, directory, await freePorts(1));
   try {
-    const result = await run.all();
-    if (result.violations.length === 0) rmSync(folder, { recursive: true, force: true });
+    const result = await run.execute();
+    if (result.violations.length === 0) rmSync(directory, { recursive: true, force: true });
     return result;
   } finally {
-    await run.end();
+    await run.stop();
   }
 }
 
 class ConnectRun {
   readonly #options: ConnectOptions;
   readonly #name: string;
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #port: number;
-  readonly #rest: ConnectRest;
+  readonly #rest: ConnectRestClient;
   readonly #random: SeededRandom;
   #worker: ProgramProcess | undefined;
   #written = 0;
 
-  constructor(options: ConnectOptions, name: string, folder: string, port: number) {
+  constructor(options: ConnectOptions, name: string, directory: string, port: number) {
     this.#options = options;
     this.#name = name;
-    this.#folder = folder;
+    this.#directory = directory;
     this.#port = port;
-    this.#rest = new ConnectRest(port);
+    this.#rest = new ConnectRestClient(port);
     this.#random = new SeededRandom(options.seed);
   }
 
-  async all(): Promise<ConnectResult> {
-    const { broker, lines, say } = this.#options;
-    const begun = performance.now();
+  async execute(): Promise<ConnectResult> {
+    const { broker, lines, print } = this.#options;
+    const startedAt = performance.now();
     const tool = new TopicTool(this.#options.programs, broker.bootstrap);
     const topic = `${this.#name}-lines`;
     await tool.create(topic, 1);
@@ -91,41 +91,41 @@ class ConnectRun {
       if (!this.#options.kills || broker.process === undefined) return;
       await broker.process.kill();
       await broker.process.start();
-      say(`  killed the broker after ${seen} of ${lines} lines`);
+      print(`  killed the broker after ${seen} of ${lines} lines`);
     });
     await this.#feed(third, async (seen) => {
       if (!this.#options.kills) return;
       await this.#worker?.kill();
       this.#startWorker();
-      say(`  killed the worker after ${seen} of ${lines} lines`);
+      print(`  killed the worker after ${seen} of ${lines} lines`);
     });
     await this.#feed(lines - this.#written, async () => {});
     // The state in the compacted topics must have survived both kills.
-    for (const connector of ['source', 'sink']) await this.#rest.awaitRunning(connector, PATIENCE_MS);
+    for (const connector of ['source', 'sink']) await this.#rest.awaitRunning(connector, TIMEOUT_MS);
     await this.#checkSourceOffset();
     await this.#deleteConnectors();
-    const how = await this.#worker?.stop();
-    const inTopic = (await tool.read(topic, lines, PATIENCE_MS / 1000))
+    const exit = await this.#worker?.stop();
+    const inTopic = (await tool.read(topic, lines, TIMEOUT_MS / 1000))
       .map(({ value }) => value)
-      .filter((line) => line !== NUDGE.trim());
+      .filter((line) => line !== FILLER_LINE.trim());
     const violations = this.#violations(inTopic);
-    if (how !== 'ended with status 0') violations.push(`the worker ${how}: ${this.#worker?.log}`);
-    const seconds = ((performance.now() - begun) / 1000).toFixed(0);
-    const inSink = this.#linesOfSink().length;
-    const figures = `${lines} lines in, ${inTopic.length} in the topic, ${inSink} in the sink, ${seconds} s`;
-    return { violations, figures };
+    if (exit !== 'ended with status 0') violations.push(`the worker ${exit}: ${this.#worker?.log}`);
+    const seconds = ((performance.now() - startedAt) / 1000).toFixed(0);
+    const inSink = this.#readSinkLines().length;
+    const summary = `${lines} lines in, ${inTopic.length} in the topic, ${inSink} in the sink, ${seconds} s`;
+    return { violations, summary };
   }
 
-  async end(): Promise<void> {
+  async stop(): Promise<void> {
     await this.#worker?.kill();
   }
 
   get #source(): string {
-    return join(this.#folder, 'source.txt');
+    return join(this.#directory, 'source.txt');
   }
 
   get #sink(): string {
-    return join(this.#folder, 'sink.txt');
+    return join(this.#directory, 'sink.txt');
   }
 
   #startWorker(): void {
@@ -135,7 +135,7 @@ class ConnectRun {
       bootstrap: broker.bootstrap,
       group: this.#name,
       port: this.#port,
-      folder: this.#folder,
+      directory: this.#directory,
       exactlyOnce,
       onFailure: (error) => this.#rest.fail(error),
     });
@@ -148,7 +148,7 @@ class ConnectRun {
       'tasks.max': '1',
       file: this.#source,
       topic,
-      'batch.size': String(BATCH),
+      'batch.size': String(BATCH_SIZE),
       ...(this.#options.exactlyOnce ? { 'exactly.once.support': 'required' } : {}),
     };
     const sink = {
@@ -157,14 +157,14 @@ class ConnectRun {
       file: this.#sink,
       topics: topic,
       'consumer.override.isolation.level': 'read_committed',
-      'consumer.override.max.poll.records': String(BATCH),
+      'consumer.override.max.poll.records': String(BATCH_SIZE),
     };
     for (const [connector, config] of [
       ['source', source],
       ['sink', sink],
     ] as const) {
-      await this.#rest.insist('PUT', `/connectors/${connector}/config`, config, PATIENCE_MS);
-      await this.#rest.awaitRunning(connector, PATIENCE_MS);
+      await this.#rest.callWithRetry('PUT', `/connectors/${connector}/config`, config, TIMEOUT_MS);
+      await this.#rest.awaitRunning(connector, TIMEOUT_MS);
     }
     const names = await this.#rest.call('GET', '/connectors');
     if (JSON.stringify((names as string[]).sort()) !== '["sink","source"]')
@@ -175,32 +175,32 @@ class ConnectRun {
    * Appends lines to the source, calls `injectFault` at a random point during their delivery, and waits until
    * all are in the sink.
    */
-  async #feed(count: number, disturb: (seen: number) => Promise<void>): Promise<void> {
+  async #feed(count: number, injectFault: (seen: number) => Promise<void>): Promise<void> {
     const first = this.#written;
-    const text = Array.from({ length: count }, (_, index) => `${lineOf(first + index)}\n`);
+    const text = Array.from({ length: count }, (_, index) => `${formatLine(first + index)}\n`);
     this.#written += count;
     appendFileSync(this.#source, text.join(''));
-    await disturb(await this.#awaitSink(first + 1 + this.#random.integer(Math.floor(count / 2))));
+    await injectFault(await this.#awaitSink(first + 1 + this.#random.integer(Math.floor(count / 2))));
     await this.#awaitSink(this.#written);
   }
 
   async #awaitSink(count: number): Promise<number> {
     let before = -1;
-    return await this.#rest.patiently(`${count} lines in the sink`, PATIENCE_MS, async () => {
-      const seen = this.#linesInSink().size;
+    return await this.#rest.retry(`${count} lines in the sink`, TIMEOUT_MS, async () => {
+      const seen = this.#distinctSinkLines().size;
       if (seen >= count) return { value: seen };
-      if (seen === before) appendFileSync(this.#source, NUDGE);
+      if (seen === before) appendFileSync(this.#source, FILLER_LINE);
       before = seen;
       throw new Error(`found ${seen}; worker log: ${this.#worker?.log.slice(-1000)}`);
     });
   }
 
-  #linesInSink(): Set<number> {
-    return new Set(this.#linesOfSink());
+  #distinctSinkLines(): Set<number> {
+    return new Set(this.#readSinkLines());
   }
 
   /** Returns the numbers of all lines in the sink, including duplicates. */
-  #linesOfSink(): number[] {
+  #readSinkLines(): number[] {
     let text = '';
     try {
       text = readFileSync(this.#sink, 'utf8');
@@ -216,11 +216,11 @@ class ConnectRun {
   async #checkSourceOffset(): Promise<void> {
     const text = readFileSync(this.#source, 'utf8');
     const last = text.lastIndexOf('<line ');
-    await this.#rest.patiently('the source offset', PATIENCE_MS, async () => {
-      const answer = (await this.#rest.call('GET', '/connectors/source/offsets')) as {
+    await this.#rest.retry('the source offset', TIMEOUT_MS, async () => {
+      const response = (await this.#rest.call('GET', '/connectors/source/offsets')) as {
         offsets: { offset: { position: number } }[];
       };
-      const position = answer.offsets[0]?.offset.position ?? 0;
+      const position = response.offsets[0]?.offset.position ?? 0;
       if (position > last && position <= text.length) return { value: 0 };
       throw new Error(
         `position ${position}, but the last line starts at ${last} and the file ends at ${text.length}`,
@@ -230,8 +230,8 @@ class ConnectRun {
 
   async #deleteConnectors(): Promise<void> {
     for (const connector of ['source', 'sink'])
-      await this.#rest.insist('DELETE', `/connectors/${connector}`, undefined, PATIENCE_MS);
-    await this.#rest.patiently('no connectors', PATIENCE_MS, async () => {
+      await this.#rest.callWithRetry('DELETE', `/connectors/${connector}`, undefined, TIMEOUT_MS);
+    await this.#rest.retry('no connectors', TIMEOUT_MS, async () => {
       const names = (await this.#rest.call('GET', '/connectors')) as string[];
       if (names.length > 0) throw new Error(names.join(', '));
       return { value: 0 };
@@ -243,19 +243,19 @@ class ConnectRun {
     const { lines, exactlyOnce } = this.#options;
     if (exactlyOnce) {
       inTopic.forEach((line, index) => {
-        if (line !== lineOf(index)) violations.push(`expected line ${index} in the topic, found "${line}"`);
+        if (line !== formatLine(index)) violations.push(`expected line ${index} in the topic, found "${line}"`);
       });
     }
-    const there = new Set(inTopic);
-    const inSink = this.#linesInSink();
+    const topicLines = new Set(inTopic);
+    const inSink = this.#distinctSinkLines();
     for (let line = 0; line < lines; line++) {
-      if (!there.has(lineOf(line))) violations.push(`line ${line} is not in the topic`);
+      if (!topicLines.has(formatLine(line))) violations.push(`line ${line} is not in the topic`);
       if (!inSink.has(line)) violations.push(`line ${line} is not in the sink`);
     }
     return violations;
   }
 }
 
-function lineOf(number: number): string {
+function formatLine(number: number): string {
   return `<line ${number}> ${'-'.repeat((number * 31) % 60)}`;
 }

@@ -4,52 +4,52 @@ import { join } from 'node:path';
 import type { JavaPrograms } from '../crash/java-programs.ts';
 import { ProgramProcess } from '../crash/program-process.ts';
 
-export interface WorkerSettings {
+export interface WorkerConfig {
   readonly bootstrap: string;
   /** The worker's group ID, which is also the prefix of its internal topics. */
   readonly group: string;
   readonly port: number;
-  readonly folder: string;
+  readonly directory: string;
   readonly exactlyOnce: boolean;
 }
 
-export interface WorkerOptions extends WorkerSettings {
+export interface WorkerOptions extends WorkerConfig {
   readonly programs: JavaPrograms;
   /** Called if the worker exits unexpectedly. */
   readonly onFailure: (error: Error) => void;
 }
 
 /** Writes the worker's properties file and returns its path. */
-export function workerFile(settings: WorkerSettings): string {
-  const file = join(settings.folder, 'worker.properties');
-  mkdirSync(pluginFolder(settings.folder), { recursive: true });
-  const text = Object.entries(workerSettings(settings)).map(([name, value]) => `${name}=${value}\n`);
+export function writeWorkerProperties(config: WorkerConfig): string {
+  const file = join(config.directory, 'worker.properties');
+  mkdirSync(pluginDirectory(config.directory), { recursive: true });
+  const text = Object.entries(workerProperties(config)).map(([name, value]) => `${name}=${value}\n`);
   writeFileSync(file, text.join(''));
   return file;
 }
 
 export function startWorker(options: WorkerOptions): ProgramProcess {
-  const file = workerFile(options);
+  const file = writeWorkerProperties(options);
   return new ProgramProcess({
     name: 'the Connect worker',
     command: options.programs.command('ConnectWorker', [file], 'warn'),
     onFailure: options.onFailure,
-    logFile: join(options.folder, 'worker.log'),
+    logFile: join(options.directory, 'worker.log'),
   });
 }
 
 /** All plugins are on the class path, but the worker still requires a plugin directory. */
-function pluginFolder(folder: string): string {
-  return join(folder, 'plugins');
+function pluginDirectory(directory: string): string {
+  return join(directory, 'plugins');
 }
 
-function workerSettings({
+function workerProperties({
   bootstrap,
   group,
   port,
-  folder,
+  directory,
   exactlyOnce,
-}: WorkerSettings): Record<string, string> {
+}: WorkerConfig): Record<string, string> {
   return {
     'bootstrap.servers': bootstrap,
     'group.id': group,
@@ -69,6 +69,6 @@ function workerSettings({
     // Return the connectors to a restarted worker immediately instead of after five minutes.
     'scheduled.rebalance.max.delay.ms': '1000',
     'plugin.discovery': 'service_load',
-    'plugin.path': pluginFolder(folder),
+    'plugin.path': pluginDirectory(directory),
   };
 }

@@ -10,12 +10,12 @@ import { fileURLToPath } from 'node:url';
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 
 /** Startup timeout, including recovery. It is generous because a busy machine starves the process of CPU. */
-const START_LIMIT_MS = 120_000;
+const START_TIMEOUT_MS = 120_000;
 
 /** The running brokers. They are killed when this process exits, unless it is itself killed with SIGKILL. */
 const running = new Set<BrokerProcess>();
 process.once('exit', () => {
-  for (const broker of running) broker.abandon();
+  for (const broker of running) broker.killNow();
 });
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(1));
 
@@ -79,7 +79,7 @@ export class BrokerProcess {
     });
     const { logFile } = this.#options;
     if (logFile !== undefined) child.stderr?.pipe(createWriteStream(logFile, { flags: 'a' }));
-    const limit = setTimeout(() => this.#signal(child, 'SIGKILL'), START_LIMIT_MS);
+    const timer = setTimeout(() => this.#signal(child, 'SIGKILL'), START_TIMEOUT_MS);
     try {
       for await (const line of createInterface({ input: child.stdout as NodeJS.ReadableStream })) {
         const ready = /^READY ([^:]+:(\d+)\S*)/.exec(line);
@@ -90,18 +90,18 @@ export class BrokerProcess {
       }
       throw new Error(`the broker did not become ready:\n${this.#log}`);
     } finally {
-      clearTimeout(limit);
+      clearTimeout(timer);
     }
   }
 
   /** Sends SIGKILL and waits for the process to exit. */
   async kill(): Promise<void> {
-    await this.#end('SIGKILL');
+    await this.#terminate('SIGKILL');
   }
 
   /** Sends SIGTERM and resolves to a description of the exit. A clean exit is `ended with status 0`. */
   stop(): Promise<string> {
-    return this.#end('SIGTERM');
+    return this.#terminate('SIGTERM');
   }
 
   /** Sends SIGSTOP. The process's connections stay open. */
@@ -114,7 +114,7 @@ export class BrokerProcess {
   }
 
   /** Sends SIGKILL without waiting. */
-  abandon(): void {
+  killNow(): void {
     const child = this.#child;
     if (child !== undefined && child.exitCode === null) this.#signal(child, 'SIGKILL');
   }
@@ -134,7 +134,7 @@ export class BrokerProcess {
     return spawn(process.execPath, program, { cwd: root, stdio: [...stdio], env });
   }
 
-  async #end(signal: NodeJS.Signals): Promise<string> {
+  async #terminate(signal: NodeJS.Signals): Promise<string> {
     const child = this.#child;
     this.#child = undefined;
     running.delete(this);

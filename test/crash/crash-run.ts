@@ -11,7 +11,7 @@ export interface CrashRun {
   readonly sent: number[];
   /** Highest acknowledged commit, by partition. `commitRequested` holds the highest offset requested. */
   readonly committed: number[];
-  readonly commitAsked: number[];
+  readonly commitRequested: number[];
   /** Descriptions of violated guarantees. */
   readonly violations: string[];
 }
@@ -24,7 +24,7 @@ export function newCrashRun(topic: string, partitions: number): CrashRun {
     acknowledged: Array.from({ length: partitions }, () => []),
     sent: zeros(),
     committed: zeros(),
-    commitAsked: zeros(),
+    commitRequested: zeros(),
     violations: [],
   };
 }

@@ -8,9 +8,9 @@ import { join } from 'node:path';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import { installConfluentKafka } from '../interop/clients/confluent-kafka-python.ts';
 import { JavaPrograms } from './java-programs.ts';
-import { killUnderWay, Progress } from './kills-under-way.ts';
+import { killDuringWork, Progress } from './kills-under-way.ts';
 import { ProgramProcess } from './program-process.ts';
-import { startTestedBroker, type BrokerChoice, type TestedBroker } from './tested-broker.ts';
+import { startBrokerUnderTest, type BrokerUnderTestOptions, type BrokerUnderTest } from './tested-broker.ts';
 import { TopicTool, type ReadRecord, type TopicRecord } from './topic-tool.ts';
 
 const PARTITIONS = 6;
@@ -18,24 +18,24 @@ const KINDS = ['java', 'librdkafka'] as const;
 export type CopierKind = (typeof KINDS)[number];
 
 /** Timeout for any step. The clients' own timeouts are up to one minute. */
-const PATIENCE_S = 150;
+const TIMEOUT_S = 150;
 
 export interface CopyOptions {
   readonly records: number;
   readonly kills: number;
   readonly copiers: readonly CopierKind[];
   readonly seed: number;
-  readonly broker: BrokerChoice;
-  readonly say: (line: string) => void;
+  readonly broker: BrokerUnderTestOptions;
+  readonly print: (line: string) => void;
 }
 
 export interface CopyResult {
   readonly violations: readonly string[];
   /** A human-readable summary of the run. */
-  readonly figures: string;
+  readonly summary: string;
 }
 
-export function copierKinds(text: string): CopierKind[] {
+export function parseCopierKinds(text: string): CopierKind[] {
   return text.split(',').map((name) => {
     const kind = KINDS.find((one) => one === name);
     if (kind === undefined) throw new Error(`unknown copier ${name}: expected ${KINDS.join(' or ')}`);
@@ -43,26 +43,26 @@ export function copierKinds(text: string): CopierKind[] {
   });
 }
 
-/** @throws MissingTool if Java or Python is not installed */
+/** @throws MissingToolError if Java or Python is not installed */
 export async function runExactlyOnceCopy(options: CopyOptions): Promise<CopyResult> {
   const programs = await JavaPrograms.install('java-client');
   const python = options.copiers.includes('librdkafka') ? await installConfluentKafka() : '';
-  const broker = await startTestedBroker(options.broker);
+  const broker = await startBrokerUnderTest(options.broker);
   try {
     return await copy(options, broker, programs, python);
   } finally {
-    await broker.end();
+    await broker.stop();
   }
 }
 
 async function copy(
   options: CopyOptions,
-  broker: TestedBroker,
+  broker: BrokerUnderTest,
   programs: JavaPrograms,
   python: string,
 ): Promise<CopyResult> {
-  const { say, records, seed } = options;
-  const begun = performance.now();
+  const { print, records, seed } = options;
+  const startedAt = performance.now();
   const tool = new TopicTool(programs, broker.bootstrap);
   const name = `copy-${process.pid}-${Date.now()}`;
   const [from, to, group] = [`${name}-in`, `${name}-out`, name];
@@ -86,32 +86,32 @@ async function copy(
   let slowestMs = 0;
   try {
     if (broker.process !== undefined) {
-      slowestMs = await killUnderWay({
+      slowestMs = await killDuringWork({
         broker: broker.process,
         kills: options.kills,
         progress,
         random: new SeededRandom(seed),
-        say,
-        patienceMs: PATIENCE_S * 1000,
+        print,
+        timeoutMs: TIMEOUT_S * 1000,
       });
     }
-    await tool.awaitGroup(group, from, PATIENCE_S);
+    await tool.awaitGroup(group, from, TIMEOUT_S);
     for (const copier of copiers) {
-      const how = await copier.stop();
-      say(`  ${copier.name} ${how}: ${copier.lastLine}${failuresOf(copier)}`);
+      const exit = await copier.stop();
+      print(`  ${copier.name} ${exit}: ${copier.lastLine}${formatFailures(copier)}`);
     }
   } catch (error) {
-    for (const copier of copiers) say(`  ${copier.name}: ${copier.log.slice(-1500)}`);
+    for (const copier of copiers) print(`  ${copier.name}: ${copier.log.slice(-1500)}`);
     throw error;
   } finally {
     await Promise.all(copiers.map((copier) => copier.kill()));
   }
-  const out = await tool.read(to, records, PATIENCE_S);
-  const seconds = ((performance.now() - begun) / 1000).toFixed(0);
+  const out = await tool.read(to, records, TIMEOUT_S);
+  const seconds = ((performance.now() - startedAt) / 1000).toFixed(0);
   const kills = broker.process === undefined ? 0 : options.kills;
   return {
-    violations: violationsOf(out, records),
-    figures: `${kills} kills, ${records} records in, ${out.length} out (${shares(out)}), slowest start ${slowestMs.toFixed(0)} ms, ${seconds} s`,
+    violations: findViolations(out, records),
+    summary: `${kills} kills, ${records} records in, ${out.length} out (${formatCounts(out)}), slowest start ${slowestMs.toFixed(0)} ms, ${seconds} s`,
   };
 }
 
@@ -124,7 +124,7 @@ function inputRecords(count: number): TopicRecord[] {
 }
 
 /** Checks that each partition contains consecutive records, starting at 0. */
-function violationsOf(out: readonly ReadRecord[], count: number): string[] {
+function findViolations(out: readonly ReadRecord[], count: number): string[] {
   const next = Array.from({ length: PARTITIONS }, () => 0);
   const violations: string[] = [];
   for (const { partition, offset, key, value } of out) {
@@ -143,16 +143,16 @@ function violationsOf(out: readonly ReadRecord[], count: number): string[] {
   return violations;
 }
 
-function shares(out: readonly ReadRecord[]): string {
-  const shareOf = (kind: CopierKind): string => {
+function formatCounts(out: readonly ReadRecord[]): string {
+  const formatCount = (kind: CopierKind): string => {
     const count = out.filter(({ value }) => value.split(' ')[1] === kind).length;
     return `${kind} ${count}`;
   };
-  return KINDS.map(shareOf).join(', ');
+  return KINDS.map(formatCount).join(', ');
 }
 
 /** Returns the copier's distinct transaction errors. */
-function failuresOf(copier: ProgramProcess): string {
-  const said = [...copier.log.matchAll(/transaction failed: (.{1,100})/g)].map((match) => match[1]);
-  return [...new Set(said)].map((words) => `; ${words}`).join('');
+function formatFailures(copier: ProgramProcess): string {
+  const messages = [...copier.log.matchAll(/transaction failed: (.{1,100})/g)].map((match) => match[1]);
+  return [...new Set(messages)].map((message) => `; ${message}`).join('');
 }

@@ -5,11 +5,11 @@ import type * as FreePorts from './free-ports.ts';
 test('two suites get different ports even before their servers listen', async () => {
   // Loading the module twice gives it two states, as in two processes.
   const suite = (name: string) => import(`./free-ports.ts?${name}`) as Promise<typeof FreePorts>;
-  const given: number[] = [];
+  const allocated: number[] = [];
   for (const { freePorts } of [await suite('one'), await suite('other')])
     for (let times = 0; times < 20; times++) {
       const first = await freePorts(3);
-      given.push(first, first + 1, first + 2);
+      allocated.push(first, first + 1, first + 2);
     }
-  assert.equal(new Set(given).size, given.length);
+  assert.equal(new Set(allocated).size, allocated.length);
 });

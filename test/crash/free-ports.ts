@@ -10,27 +10,27 @@ import { createServer, type Server } from 'node:net';
 
 /** Below the ephemeral port range, so that no outgoing connection takes a port while its broker is down. */
 const FIRST_PORT = 20_000;
-const BLOCK = 32;
-const BLOCKS = 312;
+const BLOCK_SIZE = 32;
+const BLOCK_COUNT = 312;
 
 /** The unallocated part of this process's newest block. */
-let left = { from: 0, to: 0 };
+let remaining = { from: 0, to: 0 };
 /**
  * The next block to try. Processes start at different blocks, so that the sockets of an exited process have
  * time to close.
  */
-let nextBlock = process.pid % BLOCKS;
+let nextBlock = process.pid % BLOCK_COUNT;
 
 /**
  * Allocates `count` consecutive ports and returns the first. The ports have no listener and are not allocated
  * to any running process.
  */
 export async function freePorts(count: number): Promise<number> {
-  assert(count < BLOCK, `at most ${BLOCK - 1} consecutive ports can be allocated`);
+  assert(count < BLOCK_SIZE, `at most ${BLOCK_SIZE - 1} consecutive ports can be allocated`);
   for (;;) {
-    if (left.from + count > left.to) left = await holdBlock();
-    const first = left.from;
-    left.from += count;
+    if (remaining.from + count > remaining.to) remaining = await reserveBlock();
+    const first = remaining.from;
+    remaining.from += count;
     const free = await Promise.all(Array.from({ length: count }, (_, index) => isFree(first + index)));
     if (free.every(Boolean)) return first;
   }
@@ -42,12 +42,12 @@ export async function isFree(port: number): Promise<boolean> {
   return server !== undefined;
 }
 
-async function holdBlock(): Promise<typeof left> {
-  for (let tries = 0; tries < BLOCKS; tries++) {
-    const first = FIRST_PORT + (nextBlock++ % BLOCKS) * BLOCK;
-    if ((await listenOn(first))?.unref() !== undefined) return { from: first + 1, to: first + BLOCK };
+async function reserveBlock(): Promise<typeof remaining> {
+  for (let attempt = 0; attempt < BLOCK_COUNT; attempt++) {
+    const first = FIRST_PORT + (nextBlock++ % BLOCK_COUNT) * BLOCK_SIZE;
+    if ((await listenOn(first))?.unref() !== undefined) return { from: first + 1, to: first + BLOCK_SIZE };
   }
-  throw new Error(`all ports from ${FIRST_PORT} to ${FIRST_PORT + BLOCKS * BLOCK} are taken`);
+  throw new Error(`all ports from ${FIRST_PORT} to ${FIRST_PORT + BLOCK_COUNT * BLOCK_SIZE} are taken`);
 }
 
 function listenOn(port: number): Promise<Server | undefined> {

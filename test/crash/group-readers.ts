@@ -9,9 +9,9 @@ import { connect } from '@moldau/client';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import type { CopyResult } from './exactly-once-copy.ts';
 import { JavaPrograms } from './java-programs.ts';
-import { killUnderWay, Progress } from './kills-under-way.ts';
+import { killDuringWork, Progress } from './kills-under-way.ts';
 import { ProgramProcess } from './program-process.ts';
-import { startTestedBroker, type BrokerChoice, type Mortal, type TestedBroker } from './tested-broker.ts';
+import { startBrokerUnderTest, type BrokerUnderTestOptions, type KillableBroker, type BrokerUnderTest } from './tested-broker.ts';
 import { TopicTool, type TopicRecord } from './topic-tool.ts';
 
 export const GROUP_KINDS = ['consumer', 'share'] as const;
@@ -19,14 +19,14 @@ export type GroupKind = (typeof GROUP_KINDS)[number];
 
 const PARTITIONS = 4;
 const MEMBERS = 3;
-const PATIENCE_MS = 150_000;
+const TIMEOUT_MS = 150_000;
 /** How long after a fault members may still return records that they fetched before it. */
 const STALE_MS = 10_000;
 const KILLED_AT = 0.2;
 const PAUSED_AT = 0.5;
 const PAUSE_MS = 15_000;
 /** With these configs, a paused member's session and record locks expire well within the pause. */
-const SETTINGS = [
+const BROKER_CONFIGS = [
   ...['consumer', 'share'].flatMap((kind) => [
     `group.${kind}.min.session.timeout.ms=1000`,
     `group.${kind}.session.timeout.ms=10000`,
@@ -36,76 +36,76 @@ const SETTINGS = [
   'group.share.record.lock.duration.ms=10000',
   'group.share.min.record.lock.duration.ms=1000',
 ];
-const LOOK_MS = 500;
+const POLL_MS = 500;
 
 export interface GroupReadersOptions {
   readonly records: number;
   readonly kills: number;
   readonly seed: number;
-  readonly broker: BrokerChoice;
-  readonly say: (line: string) => void;
+  readonly broker: BrokerUnderTestOptions;
+  readonly print: (line: string) => void;
 }
 
 /** Tracks the deliveries and commits that members report. */
-export class Ledger {
+export class DeliveryTracker {
   readonly violations: string[] = [];
   readonly #kind: GroupKind;
   /** When each record was committed or accepted, by `partition:offset`. */
   readonly #done = new Map<string, number>();
   readonly #delivered = new Set<string>();
-  #disturbedAt = -Infinity;
+  #lastFaultAt = -Infinity;
 
   constructor(kind: GroupKind) {
     this.#kind = kind;
   }
 
   /** Waits for the fault and records when it ended. */
-  async during(fault: Promise<void>): Promise<void> {
+  async trackFault(fault: Promise<void>): Promise<void> {
     await fault;
-    this.#disturbedAt = Date.now();
+    this.#lastFaultAt = Date.now();
   }
 
   /** Processes an output line of GroupReader. Returns the number of records delivered for the first time. */
-  note(line: string): number {
-    const [what, at = '0', ...places] = line.split(' ');
+  record(line: string): number {
+    const [verb, at = '0', ...positions] = line.split(' ');
     const before = this.#delivered.size;
-    for (const place of places) {
-      const doneAt = this.#done.get(place);
-      if (what === 'GOT') {
-        this.#delivered.add(place);
-        if (doneAt !== undefined && doneAt < Number(at) && Number(at) > this.#disturbedAt + STALE_MS)
-          this.violations.push(`${place} was delivered ${Number(at) - doneAt} ms after it was acknowledged`);
-      } else if (what === 'DONE') {
+    for (const position of positions) {
+      const doneAt = this.#done.get(position);
+      if (verb === 'GOT') {
+        this.#delivered.add(position);
+        if (doneAt !== undefined && doneAt < Number(at) && Number(at) > this.#lastFaultAt + STALE_MS)
+          this.violations.push(`${position} was delivered ${Number(at) - doneAt} ms after it was acknowledged`);
+      } else if (verb === 'DONE') {
         if (doneAt !== undefined && this.#kind === 'share')
-          this.violations.push(`${place} was accepted twice`);
-        this.#done.set(place, Number(at));
+          this.violations.push(`${position} was accepted twice`);
+        this.#done.set(position, Number(at));
       }
     }
     return this.#delivered.size - before;
   }
 }
 
-/** @throws MissingTool if Java is not installed */
+/** @throws MissingToolError if Java is not installed */
 export async function runGroupReaders(kind: GroupKind, options: GroupReadersOptions): Promise<CopyResult> {
   const programs = await JavaPrograms.install('java-client');
-  const broker = await startTestedBroker({ ...options.broker, settings: SETTINGS });
+  const broker = await startBrokerUnderTest({ ...options.broker, configs: BROKER_CONFIGS });
   try {
     return await read(kind, options, broker, programs);
   } finally {
-    await broker.end();
+    await broker.stop();
   }
 }
 
 async function read(
   kind: GroupKind,
-  { records, kills, seed, say }: GroupReadersOptions,
-  broker: TestedBroker,
+  { records, kills, seed, print }: GroupReadersOptions,
+  broker: BrokerUnderTest,
   programs: JavaPrograms,
 ): Promise<CopyResult> {
   const topic = `${kind}-${process.pid}-${Date.now()}`;
   await fill(new TopicTool(programs, broker.bootstrap), topic, records);
   const progress = new Progress(records);
-  const ledger = new Ledger(kind);
+  const tracker = new DeliveryTracker(kind);
   const members: ProgramProcess[] = [];
   const join = (): void => {
     const number = members.length + 1;
@@ -114,36 +114,36 @@ async function read(
       new ProgramProcess({
         name: `member ${number}`,
         command: programs.command('GroupReader', args),
-        onLine: (line) => progress.add(ledger.note(line)),
+        onLine: (line) => progress.add(tracker.record(line)),
         onFailure: (error) => progress.fail(error),
       }),
     );
   };
   for (let member = 0; member < MEMBERS; member++) join();
   const random = new SeededRandom(seed);
-  const killBroker = async (mortal: Mortal): Promise<void> => {
-    const noted = {
-      log: mortal.log,
-      kill: () => ledger.during(mortal.kill()),
-      start: () => ledger.during(mortal.start()),
+  const killBroker = async (killable: KillableBroker): Promise<void> => {
+    const tracked = {
+      log: killable.log,
+      kill: () => tracker.trackFault(killable.kill()),
+      start: () => tracker.trackFault(killable.start()),
     };
-    await killUnderWay({ broker: noted, kills, progress, random, say, patienceMs: PATIENCE_MS });
+    await killDuringWork({ broker: tracked, kills, progress, random, print, timeoutMs: TIMEOUT_MS });
   };
   try {
     await Promise.all([
       broker.process && killBroker(broker.process),
-      disturbMembers(members, join, progress, ledger),
+      injectMemberFaults(members, join, progress, tracker),
     ]);
-    await progress.exceeds(records - 1, PATIENCE_MS);
-    await nothingLeft(kind, broker.bootstrap, topic);
+    await progress.waitUntilAbove(records - 1, TIMEOUT_MS);
+    await waitForZeroLag(kind, broker.bootstrap, topic);
     for (const member of members) await member.stop();
   } catch (error) {
-    for (const member of members) say(`  ${member.name}: ${member.log.slice(-1500)}`);
+    for (const member of members) print(`  ${member.name}: ${member.log.slice(-1500)}`);
     throw error;
   } finally {
     await Promise.all(members.map((member) => member.kill()));
   }
-  return { violations: ledger.violations, figures: `${records} records, ${MEMBERS} members, ${kills} kills` };
+  return { violations: tracker.violations, summary: `${records} records, ${MEMBERS} members, ${kills} kills` };
 }
 
 async function fill(tool: TopicTool, topic: string, records: number): Promise<void> {
@@ -162,31 +162,31 @@ async function fill(tool: TopicTool, topic: string, records: number): Promise<vo
 }
 
 /** Kills one member and adds a new one. Then pauses a member until its work has been reassigned. */
-async function disturbMembers(
+async function injectMemberFaults(
   members: readonly ProgramProcess[],
   join: () => void,
   progress: Progress,
-  ledger: Ledger,
+  tracker: DeliveryTracker,
 ): Promise<void> {
   const [first, second] = members;
-  await progress.exceeds(progress.total * KILLED_AT, PATIENCE_MS);
+  await progress.waitUntilAbove(progress.total * KILLED_AT, TIMEOUT_MS);
   await first?.kill();
   join();
-  await progress.exceeds(progress.total * PAUSED_AT, PATIENCE_MS);
-  if (second !== undefined) await ledger.during(second.pause(PAUSE_MS));
+  await progress.waitUntilAbove(progress.total * PAUSED_AT, TIMEOUT_MS);
+  if (second !== undefined) await tracker.trackFault(second.pause(PAUSE_MS));
 }
 
 /** Resolves once the group's lag is zero. */
-async function nothingLeft(kind: GroupKind, bootstrap: string, group: string): Promise<void> {
+async function waitForZeroLag(kind: GroupKind, bootstrap: string, group: string): Promise<void> {
   await using kafka = connect({ brokers: bootstrap.split(',') });
   const { admin } = kafka;
-  for (const end = Date.now() + PATIENCE_MS; ;) {
+  for (const end = Date.now() + TIMEOUT_MS; ;) {
     const lags =
       kind === 'share'
         ? (await admin.shareGroups.offsets(group)).map(({ lag }) => lag)
         : (await admin.groups.lag(group)).partitions.map(({ lag }) => lag);
     if (lags.length === PARTITIONS && lags.every((lag) => lag === 0)) return;
     if (Date.now() > end) throw new Error(`the group still has lag: ${lags.join(', ')}`);
-    await new Promise((resolve) => setTimeout(resolve, LOOK_MS));
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   }
 }

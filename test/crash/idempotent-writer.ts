@@ -18,7 +18,7 @@ import { buildBatch } from '@moldau/protocol/records/record-writer.ts';
 import { recordValue, type CrashRun } from './crash-run.ts';
 import type { WireClient } from './wire-client.ts';
 
-const IN_FLIGHT = 5;
+const MAX_IN_FLIGHT = 5;
 /** The last Produce version that identifies topics by name. */
 const PRODUCE_VERSION = 12;
 
@@ -47,36 +47,36 @@ export class IdempotentWriter {
    * and can then be called again with a new connection.
    */
   async write(client: WireClient, more: () => boolean): Promise<void> {
-    if (this.#producerId < 0) await this.#begin(client);
-    const answers: { batch: Batch; answer: Promise<PartitionProduceResponse> }[] = [];
+    if (this.#producerId < 0) await this.#initProducerId(client);
+    const responses: { batch: Batch; response: Promise<PartitionProduceResponse> }[] = [];
     const send = (batch: Batch): void => {
-      const answer = this.#send(client, batch);
+      const response = this.#send(client, batch);
       // Responses are awaited in order below. Those after a failed one must not become unhandled rejections.
-      answer.catch(() => {});
-      answers.push({ batch, answer });
+      response.catch(() => {});
+      responses.push({ batch, response });
     };
     for (const batch of this.#unacknowledged) send(batch);
-    while (answers.length > 0 || more()) {
-      while (answers.length < IN_FLIGHT && more()) {
+    while (responses.length > 0 || more()) {
+      while (responses.length < MAX_IN_FLIGHT && more()) {
         const batch = this.#newBatch();
         this.#unacknowledged.push(batch);
         send(batch);
       }
-      const first = answers.shift();
+      const first = responses.shift();
       if (first === undefined) continue;
-      this.#acknowledged(first.batch, await first.answer);
+      this.#handleResponse(first.batch, await first.response);
     }
   }
 
-  async #begin(client: WireClient): Promise<void> {
-    const answer = await client.request(
+  async #initProducerId(client: WireClient): Promise<void> {
+    const response = await client.request(
       initProducerIdRequest,
       initProducerIdResponse,
       newInitProducerIdRequest({ transactionalId: null }),
     );
-    if (answer.errorCode !== ErrorCode.NONE)
-      throw new Error(`InitProducerId failed: ${errorName(answer.errorCode)}`);
-    this.#producerId = answer.producerId;
+    if (response.errorCode !== ErrorCode.NONE)
+      throw new Error(`InitProducerId failed: ${errorName(response.errorCode)}`);
+    this.#producerId = response.producerId;
   }
 
   #newBatch(): Batch {
@@ -102,21 +102,21 @@ export class IdempotentWriter {
     const topicData = [newTopicProduceData({ name: this.#run.topic, partitionData: [data] })];
     const request = newProduceRequest({ acks: -1, timeoutMs: 30_000, topicData });
     const response = await client.request(produceRequest, produceResponse, request, PRODUCE_VERSION);
-    const answer = response.responses[0]?.partitionResponses[0];
-    if (answer === undefined) throw new Error('the Produce response contains no partition');
-    return answer;
+    const reply = response.responses[0]?.partitionResponses[0];
+    if (reply === undefined) throw new Error('the Produce response contains no partition');
+    return reply;
   }
 
-  #acknowledged(batch: Batch, answer: PartitionProduceResponse): void {
-    if (answer.errorCode !== ErrorCode.NONE) {
-      const what = `${errorName(answer.errorCode)} ${answer.errorMessage ?? ''}`;
+  #handleResponse(batch: Batch, response: PartitionProduceResponse): void {
+    if (response.errorCode !== ErrorCode.NONE) {
+      const reason = `${errorName(response.errorCode)} ${response.errorMessage ?? ''}`;
       this.#run.violations.push(
-        `partition ${this.#partition}: the batch starting at record ${batch.first} was rejected: ${what}`,
+        `partition ${this.#partition}: the batch starting at record ${batch.first} was rejected: ${reason}`,
       );
-      throw new Error(what);
+      throw new Error(reason);
     }
     const offsets = this.#run.acknowledged[this.#partition] as number[];
-    for (let i = 0; i < batch.count; i++) offsets[batch.first + i] = answer.baseOffset + i;
+    for (let i = 0; i < batch.count; i++) offsets[batch.first + i] = response.baseOffset + i;
     this.#unacknowledged = this.#unacknowledged.filter((other) => other !== batch);
   }
 }

@@ -2,8 +2,8 @@
 // the cache directory.
 import { existsSync, globSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
-import { cacheFolder, installOnce, nameForPom } from '../interop/cache-folder.ts';
-import { needCommand } from '../interop/missing-tool.ts';
+import { cacheDirectory, installOnce, nameForPom } from '../interop/cache-folder.ts';
+import { requireCommand } from '../interop/missing-tool.ts';
 import { runCommand } from '../interop/run-command.ts';
 
 /** Sources that every suite gets: the tools that write and read topics. */
@@ -25,17 +25,17 @@ export class JavaPrograms {
   /**
    * Compiles the Java sources in `directory` and caches the result under `name`. Dependencies come from the
    * directory's pom.xml, or default to Kafka's client.
-   * @throws MissingTool if a JDK or Maven is not installed
+   * @throws MissingToolError if a JDK or Maven is not installed
    */
-  static async install(name: string, folder: string = shared): Promise<JavaPrograms> {
-    const java = needCommand(['java'], `run ${name}`);
-    const javac = needCommand(['javac'], `compile ${name}`);
-    const maven = needCommand(['mvn'], `fetch the jars of ${name}`);
-    const own = join(folder, 'pom.xml');
-    const pom = existsSync(own) ? own : join(shared, 'pom.xml');
+  static async install(name: string, directory: string = shared): Promise<JavaPrograms> {
+    const java = requireCommand(['java'], `run ${name}`);
+    const javac = requireCommand(['javac'], `compile ${name}`);
+    const maven = requireCommand(['mvn'], `fetch the jars of ${name}`);
+    const suitePom = join(directory, 'pom.xml');
+    const pom = existsSync(suitePom) ? suitePom : join(shared, 'pom.xml');
     const entry = nameForPom(name, pom);
-    const target = join(cacheFolder, entry);
-    const sources = [...new Set([shared, folder])].flatMap((from) => globSync(join(from, '*.java')).sort());
+    const target = join(cacheDirectory, entry);
+    const sources = [...new Set([shared, directory])].flatMap((from) => globSync(join(from, '*.java')).sort());
     await installOnce(entry, target, [pom, ...sources], async () => {
       const goal = ['dependency:copy-dependencies', `-DoutputDirectory=${target}`, '-DincludeScope=runtime'];
       await runCommand(maven, ['-q', '-B', '-f', pom, ...goal], { deadlineMs: 300_000 });

@@ -20,9 +20,9 @@ import { readBack } from './read-back.ts';
 import { WireClient } from './wire-client.ts';
 
 const PARTITIONS = 4;
-const MIN_LIFE_MS = 150;
-const MAX_LIFE_MS = 1200;
-const COMMIT_EVERY_MS = 5;
+const MIN_UPTIME_MS = 150;
+const MAX_UPTIME_MS = 1200;
+const COMMIT_INTERVAL_MS = 5;
 
 export interface KillResult {
   readonly kills: number;
@@ -39,7 +39,7 @@ export interface KillResult {
 export async function runKillRounds(
   kills: number,
   seed: number,
-  say: (line: string) => void,
+  print: (line: string) => void,
 ): Promise<KillResult> {
   const data = await mkdtemp(join(tmpdir(), 'moldau-crash-'));
   const broker = new BrokerProcess(data);
@@ -51,32 +51,32 @@ export async function runKillRounds(
   const restartMs: number[] = [];
   try {
     for (let round = 0; round <= kills; round++) {
-      const begun = performance.now();
+      const startedAt = performance.now();
       await broker.start();
-      restartMs.push(performance.now() - begun);
+      restartMs.push(performance.now() - startedAt);
       if (round === 0) await createTopic(broker.port, run);
       const last = round === kills;
-      await liveUntilKilled(
+      await runUntilKilled(
         broker,
         run,
         writers,
-        last ? MAX_LIFE_MS : MIN_LIFE_MS + random.integer(MAX_LIFE_MS - MIN_LIFE_MS),
+        last ? MAX_UPTIME_MS : MIN_UPTIME_MS + random.integer(MAX_UPTIME_MS - MIN_UPTIME_MS),
         last,
       );
-      say(`round ${round}: ${count(run)} acknowledged${last ? '' : ', killed'}`);
+      print(`round ${round}: ${countAcknowledged(run)} acknowledged${last ? '' : ', killed'}`);
     }
     const client = await WireClient.open(broker.port);
     await checkCommitted(client, run);
     const read = await readBack(client, run);
     client.close();
-    return { kills, acknowledged: count(run), read, restartMs, violations: run.violations };
+    return { kills, acknowledged: countAcknowledged(run), read, restartMs, violations: run.violations };
   } finally {
     await broker.kill();
     await rm(data, { recursive: true, force: true });
   }
 }
 
-function count(run: CrashRun): number {
+function countAcknowledged(run: CrashRun): number {
   return run.acknowledged.reduce((sum, offsets) => sum + offsets.length, 0);
 }
 
@@ -85,40 +85,40 @@ async function createTopic(port: number, run: CrashRun): Promise<void> {
   const topics = [
     newCreatableTopic({ name: run.topic, numPartitions: run.partitions, replicationFactor: 1 }),
   ];
-  const answer = await client.request(
+  const response = await client.request(
     createTopicsRequest,
     createTopicsResponse,
     newCreateTopicsRequest({ topics }),
   );
   client.close();
-  const error = answer.topics[0]?.errorCode;
+  const error = response.topics[0]?.errorCode;
   if (error !== ErrorCode.NONE) throw new Error(`failed to create the topic: ${errorName(error ?? -1)}`);
 }
 
 /**
  * Runs the load for `uptimeMs` and then kills the broker. The last round stops the load gracefully instead.
  */
-async function liveUntilKilled(
+async function runUntilKilled(
   broker: BrokerProcess,
   run: CrashRun,
   writers: readonly IdempotentWriter[],
-  lifeMs: number,
+  uptimeMs: number,
   last: boolean,
 ): Promise<void> {
   let more = true;
-  const goesOn = (): boolean => more;
+  const shouldContinue = (): boolean => more;
   const load = [
-    ...writers.map((writer) => overConnection(broker.port, (client) => writer.write(client, goesOn), last)),
-    overConnection(
+    ...writers.map((writer) => withConnection(broker.port, (client) => writer.write(client, shouldContinue), last)),
+    withConnection(
       broker.port,
       async (client) => {
         await checkCommitted(client, run);
-        for (; goesOn(); await delay(COMMIT_EVERY_MS)) await commitOnce(client, run);
+        for (; shouldContinue(); await delay(COMMIT_INTERVAL_MS)) await commitOnce(client, run);
       },
       last,
     ),
   ];
-  await delay(lifeMs);
+  await delay(uptimeMs);
   more = !last;
   if (!last) await broker.kill();
   more = false;
@@ -126,7 +126,7 @@ async function liveUntilKilled(
 }
 
 /** Runs `work` on a new connection. Errors are expected and ignored unless `mustSucceed` is set. */
-async function overConnection(
+async function withConnection(
   port: number,
   work: (client: WireClient) => Promise<void>,
   mustSucceed: boolean,

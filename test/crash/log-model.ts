@@ -33,7 +33,7 @@ interface Digest {
   readonly sum: number;
 }
 
-const NOTHING: Digest = { offset: 0, sum: 0 };
+const EMPTY_DIGEST: Digest = { offset: 0, sum: 0 };
 
 function digestWith(digest: Digest, baseOffset: number, lastOffset: number, crc: number): Digest {
   return { offset: lastOffset + 1, sum: (Math.imul(digest.sum, 31) + Math.imul(crc, baseOffset + 1)) >>> 0 };
@@ -52,13 +52,13 @@ export class ModelPartition implements LogObserver {
   /** False once this observer's simulated process has crashed. */
   alive = true;
   readonly #candidates = new Map<number, AppendedBatch[]>();
-  #chain: AppendedBatch[] = [];
+  #acknowledgedBatches: AppendedBatch[] = [];
   #pending: AppendedBatch[] = [];
   /**
    * The digest at the log end. Undefined if it is unknown because earlier records were deleted and no
    * snapshot remains.
    */
-  #digest: Digest | undefined = NOTHING;
+  #digest: Digest | undefined = EMPTY_DIGEST;
 
   constructor(id: PartitionId) {
     this.id = id;
@@ -75,7 +75,7 @@ export class ModelPartition implements LogObserver {
       this.#candidates.set(batch.baseOffset, candidates);
       this.#pending.push(batch);
       this.appended += 1;
-      this.#take(batch.baseOffset, batch.lastOffset, batchCrc(batch.bytes, 0));
+      this.#updateDigest(batch.baseOffset, batch.lastOffset, batchCrc(batch.bytes, 0));
     }
   }
 
@@ -83,13 +83,13 @@ export class ModelPartition implements LogObserver {
     return Infinity;
   }
 
-  lastOfProducer(): undefined {}
+  lastRecordForProducer(): undefined {}
 
   durable(endOffset: number): void {
     if (!this.alive) return;
     assert(endOffset >= this.acknowledgedEnd, 'the durable end offset decreased');
     while (this.#pending.length > 0 && this.#pending[0]!.baseOffset < endOffset)
-      this.#chain.push(this.#pending.shift()!);
+      this.#acknowledgedBatches.push(this.#pending.shift()!);
     this.acknowledgedEnd = endOffset;
   }
 
@@ -98,7 +98,7 @@ export class ModelPartition implements LogObserver {
     assert(error instanceof LogError);
     assert.equal(endOffset, this.acknowledgedEnd, 'the log was truncated to an offset other than the durable end offset');
     this.#pending = [];
-    this.#digest = this.#chainDigest();
+    this.#digest = this.#acknowledgedDigest();
   }
 
   startMoved(startOffset: number): void {
@@ -119,7 +119,7 @@ export class ModelPartition implements LogObserver {
 
   restore(snapshot: Uint8Array | undefined, offset: number): boolean {
     if (snapshot === undefined) {
-      this.#digest = offset === 0 ? NOTHING : undefined;
+      this.#digest = offset === 0 ? EMPTY_DIGEST : undefined;
       return true;
     }
     const bytes = Buffer.from(snapshot);
@@ -132,7 +132,7 @@ export class ModelPartition implements LogObserver {
   replay(bytes: Uint8Array, at: number): void {
     if (this.#digest !== undefined)
       assert.equal(batchBaseOffset(bytes, at), this.#digest.offset, 'replayed out of order');
-    this.#take(batchBaseOffset(bytes, at), batchLastOffset(bytes, at), batchCrc(bytes, at));
+    this.#updateDigest(batchBaseOffset(bytes, at), batchLastOffset(bytes, at), batchCrc(bytes, at));
   }
 
   /**
@@ -141,16 +141,16 @@ export class ModelPartition implements LogObserver {
    */
   async verify(): Promise<void> {
     const log = this.log!;
-    const where = `${this.id.topic}-${this.id.partition}`;
+    const label = `${this.id.topic}-${this.id.partition}`;
     assert(
       log.endOffset >= this.acknowledgedEnd,
-      `${where} ends at ${log.endOffset}: acknowledged up to ${this.acknowledgedEnd}`,
+      `${label} ends at ${log.endOffset}: acknowledged up to ${this.acknowledgedEnd}`,
     );
     assert.equal(log.durableEndOffset, log.endOffset);
     assert(
       log.startOffset >= this.acknowledgedStart &&
         log.startOffset <= Math.max(this.possibleStart, this.acknowledgedStart),
-      `${where} starts at ${log.startOffset}, expected between ${this.acknowledgedStart} and ` + `${this.possibleStart}`,
+      `${label} starts at ${log.startOffset}, expected between ${this.acknowledgedStart} and ` + `${this.possibleStart}`,
     );
     const recovered: AppendedBatch[] = [];
     let offset = log.startOffset;
@@ -160,23 +160,23 @@ export class ModelPartition implements LogObserver {
         atLeastOneBatch: true,
         upToOffset: log.endOffset,
       });
-      assert(slice.byteLength > 0, `${where} has nothing at ${offset}, before its end ${log.endOffset}`);
-      for (const bytes of batchesOf(slice.buffers)) {
-        recovered.push(this.#check(bytes, offset, where));
+      assert(slice.byteLength > 0, `${label} has nothing at ${offset}, before its end ${log.endOffset}`);
+      for (const bytes of splitBatches(slice.buffers)) {
+        recovered.push(this.#check(bytes, offset, label));
         offset = batchLastOffset(bytes, 0) + 1;
       }
     }
-    assert.equal(offset, log.endOffset, `${where}: the last batch does not end at the log's end`);
-    const kept = this.#chain.filter((batch) => batch.lastOffset < log.startOffset);
-    this.#chain = [...kept, ...recovered];
+    assert.equal(offset, log.endOffset, `${label}: the last batch does not end at the log's end`);
+    const deleted = this.#acknowledgedBatches.filter((batch) => batch.lastOffset < log.startOffset);
+    this.#acknowledgedBatches = [...deleted, ...recovered];
     this.#pending = [];
     this.acknowledgedEnd = log.endOffset;
     this.acknowledgedStart = log.startOffset;
     if (this.#digest !== undefined) {
       assert.deepEqual(
         this.#digest,
-        this.#chainDigest(),
-        `${where}: the state from the snapshot and replay differs from the state of all batches`,
+        this.#acknowledgedDigest(),
+        `${label}: the state from the snapshot and replay differs from the state of all batches`,
       );
     }
   }
@@ -187,7 +187,7 @@ export class ModelPartition implements LogObserver {
     const durable = log.durableEndOffset;
     const slice = await log.read(offset, { maxBytes: 5_000, atLeastOneBatch: true, upToOffset: durable });
     if (!this.alive) return;
-    for (const bytes of batchesOf(slice.buffers)) {
+    for (const bytes of splitBatches(slice.buffers)) {
       this.#check(bytes, batchBaseOffset(bytes, 0), 'a read');
       assert(
         batchLastOffset(bytes, 0) < this.acknowledgedEnd,
@@ -198,37 +198,37 @@ export class ModelPartition implements LogObserver {
       assert(offset >= durable || offset < log.startOffset, `nothing to read at ${offset}`);
   }
 
-  #check(bytes: Uint8Array, offset: number, where: string): AppendedBatch {
+  #check(bytes: Uint8Array, offset: number, label: string): AppendedBatch {
     const base = batchBaseOffset(bytes, 0);
     assert(
       base <= offset && batchLastOffset(bytes, 0) >= offset,
-      `${where}: the batch at ${base} does not contain offset ${offset}`,
+      `${label}: the batch at ${base} does not contain offset ${offset}`,
     );
     const acknowledged =
-      base < this.acknowledgedEnd ? this.#chain.find((batch) => batch.baseOffset === base) : undefined;
+      base < this.acknowledgedEnd ? this.#acknowledgedBatches.find((batch) => batch.baseOffset === base) : undefined;
     const candidates = acknowledged === undefined ? (this.#candidates.get(base) ?? []) : [acknowledged];
     const found = candidates.find((batch) => sameBatch(batch.bytes, bytes));
     assert(
       found !== undefined,
-      `${where}: the batch at ${base} matches no batch that was ` + `${acknowledged === undefined ? 'appended' : 'acknowledged'}`,
+      `${label}: the batch at ${base} matches no batch that was ` + `${acknowledged === undefined ? 'appended' : 'acknowledged'}`,
     );
     return found;
   }
 
-  #take(baseOffset: number, lastOffset: number, crc: number): void {
+  #updateDigest(baseOffset: number, lastOffset: number, crc: number): void {
     if (this.#digest !== undefined) this.#digest = digestWith(this.#digest, baseOffset, lastOffset, crc);
   }
 
-  #chainDigest(): Digest | undefined {
+  #acknowledgedDigest(): Digest | undefined {
     if (this.#digest === undefined) return undefined;
-    let digest = NOTHING;
-    for (const batch of this.#chain)
+    let digest = EMPTY_DIGEST;
+    for (const batch of this.#acknowledgedBatches)
       digest = digestWith(digest, batch.baseOffset, batch.lastOffset, batchCrc(batch.bytes, 0));
     return digest;
   }
 }
 
-function batchesOf(buffers: readonly Uint8Array[]): Uint8Array[] {
+function splitBatches(buffers: readonly Uint8Array[]): Uint8Array[] {
   const batches: Uint8Array[] = [];
   for (const buffer of buffers) {
     for (let at = 0; at < buffer.length;) {

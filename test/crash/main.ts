@@ -21,18 +21,18 @@
 // - `--bootstrap HOST:PORT` uses a running broker and kills nothing.
 // - `--on cluster` runs three processes on PostgreSQL and an S3 store and kills them in rotation.
 import { parseArgs } from 'node:util';
-import { isToleratedGap } from '../interop/missing-tool.ts';
-import { copierKinds, runExactlyOnceCopy } from './exactly-once-copy.ts';
+import { isSkippable } from '../interop/missing-tool.ts';
+import { parseCopierKinds, runExactlyOnceCopy } from './exactly-once-copy.ts';
 import { GROUP_KINDS, runGroupReaders } from './group-readers.ts';
 import { runKillRounds } from './kill-rounds.ts';
 import { runSimulatedSeeds } from './simulated-seeds.ts';
-import { runWorldSeeds, WORLD_KINDS } from './world-seeds.ts';
+import { runSimulationSeeds, SIMULATION_KINDS } from './world-seeds.ts';
 
 const { values } = parseArgs({
   options: {
     seed: { type: 'string' },
     seeds: { type: 'string', default: '1000' },
-    worlds: { type: 'string', default: '60' },
+    fixtures: { type: 'string', default: '60' },
     kills: { type: 'string', default: '20' },
     only: { type: 'string' },
     records: { type: 'string', default: '100000' },
@@ -44,40 +44,40 @@ const { values } = parseArgs({
     bootstrap: { type: 'string' },
   },
 });
-const KINDS: readonly string[] = ['simulated', ...WORLD_KINDS, 'kill', 'exactly-once', 'readers'];
+const KINDS: readonly string[] = ['simulated', ...SIMULATION_KINDS, 'kill', 'exactly-once', 'readers'];
 if (values.only !== undefined && !KINDS.includes(values.only))
   throw new Error(`--only ${values.only}: expected one of ${KINDS.join(', ')}`);
-const say = (line: string): void => void process.stdout.write(`${line}\n`);
+const print = (line: string): void => void process.stdout.write(`${line}\n`);
 let passed = 0;
 let failed = 0;
 
 if (values.only === undefined || values.only === 'simulated') {
   const first = values.seed === undefined ? 1 : Number(values.seed);
   const count = values.seed === undefined ? Number(values.seeds) : 1;
-  const failures = await runSimulatedSeeds(first, count, say);
+  const failures = await runSimulatedSeeds(first, count, print);
   passed += count - failures;
   failed += failures;
 }
-for (const kind of WORLD_KINDS) {
+for (const kind of SIMULATION_KINDS) {
   if (values.only !== kind && (values.only !== undefined || values.seed !== undefined)) continue;
   const first = values.seed === undefined ? 1 : Number(values.seed);
-  const asked = Number(values.only === kind ? values.seeds : values.worlds);
-  const count = values.seed === undefined ? asked : 1;
-  const failures = await runWorldSeeds(kind, first, count, say);
+  const requested = Number(values.only === kind ? values.seeds : values.fixtures);
+  const count = values.seed === undefined ? requested : 1;
+  const failures = await runSimulationSeeds(kind, first, count, print);
   passed += count - failures;
   failed += failures;
 }
 if ((values.only === undefined || values.only === 'kill') && values.seed === undefined) {
-  const result = await runKillRounds(Number(values.kills), Date.now() % 1_000_000, say);
+  const result = await runKillRounds(Number(values.kills), Date.now() % 1_000_000, print);
   const slowest = Math.max(...result.restartMs).toFixed(0);
-  say(
+  print(
     `${result.kills} kills: ${result.acknowledged} records acknowledged, ${result.read} read back; slowest start ${slowest} ms`,
   );
-  for (const violation of result.violations.slice(0, 20)) say(`VIOLATION ${violation}`);
+  for (const violation of result.violations.slice(0, 20)) print(`VIOLATION ${violation}`);
   if (result.violations.length === 0) passed += 1;
   else failed += 1;
 }
-const withClients = {
+const clientOptions = {
   records: Number(values.records),
   kills: Number(values['copy-kills']),
   seed: Number(values.seed ?? Date.now() % 1_000_000),
@@ -87,34 +87,34 @@ const withClients = {
     command: values.broker,
     brokers: Number(values.brokers),
   },
-  say,
+  print,
 };
 if (values.only === 'exactly-once' || (values.only === undefined && values.seed === undefined))
-  await judged('exactly-once copy', () =>
-    runExactlyOnceCopy({ ...withClients, copiers: copierKinds(values.copiers) }),
+  await runWithClients('exactly-once copy', () =>
+    runExactlyOnceCopy({ ...clientOptions, copiers: parseCopierKinds(values.copiers) }),
   );
 if (values.only === 'readers')
   for (const kind of GROUP_KINDS)
-    await judged(`Java's ${kind} group`, () => runGroupReaders(kind, withClients));
-say(`${passed} passed, ${failed} failed`);
+    await runWithClients(`Java's ${kind} group`, () => runGroupReaders(kind, clientOptions));
+print(`${passed} passed, ${failed} failed`);
 process.exitCode = failed === 0 ? 0 : 1;
 
 /**
  * Runs a test that uses third-party clients. Skips it if a tool is missing and missing tools are tolerated.
  */
-async function judged(
-  what: string,
-  run: () => Promise<{ readonly figures: string; readonly violations: readonly string[] }>,
+async function runWithClients(
+  name: string,
+  run: () => Promise<{ readonly summary: string; readonly violations: readonly string[] }>,
 ): Promise<void> {
   try {
-    const { figures, violations } = await run();
-    for (const violation of violations.slice(0, 20)) say(`VIOLATION ${violation}`);
-    say(`${what}: ${figures}; ${violations.length} violations (seed ${withClients.seed})`);
+    const { summary, violations } = await run();
+    for (const violation of violations.slice(0, 20)) print(`VIOLATION ${violation}`);
+    print(`${name}: ${summary}; ${violations.length} violations (seed ${clientOptions.seed})`);
     if (violations.length === 0) passed += 1;
     else failed += 1;
   } catch (error) {
-    const gap = isToleratedGap(error);
-    if (!gap) failed += 1;
-    say(`${what} ${gap ? 'skipped' : 'FAILED'}: ${error instanceof Error ? error.message : String(error)}`);
+    const skipped = isSkippable(error);
+    if (!skipped) failed += 1;
+    print(`${name} ${skipped ? 'skipped' : 'FAILED'}: ${error instanceof Error ? error.message : String(error)}`);
   }
 }

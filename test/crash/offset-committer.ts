@@ -25,8 +25,8 @@ import type { WireClient } from './wire-client.ts';
 
 const GROUP = 'crash-test';
 /** The last versions that identify topics by name. */
-const COMMIT_VERSION = 9;
-const FETCH_VERSION = 9;
+const OFFSET_COMMIT_VERSION = 9;
+const OFFSET_FETCH_VERSION = 9;
 
 /**
  * Finds the coordinator, which creates `__consumer_offsets`, and checks that no acknowledged commit was lost.
@@ -45,9 +45,9 @@ export async function checkCommitted(client: WireClient, run: CrashRun): Promise
   ];
   const request = newOffsetFetchRequest({ groups: [newOffsetFetchRequestGroup({ groupId: GROUP, topics })] });
   const group = await retryWhileLoading(async () => {
-    const answer = (await client.request(offsetFetchRequest, offsetFetchResponse, request, FETCH_VERSION))
+    const response = (await client.request(offsetFetchRequest, offsetFetchResponse, request, OFFSET_FETCH_VERSION))
       .groups[0];
-    return { error: answer?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR, answer };
+    return { error: response?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR, response };
   });
   for (const partition of group?.topics[0]?.partitions ?? []) {
     const index = partition.partitionIndex;
@@ -57,7 +57,7 @@ export async function checkCommitted(client: WireClient, run: CrashRun): Promise
         `the committed offset of partition ${index} decreased from ${run.committed[index]} to ${found}`,
       );
     }
-    if (found > (run.commitAsked[index] as number)) {
+    if (found > (run.commitRequested[index] as number)) {
       run.violations.push(`partition ${index} has the committed offset ${found}, which was never requested`);
     }
   }
@@ -65,10 +65,10 @@ export async function checkCommitted(client: WireClient, run: CrashRun): Promise
 
 /** Commits each partition's count of acknowledged records as its offset. */
 export async function commitOnce(client: WireClient, run: CrashRun): Promise<void> {
-  const asked = run.acknowledged.map((offsets) => offsets.length);
-  for (const [index, offset] of asked.entries())
-    run.commitAsked[index] = Math.max(run.commitAsked[index] as number, offset);
-  const partitions = asked.map((offset, index) =>
+  const requested = run.acknowledged.map((offsets) => offsets.length);
+  for (const [index, offset] of requested.entries())
+    run.commitRequested[index] = Math.max(run.commitRequested[index] as number, offset);
+  const partitions = requested.map((offset, index) =>
     newOffsetCommitRequestPartition({ partitionIndex: index, committedOffset: offset }),
   );
   const request = newOffsetCommitRequest({
@@ -76,10 +76,10 @@ export async function commitOnce(client: WireClient, run: CrashRun): Promise<voi
     generationIdOrMemberEpoch: -1,
     topics: [newOffsetCommitRequestTopic({ name: run.topic, partitions })],
   });
-  const answer = await client.request(offsetCommitRequest, offsetCommitResponse, request, COMMIT_VERSION);
-  for (const partition of answer.topics[0]?.partitions ?? []) {
+  const response = await client.request(offsetCommitRequest, offsetCommitResponse, request, OFFSET_COMMIT_VERSION);
+  for (const partition of response.topics[0]?.partitions ?? []) {
     if (partition.errorCode === ErrorCode.NONE)
-      run.committed[partition.partitionIndex] = asked[partition.partitionIndex] as number;
+      run.committed[partition.partitionIndex] = requested[partition.partitionIndex] as number;
     else if (
       partition.errorCode !== ErrorCode.COORDINATOR_LOAD_IN_PROGRESS &&
       partition.errorCode !== ErrorCode.NOT_COORDINATOR

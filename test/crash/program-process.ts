@@ -21,9 +21,9 @@ export interface ProgramOptions {
 export class ProgramProcess {
   readonly name: string;
   readonly #child: ChildProcessWithoutNullStreams;
-  readonly #ended: Promise<string>;
+  readonly #exited: Promise<string>;
   readonly #logFile: WriteStream | undefined;
-  #askedToEnd = false;
+  #stopRequested = false;
   #log = '';
   #lastLine = '';
 
@@ -46,12 +46,12 @@ export class ProgramProcess {
       this.#logFile?.write(bytes);
     });
     child.stdin.on('error', () => {}); // the 'close' event reports the exit
-    this.#ended = new Promise((resolve) => {
-      const end = (how: string): void => {
+    this.#exited = new Promise((resolve) => {
+      const end = (exit: string): void => {
         this.#logFile?.end();
-        resolve(how);
-        if (!this.#askedToEnd)
-          options.onFailure?.(new Error(`${this.name} ${how}: ${this.#log.slice(-2000)}`));
+        resolve(exit);
+        if (!this.#stopRequested)
+          options.onFailure?.(new Error(`${this.name} ${exit}: ${this.#log.slice(-2000)}`));
       };
       child.on('error', (error) => end(`failed to start (${error.message})`));
       child.on('close', (code, signal) =>
@@ -71,7 +71,7 @@ export class ProgramProcess {
   }
 
   /** Writes a line to the program's stdin. */
-  tell(line: string): void {
+  writeLine(line: string): void {
     this.#child.stdin.write(`${line}\n`);
   }
 
@@ -84,18 +84,18 @@ export class ProgramProcess {
 
   /** Sends SIGKILL and waits for the program to exit. */
   async kill(): Promise<void> {
-    this.#askedToEnd = true;
+    this.#stopRequested = true;
     this.#child.kill('SIGKILL');
-    await this.#ended;
+    await this.#exited;
   }
 
   /** Closes stdin, and sends SIGKILL after `timeoutMs`. Resolves to a description of the exit. */
-  async stop(patienceMs = 60_000): Promise<string> {
-    this.#askedToEnd = true;
+  async stop(timeoutMs = 60_000): Promise<string> {
+    this.#stopRequested = true;
     this.#child.stdin.end();
-    const timer = setTimeout(() => this.#child.kill('SIGKILL'), patienceMs);
-    const how = await this.#ended;
+    const timer = setTimeout(() => this.#child.kill('SIGKILL'), timeoutMs);
+    const exit = await this.#exited;
     clearTimeout(timer);
-    return how;
+    return exit;
   }
 }

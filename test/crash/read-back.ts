@@ -10,7 +10,7 @@ import {
 } from '@moldau/protocol/generated/fetch.ts';
 import { batchNextOffset, batchSizeInBytes } from '@moldau/protocol/records/batch-header.ts';
 import { checkBatch } from '@moldau/protocol/records/check-batch.ts';
-import { inOnePiece } from '@moldau/protocol/records/record-pieces.ts';
+import { concatRecords } from '@moldau/protocol/records/record-pieces.ts';
 import { readRecords } from '@moldau/protocol/records/record-reader.ts';
 import { recordValue, type CrashRun } from './crash-run.ts';
 import type { WireClient } from './wire-client.ts';
@@ -32,10 +32,10 @@ async function readPartition(client: WireClient, run: CrashRun, partition: numbe
   let offset = 0;
   let expected = 0;
   for (;;) {
-    const answer = await fetchFrom(client, run.topic, partition, offset);
-    if (answer.errorCode !== ErrorCode.NONE)
-      throw new Error(`partition ${partition} cannot be read: ${errorName(answer.errorCode)}`);
-    const bytes = inOnePiece(answer.records);
+    const response = await fetchFrom(client, run.topic, partition, offset);
+    if (response.errorCode !== ErrorCode.NONE)
+      throw new Error(`partition ${partition} cannot be read: ${errorName(response.errorCode)}`);
+    const bytes = concatRecords(response.records);
     if (bytes.length === 0) break;
     for (let at = 0; at < bytes.length; at += batchSizeInBytes(bytes, at)) {
       const failure = checkBatch(bytes, at, bytes.length, 'log');
@@ -65,8 +65,8 @@ function checkRecord(
   value: Uint8Array | null,
   expected: number,
 ): void {
-  const wanted = recordValue(partition, expected);
-  if (value === null || Buffer.compare(value, wanted) !== 0) {
+  const expectedValue = recordValue(partition, expected);
+  if (value === null || Buffer.compare(value, expectedValue) !== 0) {
     const found =
       value === null || value.length < 8 ? 'an unknown value' : `record ${Buffer.from(value).readInt32BE(4)}`;
     run.violations.push(
@@ -74,10 +74,10 @@ function checkRecord(
     );
     return;
   }
-  const told = run.acknowledged[partition]?.[expected];
-  if (told !== undefined && told !== offset) {
+  const acknowledgedOffset = run.acknowledged[partition]?.[expected];
+  if (acknowledgedOffset !== undefined && acknowledgedOffset !== offset) {
     run.violations.push(
-      `partition ${partition}: record ${expected} was acknowledged at offset ${told} but is stored at ${offset}`,
+      `partition ${partition}: record ${expected} was acknowledged at offset ${acknowledgedOffset} but is stored at ${offset}`,
     );
   }
 }
@@ -90,8 +90,8 @@ async function fetchFrom(client: WireClient, topic: string, partition: number, f
     maxBytes: MAX_BYTES,
     topics: [newFetchTopic({ topic, partitions })],
   });
-  const answer = (await client.request(fetchRequest, fetchResponse, request, FETCH_VERSION)).responses[0]
+  const response = (await client.request(fetchRequest, fetchResponse, request, FETCH_VERSION)).responses[0]
     ?.partitions[0];
-  if (answer === undefined) throw new Error('the Fetch response contains no partition');
-  return answer;
+  if (response === undefined) throw new Error('the Fetch response contains no partition');
+  return response;
 }

@@ -2,22 +2,22 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 
-const NOT_YET: ReadonlySet<number> = new Set([
+const LOADING_ERRORS: ReadonlySet<number> = new Set([
   ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
   ErrorCode.NOT_COORDINATOR,
   ErrorCode.COORDINATOR_NOT_AVAILABLE,
   ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
 ]);
 const RETRY_MS = 20;
-const LIMIT = 500;
+const MAX_ATTEMPTS = 500;
 
-export async function retryWhileLoading<Answer>(
-  ask: () => Promise<{ error: number; answer: Answer }>,
-): Promise<Answer> {
+export async function retryWhileLoading<T>(
+  send: () => Promise<{ error: number; response: T }>,
+): Promise<T> {
   for (let attempt = 1; ; attempt++) {
-    const { error, answer } = await ask();
-    if (!NOT_YET.has(error)) return answer;
-    if (attempt === LIMIT) throw new Error(`the coordinator is still unavailable after ${LIMIT} attempts (error ${error})`);
+    const { error, response } = await send();
+    if (!LOADING_ERRORS.has(error)) return response;
+    if (attempt === MAX_ATTEMPTS) throw new Error(`the coordinator is still unavailable after ${MAX_ATTEMPTS} attempts (error ${error})`);
     await delay(RETRY_MS);
   }
 }

@@ -43,12 +43,12 @@ export interface SimulatedCrashResult {
   readonly reported: number;
 }
 
-const FOLDER = '/data/log';
+const DIRECTORY = '/data/log';
 const PARTITIONS = 4;
 const MAX_ROUNDS = 5;
 const KB = 1024;
 
-const SETTINGS = {
+const STORE_CONFIG = {
   walFileBytes: 64 * KB,
   walMaxBytes: 256 * KB,
   walCheckpointBytes: 64 * KB,
@@ -60,7 +60,7 @@ const SETTINGS = {
   directMinBytes: 8 * KB,
   directMaxPartitions: 2,
   idleMarkMs: 5,
-  closeBudgetMs: 4,
+  closeTimeoutMs: 4,
   readCacheBytes: 32 * KB,
   readAheadBytes: 8 * KB,
   maxOpenFiles: 3,
@@ -69,7 +69,7 @@ const SETTINGS = {
   diskFullReserveBytes: 96 * KB,
 } as const;
 
-const CONFIG: LogConfig = {
+const LOG_CONFIG: LogConfig = {
   segmentBytes: 24 * KB,
   segmentMs: 1_000_000,
   segmentJitterMs: 0,
@@ -86,7 +86,7 @@ const CONFIG: LogConfig = {
   minCleanableDirtyRatio: 0.5,
 };
 
-type End = 'power-cut' | 'kill' | 'close' | 'flip';
+type Termination = 'power-cut' | 'kill' | 'close' | 'flip';
 
 /**
  * Runs one seed.
@@ -96,16 +96,16 @@ export async function runSimulatedCrash(
   seed: number,
   options: SimulatedCrashOptions = {},
 ): Promise<SimulatedCrashResult> {
-  const world = new CrashWorld(seed, options);
+  const simulation = new CrashSimulation(seed, options);
   try {
-    await world.run();
+    await simulation.run();
   } catch (error) {
-    throw new Error(`seed ${seed}, round ${world.round}: ${(error as Error).message}`, { cause: error });
+    throw new Error(`seed ${seed}, round ${simulation.round}: ${(error as Error).message}`, { cause: error });
   }
-  return world.result();
+  return simulation.result();
 }
 
-class CrashWorld {
+class CrashSimulation {
   round = 0;
   readonly #seed: number;
   readonly #options: SimulatedCrashOptions;
@@ -138,9 +138,9 @@ class CrashWorld {
     const rounds = 2 + this.#random.integer(MAX_ROUNDS - 1);
     for (this.round = 1; this.round <= rounds; this.round++) {
       if (!(await this.#start())) return;
-      const end = this.#drawEnd();
-      await this.#work(end);
-      await this.#terminate(end);
+      const termination = this.#pickTermination();
+      await this.#work(termination);
+      await this.#terminate(termination);
     }
     await this.#start();
   }
@@ -168,41 +168,41 @@ class CrashWorld {
     this.#store = await openLocalLogStore({
       disk: this.#options.acknowledgeBeforeSync === true ? withoutSync(this.#disk) : this.#disk,
       clock: this.#scheduler.clock,
-      folder: FOLDER,
+      directory: DIRECTORY,
       // Half of the runs leave the recovered batches in the write-ahead log.
-      settings: { ...SETTINGS, settledAtStart: this.#seed % 2 === 0 ? 0 : PARTITIONS },
+      config: { ...STORE_CONFIG, maxFlushedAtStartup: this.#seed % 2 === 0 ? 0 : PARTITIONS },
       onFatal: () => {
         this.#fatal = true;
       },
     });
     for (const model of this.#models) {
       model.alive = true;
-      model.log = await this.#store.open(model.id, CONFIG, model);
+      model.log = await this.#store.open(model.id, LOG_CONFIG, model);
     }
     for (const model of this.#models) {
       if (model.mayBeRemoved && model.log!.endOffset === 0) {
         // The deletion was not acknowledged, but it was durable.
         const next = this.#newPartition(model.id.partition);
         this.#models = this.#models.map((other) => (other === model ? next : other));
-        next.log = await this.#store.open(next.id, CONFIG, next);
+        next.log = await this.#store.open(next.id, LOG_CONFIG, next);
       } else {
         await model.verify();
       }
     }
   }
 
-  #drawEnd(): End {
+  #pickTermination(): Termination {
     return (['power-cut', 'power-cut', 'power-cut', 'kill', 'close', 'flip'] as const)[
       this.#random.integer(6)
     ]!;
   }
 
   /** Runs random operations. A power loss or a kill interrupts them at a random time. */
-  async #work(end: End): Promise<void> {
-    const orderly = end === 'close' || end === 'flip';
-    if (!orderly && this.#chance(3)) this.#orderFault();
+  async #work(termination: Termination): Promise<void> {
+    const graceful = termination === 'close' || termination === 'flip';
+    if (!graceful && this.#chance(3)) this.#scheduleFault();
     const work = this.#operations(20 + this.#random.integer(60));
-    if (orderly) {
+    if (graceful) {
       await this.#scheduler.run(work);
     } else {
       const abrupt = new Promise<void>((resolve) => {
@@ -235,9 +235,9 @@ class CrashWorld {
       case 2: {
         if (!this.#chance(3)) return undefined;
         model.possibleStart = Math.max(model.possibleStart, log.endOffset);
-        log.configure({ ...CONFIG, retentionBytes: 30 * KB });
+        log.configure({ ...LOG_CONFIG, retentionBytes: 30 * KB });
         await this.#tolerate(log.applyRetention(this.#scheduler.clock.now()));
-        log.configure(CONFIG);
+        log.configure(LOG_CONFIG);
         return undefined;
       }
       case 3:
@@ -299,10 +299,10 @@ class CrashWorld {
       await store.remove(model.id);
       model.alive = false;
       this.#models = this.#models.map((other) => (other === model ? next : other));
-      next.log = await store.open(next.id, CONFIG, next);
+      next.log = await store.open(next.id, LOG_CONFIG, next);
       assert.equal(next.log.endOffset, 0, 'a recreated topic contains data of the deleted topic with the same name');
     } catch (error) {
-      if (!(error instanceof LogError) || !this.#failing()) throw error;
+      if (!(error instanceof LogError) || !this.#hasFault()) throw error;
       this.#fatal = true;
     }
   }
@@ -314,7 +314,7 @@ class CrashWorld {
     return new ModelPartition({ topic: `topic${partition}`, topicId: id.toString('base64url'), partition });
   }
 
-  #orderFault(): void {
+  #scheduleFault(): void {
     const { faults } = this.#disk;
     const after = this.#random.integer(30);
     switch (this.#random.integer(4)) {
@@ -328,13 +328,13 @@ class CrashWorld {
         faults.fail({ operation: 'metadata', after });
         break;
       default:
-        this.#fillUp(this.#random.integer(10), this.#random.integer(400 * KB), 10 + this.#random.integer(20));
+        this.#scheduleDiskFull(this.#random.integer(10), this.#random.integer(400 * KB), 10 + this.#random.integer(20));
     }
     this.#faulty = true;
     this.#counts.failures += 1;
   }
 
-  #fillUp(afterMs: number, capacity: number, untilMs: number): void {
+  #scheduleDiskFull(afterMs: number, capacity: number, untilMs: number): void {
     const disk = this.#disk;
     const set = (bytes: number) => () => {
       if (disk === this.#disk) disk.setCapacity(bytes);
@@ -343,7 +343,7 @@ class CrashWorld {
     this.#scheduler.clock.setTimer(untilMs, set(2 ** 40));
   }
 
-  #failing(): boolean {
+  #hasFault(): boolean {
     return this.#faulty;
   }
 
@@ -351,19 +351,19 @@ class CrashWorld {
     try {
       await work;
     } catch (error) {
-      if (!this.#failing() || !(error instanceof LogError)) throw error;
+      if (!this.#hasFault() || !(error instanceof LogError)) throw error;
     }
   }
 
-  async #terminate(end: End): Promise<void> {
-    if (end === 'close') await this.#scheduler.run(this.#store!.close());
-    if (end === 'flip') {
+  async #terminate(termination: Termination): Promise<void> {
+    if (termination === 'close') await this.#scheduler.run(this.#store!.close());
+    if (termination === 'flip') {
       if (this.#chance(2)) await this.#scheduler.run(this.#store!.close());
       else await this.#scheduler.runFor(30);
     }
     this.#alive = false;
     for (const model of this.#models) model.alive = false;
-    if (end === 'power-cut' || end === 'flip' || this.#chance(2)) {
+    if (termination === 'power-cut' || termination === 'flip' || this.#chance(2)) {
       this.#disk.powerCut();
       this.#counts.powerCuts += 1;
     } else {
@@ -372,7 +372,7 @@ class CrashWorld {
     }
     this.#disk = this.#disk.restart();
     this.#faulty = false;
-    if (end === 'flip' && this.#disk.flipBit({ path: FOLDER }) !== undefined) {
+    if (termination === 'flip' && this.#disk.flipBit({ path: DIRECTORY }) !== undefined) {
       this.#flipped = true;
       this.#counts.flips += 1;
     }

@@ -4,7 +4,7 @@ import { availableParallelism } from 'node:os';
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
 import { runSimulatedCrash } from './simulated-disk.ts';
 
-interface Share {
+interface SeedRange {
   readonly first: number;
   readonly count: number;
   readonly step: number;
@@ -25,36 +25,36 @@ interface Counts {
 export async function runSimulatedSeeds(
   first: number,
   count: number,
-  say: (line: string) => void,
+  print: (line: string) => void,
 ): Promise<number> {
   const workers = Math.min(availableParallelism(), count);
   const total: Counts = { appended: 0, powerCuts: 0, kills: 0, failures: 0, flips: 0, reported: 0 };
   let failed = 0;
-  const begun = performance.now();
+  const startedAt = performance.now();
   await Promise.all(
     Array.from({ length: workers }, (_, i) =>
-      runShare({ first: first + i, count: Math.ceil((count - i) / workers), step: workers }, (report) => {
+      runWorker({ first: first + i, count: Math.ceil((count - i) / workers), step: workers }, (report) => {
         if ('failed' in report) {
           failed += 1;
-          say(`FAILED ${report.failed}`);
+          print(`FAILED ${report.failed}`);
           return;
         }
         for (const key of Object.keys(total) as (keyof Counts)[]) total[key] += report.counts[key];
       }),
     ),
   );
-  say(
-    `simulated disk: ${count} seeds in ${((performance.now() - begun) / 1000).toFixed(0)} s, ${failed} failed; ` +
+  print(
+    `simulated disk: ${count} seeds in ${((performance.now() - startedAt) / 1000).toFixed(0)} s, ${failed} failed; ` +
       `${total.appended} batches, ${total.powerCuts} power cuts, ${total.kills} kills, ${total.failures} failed calls, ` +
       `${total.flips} flipped bits (${total.reported} reported)`,
   );
   return failed;
 }
 
-function runShare(share: Share, take: (report: Report) => void): Promise<void> {
+function runWorker(range: SeedRange, onReport: (report: Report) => void): Promise<void> {
   return new Promise((resolve, reject) => {
-    const worker = new Worker(new URL(import.meta.url), { workerData: share });
-    worker.on('message', take);
+    const worker = new Worker(new URL(import.meta.url), { workerData: range });
+    worker.on('message', onReport);
     worker.on('error', reject);
     worker.on('exit', (code) =>
       code === 0 ? resolve() : reject(new Error(`a worker thread exited with status ${code}`)),
@@ -62,9 +62,9 @@ function runShare(share: Share, take: (report: Report) => void): Promise<void> {
   });
 }
 
-async function work(share: Share, report: (report: Report) => void): Promise<void> {
-  for (let i = 0; i < share.count; i++) {
-    const seed = share.first + i * share.step;
+async function runSeeds(range: SeedRange, report: (report: Report) => void): Promise<void> {
+  for (let i = 0; i < range.count; i++) {
+    const seed = range.first + i * range.step;
     try {
       report({ counts: await runSimulatedCrash(seed) });
     } catch (error) {
@@ -75,5 +75,5 @@ async function work(share: Share, report: (report: Report) => void): Promise<voi
 
 if (!isMainThread && parentPort !== null) {
   const port = parentPort;
-  await work(workerData as Share, (report) => port.postMessage(report));
+  await runSeeds(workerData as SeedRange, (report) => port.postMessage(report));
 }

@@ -16,9 +16,9 @@ const FLAGS = [
   'group.streams.min.heartbeat.interval.ms=500',
   'group.streams.heartbeat.interval.ms=500',
   'group.streams.num.standby.replicas=1',
-].flatMap((setting) => ['--set', setting]);
+].flatMap((config) => ['--set', config]);
 
-export interface BrokerChoice {
+export interface BrokerUnderTestOptions {
   /** `cluster` starts three processes on PostgreSQL and an S3 store. */
   readonly on?: string | undefined;
   /** Address of an already running broker. */
@@ -28,11 +28,11 @@ export interface BrokerChoice {
   /** Number of brokers in the Moldau process. */
   readonly brokers: number;
   /** Additional broker configs as `name=value`. */
-  readonly settings?: readonly string[];
+  readonly configs?: readonly string[];
 }
 
 /** A broker that can be killed and restarted with its data. */
-export interface Mortal {
+export interface KillableBroker {
   /** The tail of the broker's log. */
   readonly log: string;
   /** Sends SIGKILL. */
@@ -40,32 +40,32 @@ export interface Mortal {
   start(): Promise<void>;
 }
 
-export interface TestedBroker {
+export interface BrokerUnderTest {
   readonly bootstrap: string;
   /** Undefined for an already running broker. */
-  readonly process: Mortal | undefined;
+  readonly process: KillableBroker | undefined;
   /** Stops the broker and removes its data. Does nothing for an already running broker. */
-  end(): Promise<void>;
+  stop(): Promise<void>;
 }
 
-export async function startTestedBroker(choice: BrokerChoice): Promise<TestedBroker> {
-  if (choice.bootstrap !== undefined) {
-    return { bootstrap: choice.bootstrap, process: undefined, end: async () => {} };
+export async function startBrokerUnderTest(options: BrokerUnderTestOptions): Promise<BrokerUnderTest> {
+  if (options.bootstrap !== undefined) {
+    return { bootstrap: options.bootstrap, process: undefined, stop: async () => {} };
   }
-  const settings = [...FLAGS, ...(choice.settings ?? []).flatMap((setting) => ['--set', setting])];
-  if (choice.on === 'cluster') return await startClusterAsBroker(settings);
+  const configs = [...FLAGS, ...(options.configs ?? []).flatMap((config) => ['--set', config])];
+  if (options.on === 'cluster') return await startClusterAsBroker(configs);
   const data = await mkdtemp(join(tmpdir(), 'moldau-exactly-once-'));
-  const flags = ['--brokers', String(choice.brokers), ...settings];
-  const broker = new BrokerProcess(data, await freePorts(choice.brokers), flags, { command: choice.command });
-  const end = async (): Promise<void> => {
+  const flags = ['--brokers', String(options.brokers), ...configs];
+  const broker = new BrokerProcess(data, await freePorts(options.brokers), flags, { command: options.command });
+  const stop = async (): Promise<void> => {
     await broker.kill();
     await rm(data, { recursive: true, force: true });
   };
   try {
     await broker.start();
   } catch (error) {
-    await end();
+    await stop();
     throw error;
   }
-  return { bootstrap: broker.bootstrap, process: broker, end };
+  return { bootstrap: broker.bootstrap, process: broker, stop };
 }

@@ -2,16 +2,16 @@
 // client library it never retries, so the test controls every request.
 import { connect, type Socket } from 'node:net';
 import { Reader, responseHeaderVersion, type Codec } from '@moldau/protocol';
-import { requestFrame } from '@moldau/protocol/request-frame.ts';
+import { encodeRequestFrame } from '@moldau/protocol/request-frame.ts';
 
-interface Waiting {
+interface PendingRequest {
   readonly resolve: (reader: Reader) => void;
   readonly reject: (error: Error) => void;
 }
 
 export class WireClient {
   readonly #socket: Socket;
-  readonly #waiting = new Map<number, Waiting>();
+  readonly #pending = new Map<number, PendingRequest>();
   #received: Buffer = Buffer.alloc(0);
   #nextCorrelationId = 1;
   #failure: Error | undefined;
@@ -19,7 +19,7 @@ export class WireClient {
   private constructor(socket: Socket) {
     this.#socket = socket;
     socket.setNoDelay(true);
-    socket.on('data', (bytes: Buffer) => this.#take(bytes));
+    socket.on('data', (bytes: Buffer) => this.#onData(bytes));
     socket.on('error', (error) => this.#fail(error));
     socket.on('close', () => this.#fail(new Error('the connection was closed')));
   }
@@ -49,12 +49,12 @@ export class WireClient {
   ): Promise<Response> {
     if (this.#failure !== undefined) throw this.#failure;
     const correlationId = this.#nextCorrelationId++;
-    const frame = requestFrame(request, message, version, correlationId, 'crash-test');
-    const answer = new Promise<Reader>((resolve, reject) =>
-      this.#waiting.set(correlationId, { resolve, reject }),
+    const frame = encodeRequestFrame(request, message, version, correlationId, 'crash-test');
+    const pendingResponse = new Promise<Reader>((resolve, reject) =>
+      this.#pending.set(correlationId, { resolve, reject }),
     );
     this.#socket.write(frame);
-    const reader = await answer;
+    const reader = await pendingResponse;
     if (responseHeaderVersion(request.apiKey, version) >= 1) reader.unknownTags();
     return response.decode(reader, version);
   }
@@ -63,22 +63,22 @@ export class WireClient {
     this.#socket.destroy();
   }
 
-  #take(bytes: Buffer): void {
+  #onData(bytes: Buffer): void {
     this.#received = this.#received.length === 0 ? bytes : Buffer.concat([this.#received, bytes]);
     while (this.#received.length >= 4) {
       const end = 4 + this.#received.readInt32BE(0);
       if (this.#received.length < end) return;
       const correlationId = this.#received.readInt32BE(4);
-      const waiting = this.#waiting.get(correlationId);
-      this.#waiting.delete(correlationId);
-      waiting?.resolve(new Reader(this.#received, 8, end));
+      const pending = this.#pending.get(correlationId);
+      this.#pending.delete(correlationId);
+      pending?.resolve(new Reader(this.#received, 8, end));
       this.#received = this.#received.subarray(end);
     }
   }
 
   #fail(error: Error): void {
     this.#failure ??= error;
-    for (const waiting of this.#waiting.values()) waiting.reject(error);
-    this.#waiting.clear();
+    for (const pending of this.#pending.values()) pending.reject(error);
+    this.#pending.clear();
   }
 }

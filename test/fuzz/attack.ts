@@ -2,24 +2,24 @@
 // under a second.
 import type { RandomBelow } from '../../packages/protocol/gen/random-message.ts';
 import type { Findings } from './findings.ts';
-import type { ApiCodecs, RequestMaker } from './random-request.ts';
+import type { ApiCodecs, RequestGenerator } from './random-request.ts';
 
 export interface Target {
   readonly host: string;
   readonly port: number;
   /** Port of the SASL listener. Undefined when fuzzing an external broker. */
-  readonly loginPort: number | undefined;
+  readonly saslPort: number | undefined;
   /** Generates requests for the APIs that the broker advertises. */
-  readonly requests: RequestMaker;
+  readonly requests: RequestGenerator;
   /** Generates requests for all APIs, including unadvertised ones. */
-  readonly foreignRequests: RequestMaker;
+  readonly allApiRequests: RequestGenerator;
   readonly apis: ReadonlyMap<number, ApiCodecs>;
   /** Problems that fail the run. */
   readonly findings: Findings;
   /** Suspicious behavior that is printed but does not fail the run. */
   readonly notes: Findings;
   /** Increments a counter for the final summary. */
-  count(what: string, by?: number): void;
+  count(name: string, by?: number): void;
 }
 
 export interface Attack {

@@ -2,15 +2,15 @@
 // must see no errors and receive every record within the default timeout.
 import { join } from 'node:path';
 import { AgentProcess } from '../interop/agent/agent-process.ts';
-import { clientsNode, installClientsNode } from '../interop/clients-node/folder.ts';
+import { nodeClientsDirectory, installNodeClients } from '../interop/clients-node/folder.ts';
 import { loadRows } from '../interop/dataset.ts';
-import { askUntil, until } from '../interop/deadline.ts';
+import { pollUntil, until } from '../interop/deadline.ts';
 import { rowsFile, writeRowsFile } from '../interop/rows-file.ts';
 import type { Findings } from './findings.ts';
 
-const ROUND = 200;
+const RECORDS_PER_ROUND = 200;
 
-export class Bystander {
+export class ControlClient {
   readonly #producer: AgentProcess;
   readonly #consumer: AgentProcess;
   readonly #topic: string;
@@ -30,22 +30,22 @@ export class Bystander {
    * Starts the producer and the consumer, creates the topic and joins the group. Call it before the attacks
    * start.
    */
-  static async start(bootstrap: string, findings: Findings): Promise<Bystander> {
-    await installClientsNode();
+  static async start(bootstrap: string, findings: Findings): Promise<ControlClient> {
+    await installNodeClients();
     writeRowsFile(loadRows(Date.now()));
-    const command = [process.execPath, join(clientsNode, 'kafkajs-agent.ts'), bootstrap];
+    const command = [process.execPath, join(nodeClientsDirectory, 'kafkajs-agent.ts'), bootstrap];
     const [producer, consumer] = await Promise.all([
       AgentProcess.start(command),
       AgentProcess.start(command),
     ]);
     const topic = `bystander-${process.pid}`;
-    await producer.ask('createTopic', { topic, partitions: 3 });
-    await askUntil(
+    await producer.call('createTopic', { topic, partitions: 3 });
+    await pollUntil(
       'the topic',
-      () => producer.ask('partitionCount', { topic }),
+      () => producer.call('partitionCount', { topic }),
       (count) => count === 3,
     );
-    await consumer.ask('join', {
+    await consumer.call('join', {
       topic,
       group: topic,
       commits: true,
@@ -53,33 +53,33 @@ export class Bystander {
       startAt: null,
     });
     await until(
-      [consumer.changing],
+      [consumer.changes],
       'the control client\'s partition assignment',
       () => consumer.assigned.size === 3,
     );
-    return new Bystander(producer, consumer, topic, findings);
+    return new ControlClient(producer, consumer, topic, findings);
   }
 
   /** Produces and consumes until `deadline` (a performance.now() time). Records any failure as a finding. */
-  async run(time: number): Promise<void> {
-    while (performance.now() < time) {
+  async run(deadline: number): Promise<void> {
+    while (performance.now() < deadline) {
       const started = performance.now();
       try {
-        const from = (this.rounds * ROUND) % 10_000;
-        const wanted = (this.rounds + 1) * ROUND;
-        await this.#producer.ask('produce', {
+        const from = (this.rounds * RECORDS_PER_ROUND) % 10_000;
+        const expected = (this.rounds + 1) * RECORDS_PER_ROUND;
+        await this.#producer.call('produce', {
           topic: this.#topic,
           codec: 'none',
           file: rowsFile,
           from,
-          to: from + ROUND,
+          to: from + RECORDS_PER_ROUND,
         });
         await until(
-          [this.#consumer.changing],
-          `${wanted} records`,
-          () => this.#consumer.received.distinct >= wanted,
+          [this.#consumer.changes],
+          `${expected} records`,
+          () => this.#consumer.received.distinct >= expected,
         );
-        if (this.#consumer.received.distinct > wanted) throw new Error('received more records than were produced');
+        if (this.#consumer.received.distinct > expected) throw new Error('received more records than were produced');
       } catch (error) {
         this.#findings.add(
           'the control client failed',
@@ -93,6 +93,6 @@ export class Bystander {
   }
 
   async stop(): Promise<void> {
-    await Promise.all([this.#producer.end(), this.#consumer.end()]);
+    await Promise.all([this.#producer.stop(), this.#consumer.stop()]);
   }
 }

@@ -7,44 +7,44 @@ import {
 } from '@moldau/protocol/generated/metadata.ts';
 import { newRequestHeader, requestHeader } from '@moldau/protocol/generated/request-header.ts';
 import { responseHeader } from '@moldau/protocol/generated/response-header.ts';
-import { askUntil } from '../interop/deadline.ts';
+import { pollUntil } from '../interop/deadline.ts';
 import type { KnownTopic } from './known-names.ts';
-import { framed, Wire } from './wire.ts';
+import { framed, RawConnection } from './wire.ts';
 
 const METADATA_KEY = 3;
 /** A Metadata version that supports both auto-creation and topic IDs. */
-const VERSION = 12;
+const METADATA_VERSION = 12;
 
-export async function learnTopics(
+export async function createFuzzTopics(
   host: string,
   port: number,
   names: readonly string[],
 ): Promise<KnownTopic[]> {
-  return await askUntil(
+  return await pollUntil(
     'the topic IDs',
-    () => ask(host, port, names),
+    () => fetchTopics(host, port, names),
     (topics) => topics.length === names.length,
   );
 }
 
-async function ask(host: string, port: number, names: readonly string[]): Promise<KnownTopic[]> {
-  using wire = await Wire.open(host, port);
-  if (wire === undefined) throw new Error('the connection was refused');
+async function fetchTopics(host: string, port: number, names: readonly string[]): Promise<KnownTopic[]> {
+  using connection = await RawConnection.open(host, port);
+  if (connection === undefined) throw new Error('the connection was refused');
   const writer = new Writer();
   const header = newRequestHeader({
     requestApiKey: METADATA_KEY,
-    requestApiVersion: VERSION,
+    requestApiVersion: METADATA_VERSION,
     clientId: 'fuzz',
   });
   requestHeader.encode(writer, header, 2);
   const topics = names.map((name) => ({ name, topicId: new Uint8Array(16) }));
-  metadataRequest.encode(writer, newMetadataRequest({ topics, allowAutoTopicCreation: true }), VERSION);
-  await wire.send(framed(writer.toBytes()));
-  const frame = await wire.frame();
+  metadataRequest.encode(writer, newMetadataRequest({ topics, allowAutoTopicCreation: true }), METADATA_VERSION);
+  await connection.send(framed(writer.toBytes()));
+  const frame = await connection.frame();
   if (frame === undefined) throw new Error('no Metadata response');
   const reader = new Reader(frame);
   responseHeader.decode(reader, 1);
-  const response = metadataResponse.decode(reader, VERSION);
+  const response = metadataResponse.decode(reader, METADATA_VERSION);
   return response.topics
     .filter((topic) => topic.errorCode === 0 && topic.name !== null && !isZeroUuid(topic.topicId))
     .map((topic) => ({ name: topic.name ?? '', id: Uint8Array.from(topic.topicId) }));

@@ -5,13 +5,13 @@ import { freePort, startMoldau, type MoldauProcess } from '../interop/moldau-pro
 import type { Attack, Target } from './attack.ts';
 import { allAttacks } from './attacks/all-attacks.ts';
 import { closeHalfOpen } from './attacks/half-open.ts';
-import { Bystander } from './bystander.ts';
+import { ControlClient } from './bystander.ts';
 import { Findings } from './findings.ts';
 import { GROUP_NAMES, TOPIC_NAMES, type KnownNames } from './known-names.ts';
-import { learnTopics } from './learn-topics.ts';
-import { MemoryWatch, megabytes } from './memory-watch.ts';
+import { createFuzzTopics } from './learn-topics.ts';
+import { MemoryMonitor, megabytes } from './memory-watch.ts';
 import { probe } from './probe.ts';
-import { apiCodecs, RequestMaker } from './random-request.ts';
+import { apiCodecs, RequestGenerator } from './random-request.ts';
 
 /** Maximum ApiVersions latency during the attacks. PROBE_AFTER_MS applies after them. */
 const PROBE_MS = 5000;
@@ -32,14 +32,14 @@ async function main(): Promise<number> {
   process.stdout.write(`fuzz: seed ${seed}, ${seconds} s\n`);
   const attacks = allAttacks.filter(({ name }) => values.only?.includes(name) ?? true);
   const findings = new Findings();
-  const loginPort = await freePort();
+  const saslPort = await freePort();
   const moldau =
     values.bootstrap === undefined
       ? await startMoldau([
           '--set',
           'group.initial.rebalance.delay.ms=0',
           '--set',
-          `listeners=PLAINTEXT://127.0.0.1:1,LOGIN://127.0.0.1:${loginPort}`,
+          `listeners=PLAINTEXT://127.0.0.1:1,LOGIN://127.0.0.1:${saslPort}`,
           '--set',
           'listener.security.protocol.map=PLAINTEXT:PLAINTEXT,LOGIN:SASL_PLAINTEXT',
           '--set',
@@ -48,10 +48,10 @@ async function main(): Promise<number> {
       : undefined;
   try {
     const bootstrap = moldau?.bootstrap ?? values.bootstrap ?? '';
-    const own = moldau && { ...moldau, loginPort };
-    await attackBroker(own, bootstrap, attacks, seed, seconds, findings);
+    const managed = moldau && { ...moldau, saslPort };
+    await attackBroker(managed, bootstrap, attacks, seed, seconds, findings);
   } finally {
-    if (moldau !== undefined) await checkEnd(moldau, findings);
+    if (moldau !== undefined) await stopAndCheck(moldau, findings);
   }
   for (const line of findings.lines()) process.stdout.write(`FOUND ${line}\n`);
   const failed = findings.size;
@@ -60,7 +60,7 @@ async function main(): Promise<number> {
 }
 
 async function attackBroker(
-  moldau: (MoldauProcess & { readonly loginPort: number }) | undefined,
+  moldau: (MoldauProcess & { readonly saslPort: number }) | undefined,
   bootstrap: string,
   attacks: readonly Attack[],
   seed: number,
@@ -69,15 +69,15 @@ async function attackBroker(
 ): Promise<void> {
   const [host = '', portText = ''] = (bootstrap.split(',')[0] ?? '').split(':');
   const port = Number(portText);
-  const bystander = await Bystander.start(bootstrap, findings);
+  const controlClient = await ControlClient.start(bootstrap, findings);
   const advertised = new Set((await probe(host, port, PROBE_MS)).apis.map(({ apiKey }) => apiKey));
   const apis = await apiCodecs();
-  const names: KnownNames = { topics: await learnTopics(host, port, TOPIC_NAMES), groups: GROUP_NAMES };
+  const names: KnownNames = { topics: await createFuzzTopics(host, port, TOPIC_NAMES), groups: GROUP_NAMES };
   const counts = new Map<string, number>();
   const notes = new Findings();
-  const memory = moldau === undefined ? undefined : new MemoryWatch(moldau.pid);
-  const time = performance.now() + seconds * 1000;
-  const over = (): boolean => performance.now() >= time || moldau?.exited() !== undefined;
+  const memory = moldau === undefined ? undefined : new MemoryMonitor(moldau.pid);
+  const deadline = performance.now() + seconds * 1000;
+  const isOver = (): boolean => performance.now() >= deadline || moldau?.exited() !== undefined;
 
   const loops = attacks.map(async (attack) => {
     // Seed each attack from its name, not its position in the list, so that `--only` replays the same
@@ -86,19 +86,19 @@ async function attackBroker(
     const target: Target = {
       host,
       port,
-      loginPort: moldau?.loginPort,
+      saslPort: moldau?.saslPort,
       apis,
       findings,
       notes,
-      requests: new RequestMaker(
+      requests: new RequestGenerator(
         [...apis.values()].filter((api) => advertised.has(api.request.message.apiKey)),
         names,
         random,
       ),
-      foreignRequests: new RequestMaker([...apis.values()], names, random),
-      count: (what, by = 1) => counts.set(what, (counts.get(what) ?? 0) + by),
+      allApiRequests: new RequestGenerator([...apis.values()], names, random),
+      count: (name, by = 1) => counts.set(name, (counts.get(name) ?? 0) + by),
     };
-    while (!over()) {
+    while (!isOver()) {
       try {
         await attack.run(target, random);
       } catch (error) {
@@ -111,8 +111,8 @@ async function attackBroker(
     }
   });
   const delays: number[] = [];
-  const watching = (async () => {
-    while (!over()) {
+  const probing = (async () => {
+    while (!isOver()) {
       try {
         delays.push((await probe(host, port, PROBE_MS)).ms);
       } catch (error) {
@@ -122,15 +122,15 @@ async function attackBroker(
       await new Promise((resolve) => setTimeout(resolve, 250));
     }
   })();
-  await Promise.all([...loops, watching, bystander.run(time)]);
+  await Promise.all([...loops, probing, controlClient.run(deadline)]);
   closeHalfOpen();
-  await bystander.stop();
+  await controlClient.stop();
   await probe(host, port, PROBE_AFTER_MS).catch((error: unknown) => {
     findings.add('ApiVersions after the attack', error instanceof Error ? error.message : String(error));
   });
   const growth = memory?.growth();
   if (growth !== undefined) findings.add('memory grows', growth);
-  report(counts, delays, bystander, memory);
+  report(counts, delays, controlClient, memory);
   for (const line of notes.lines())
     process.stdout.write(`  note: ${line}
 `);
@@ -139,30 +139,30 @@ async function attackBroker(
 function report(
   counts: ReadonlyMap<string, number>,
   delays: number[],
-  bystander: Bystander,
-  memory: MemoryWatch | undefined,
+  controlClient: ControlClient,
+  memory: MemoryMonitor | undefined,
 ): void {
-  for (const [what, count] of [...counts].sort(([a], [b]) => (a < b ? -1 : 1)))
-    process.stdout.write(`  ${what}: ${count}\n`);
+  for (const [name, count] of [...counts].sort(([a], [b]) => (a < b ? -1 : 1)))
+    process.stdout.write(`  ${name}: ${count}\n`);
   delays.sort((a, b) => a - b);
-  const at = (share: number): string =>
-    `${(delays[Math.floor((delays.length - 1) * share)] ?? 0).toFixed(0)} ms`;
+  const at = (quantile: number): string =>
+    `${(delays[Math.floor((delays.length - 1) * quantile)] ?? 0).toFixed(0)} ms`;
   process.stdout.write(
     `  ApiVersions on a new connection: p50 ${at(0.5)}, p99 ${at(0.99)}, max ${at(1)} (${delays.length} times)\n`,
   );
   process.stdout.write(
-    `  control client: ${bystander.rounds} rounds of 200 records, slowest ` + `${bystander.slowestMs.toFixed(0)} ms\n`,
+    `  control client: ${controlClient.rounds} rounds of 200 records, slowest ` + `${controlClient.slowestMs.toFixed(0)} ms\n`,
   );
   if (memory !== undefined)
     process.stdout.write(`  memory: ${megabytes(memory.last)} at the end, peak ${megabytes(memory.peak)}\n`);
 }
 
-async function checkEnd(moldau: MoldauProcess, findings: Findings): Promise<void> {
+async function stopAndCheck(moldau: MoldauProcess, findings: Findings): Promise<void> {
   const died = moldau.exited();
   if (died !== undefined) findings.add('the broker died', `${died}: ${moldau.log()}`);
-  const how = await moldau.stop();
-  if (died === undefined && how !== 'ended with status 0')
-    findings.add('the broker did not stop cleanly', `${how}: ${moldau.log()}`);
+  const exit = await moldau.stop();
+  if (died === undefined && exit !== 'ended with status 0')
+    findings.add('the broker did not stop cleanly', `${exit}: ${moldau.log()}`);
 }
 
 /** FNV-1a. */

@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 const SLACK_FACTOR = 1.25;
 const SLACK_BYTES = 64 * 1024 * 1024;
 
-export class MemoryWatch {
+export class MemoryMonitor {
   readonly #pid: number;
   readonly #samples: number[] = [];
 

@@ -13,14 +13,14 @@ test('does not modify the input frame', () => {
 });
 
 test('is deterministic for one seed and varies between seeds', () => {
-  const made = Array.from({ length: 300 }, (_, seed) =>
+  const mutated = Array.from({ length: 300 }, (_, seed) =>
     mutateFrame(frame, randomBelow(seed)).toString('hex'),
   );
   assert.deepEqual(
     Array.from({ length: 300 }, (_, seed) => mutateFrame(frame, randomBelow(seed)).toString('hex')),
-    made,
+    mutated,
   );
-  assert.ok(new Set(made).size > 250, `${new Set(made).size} different frames of 300`);
+  assert.ok(new Set(mutated).size > 250, `${new Set(mutated).size} different frames of 300`);
 });
 
 test('accepts frames of any size', () => {

@@ -1,25 +1,25 @@
 // Checks that the broker is responsive by sending ApiVersions on a new connection.
 import { Reader } from '@moldau/protocol';
 import { apiVersionsResponse } from '@moldau/protocol/generated/api-versions.ts';
-import { Wire } from './wire.ts';
+import { RawConnection } from './wire.ts';
 
 /** ApiVersions v0 with correlation ID 9 and a null client ID. */
-const ASK = Buffer.from([0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 9, 0xff, 0xff]);
+const API_VERSIONS_REQUEST = Buffer.from([0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 9, 0xff, 0xff]);
 
-export interface ProbeAnswer {
+export interface ProbeResult {
   readonly ms: number;
   readonly apis: { readonly apiKey: number; readonly minVersion: number; readonly maxVersion: number }[];
 }
 
 /** Rejects if the connection fails, or if no valid response arrives within `timeoutMs`. */
-export async function probe(host: string, port: number, withinMs: number): Promise<ProbeAnswer> {
+export async function probe(host: string, port: number, timeoutMs: number): Promise<ProbeResult> {
   const started = performance.now();
-  using wire = await Wire.open(host, port);
-  if (wire === undefined) throw new Error('the connection was refused');
-  await wire.send(ASK);
-  const frame = await wire.frame(withinMs);
+  using connection = await RawConnection.open(host, port);
+  if (connection === undefined) throw new Error('the connection was refused');
+  await connection.send(API_VERSIONS_REQUEST);
+  const frame = await connection.frame(timeoutMs);
   if (frame === undefined)
-    throw new Error(wire.ended ? 'the connection was closed' : `no response within ${withinMs} ms`);
+    throw new Error(connection.ended ? 'the connection was closed' : `no response within ${timeoutMs} ms`);
   const reader = new Reader(frame);
   if (reader.int32('correlationId') !== 9) throw new Error('wrong correlation ID');
   const { apiKeys } = apiVersionsResponse.decode(reader, 0);

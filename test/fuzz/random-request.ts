@@ -3,7 +3,7 @@
 import { ApiKey, requestHeaderVersion, Writer } from '@moldau/protocol';
 import { newRequestHeader, requestHeader } from '@moldau/protocol/generated/request-header.ts';
 import { buildBatch } from '@moldau/protocol/records/index.ts';
-import { generatedCodecs, type CodecUnderTest } from '../../packages/protocol/gen/generated-codecs.ts';
+import { loadGeneratedCodecs, type CodecUnderTest } from '../../packages/protocol/gen/generated-codecs.ts';
 import type { StructValue } from '../../packages/protocol/gen/interpreter.ts';
 import { randomMessage, type RandomBelow } from '../../packages/protocol/gen/random-message.ts';
 import { framed } from './wire.ts';
@@ -27,7 +27,7 @@ export interface ApiCodecs {
  * APIs whose valid requests may legitimately harm the control client, by reassigning its partitions,
  * throttling all clients or unregistering a broker.
  */
-const OF_THE_WHOLE_CLUSTER: ReadonlySet<number> = new Set([
+const CLUSTER_WIDE_APIS: ReadonlySet<number> = new Set([
   ApiKey.AlterPartitionReassignments,
   ApiKey.AlterClientQuotas,
   ApiKey.AlterReplicaLogDirs,
@@ -40,12 +40,12 @@ const OF_THE_WHOLE_CLUSTER: ReadonlySet<number> = new Set([
 
 /** Returns the codecs of the fuzzed APIs, by API key. */
 export async function apiCodecs(): Promise<ReadonlyMap<number, ApiCodecs>> {
-  return new Map([...(await allApiCodecs())].filter(([key]) => !OF_THE_WHOLE_CLUSTER.has(key)));
+  return new Map([...(await allApiCodecs())].filter(([key]) => !CLUSTER_WIDE_APIS.has(key)));
 }
 
 /** Returns the codecs of all APIs, by API key. */
 export async function allApiCodecs(): Promise<ReadonlyMap<number, ApiCodecs>> {
-  const all = await generatedCodecs();
+  const all = await loadGeneratedCodecs();
   const apis = new Map<number, ApiCodecs>();
   for (const request of all) {
     const key = request.message.apiKey;
@@ -58,7 +58,7 @@ export async function allApiCodecs(): Promise<ReadonlyMap<number, ApiCodecs>> {
 }
 
 /** Generates random requests for the given APIs. */
-export class RequestMaker {
+export class RequestGenerator {
   readonly #apis: readonly ApiCodecs[];
   readonly #names: KnownNames;
   readonly #random: RandomBelow;

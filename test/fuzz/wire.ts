@@ -6,9 +6,9 @@ import { connect, type Socket } from 'node:net';
 export const HANG_MS = 10_000;
 
 /** Larger than any response to the attacks' requests. */
-const MAX_ANSWER_BYTES = 64 * 1024 * 1024;
+const MAX_RESPONSE_BYTES = 64 * 1024 * 1024;
 
-export class Wire implements Disposable {
+export class RawConnection implements Disposable {
   readonly #socket: Socket;
   readonly #frames: Buffer[] = [];
   #unread: Buffer = Buffer.alloc(0);
@@ -17,7 +17,7 @@ export class Wire implements Disposable {
 
   private constructor(socket: Socket) {
     this.#socket = socket;
-    socket.on('data', (bytes) => this.#arrived(bytes as Buffer));
+    socket.on('data', (bytes) => this.#onData(bytes as Buffer));
     socket.on('error', () => {}); // resets are expected; 'close' follows
     socket.on('close', () => {
       this.#ended = true;
@@ -26,11 +26,11 @@ export class Wire implements Disposable {
   }
 
   /** Resolves to undefined if the broker refuses the connection, which is valid at a connection limit. */
-  static open(host: string, port: number): Promise<Wire | undefined> {
+  static open(host: string, port: number): Promise<RawConnection | undefined> {
     return new Promise((resolve) => {
       const socket = connect({ host, port, noDelay: true });
-      const wire = new Wire(socket);
-      socket.once('connect', () => resolve(wire));
+      const connection = new RawConnection(socket);
+      socket.once('connect', () => resolve(connection));
       socket.once('close', () => resolve(undefined));
     });
   }
@@ -51,11 +51,11 @@ export class Wire implements Disposable {
    * Returns the next frame without its length prefix, or undefined if the connection closes or `timeoutMs`
    * elapses.
    */
-  async frame(withinMs = HANG_MS): Promise<Buffer | undefined> {
-    const end = performance.now() + withinMs;
-    while (this.#frames.length === 0 && !this.#ended && performance.now() < end) {
+  async frame(timeoutMs = HANG_MS): Promise<Buffer | undefined> {
+    const deadline = performance.now() + timeoutMs;
+    while (this.#frames.length === 0 && !this.#ended && performance.now() < deadline) {
       await new Promise<void>((resolve) => {
-        const timer = setTimeout(resolve, Math.max(1, end - performance.now()));
+        const timer = setTimeout(resolve, Math.max(1, deadline - performance.now()));
         this.#wake = () => {
           clearTimeout(timer);
           resolve();
@@ -66,9 +66,9 @@ export class Wire implements Disposable {
   }
 
   /** Resolves to true when the broker closes the connection, or to false after `timeoutMs`. */
-  async closed(withinMs = HANG_MS): Promise<boolean> {
+  async closed(timeoutMs = HANG_MS): Promise<boolean> {
     while (!this.#ended) {
-      const frame = await this.frame(withinMs);
+      const frame = await this.frame(timeoutMs);
       if (frame === undefined) break;
     }
     return this.#ended;
@@ -88,11 +88,11 @@ export class Wire implements Disposable {
     this.#socket.destroy();
   }
 
-  #arrived(bytes: Buffer): void {
+  #onData(bytes: Buffer): void {
     this.#unread = this.#unread.length === 0 ? bytes : Buffer.concat([this.#unread, bytes]);
     while (this.#unread.length >= 4) {
       const length = this.#unread.readUInt32BE(0);
-      if (length > MAX_ANSWER_BYTES) {
+      if (length > MAX_RESPONSE_BYTES) {
         this.#socket.destroy();
         return;
       }

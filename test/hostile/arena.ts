@@ -3,15 +3,15 @@
 import { randomBelow, type RandomBelow } from '../../packages/protocol/gen/random-message.ts';
 import type { ApiCodecs } from '../fuzz/random-request.ts';
 import type { BrokerUnderAttack } from './broker-under-attack.ts';
-import { Bystander } from './bystander.ts';
-import type { Waits } from './bystander-process.ts';
+import { ControlClient } from './bystander.ts';
+import type { LatencyReport } from './bystander-process.ts';
 import type { Finding, Findings } from './findings.ts';
 import { NormalLoad, type Request } from './normal-load.ts';
-import { forgetPeak, memoryOf } from './process-figures.ts';
-import { makeWorld, type World } from './world.ts';
+import { resetPeak, readMemory } from './process-figures.ts';
+import { createFixture, type BrokerFixture } from './world.ts';
 
 /** Identifies an attack case in findings. */
-export interface Deed {
+export interface CaseLabel {
   readonly api: string;
   readonly version?: number;
   readonly where: string;
@@ -23,16 +23,16 @@ export interface Deed {
  * broker. A time slice is 2 ms, and a Produce request waits for several. Between slices there is also work
  * that cannot yield, such as garbage collection or reading from sixty connections.
  */
-const MOST_ROUND_TRIPS = 300;
+const MAX_ROUND_TRIPS = 300;
 /**
  * Maximum wall-clock latency when the event loop is not busy, as when an attacker holds the shared request
  * memory. An allowance for the idle broker's latency is added.
  */
-const SILENCE_MS = 1500;
+const MAX_STALL_MS = 1500;
 /** Maximum number of times a case is repeated to confirm a measured finding. */
-const REPETITIONS = 2;
+const MAX_REPETITIONS = 2;
 
-export interface ArenaOptions {
+export interface AttackHarnessOptions {
   readonly broker: BrokerUnderAttack;
   /** A second broker that is not attacked. Its latency shows the effect of machine load alone. */
   readonly idle: BrokerUnderAttack;
@@ -40,106 +40,106 @@ export interface ArenaOptions {
   /** The APIs to attack. */
   readonly apis: readonly ApiCodecs[];
   /** The broker's documented memory limit, in bytes. */
-  readonly statedMemory: number;
+  readonly memoryLimit: number;
 }
 
 /** The fixture and the normal clients of one data directory. */
-interface Neighbours {
-  readonly world: World;
-  readonly bystander: Bystander;
+interface BrokerClients {
+  readonly fixture: BrokerFixture;
+  readonly controlClient: ControlClient;
   readonly load: NormalLoad;
 }
 
-export class Arena {
+export class AttackHarness {
   readonly broker: BrokerUnderAttack;
   readonly findings: Findings;
   readonly apis: readonly ApiCodecs[];
-  readonly #statedMemory: number;
-  readonly #control: Bystander;
-  #neighbours: Neighbours;
-  #calls = 0;
+  readonly #memoryLimit: number;
+  readonly #baselineClient: ControlClient;
+  #clients: BrokerClients;
+  #requestCount = 0;
   #seed = 0;
   #attempts = 0;
-  #mayGoOn: (attempts: number) => boolean = () => false;
+  #hasBudget: (attempts: number) => boolean = () => false;
   /** The case that left the broker unusable, if any. The next attempt then gets a new broker. */
-  #spoilt: Deed | undefined;
+  #failedCase: CaseLabel | undefined;
   /** Random source of the current attempt. A repeated attempt gets the same numbers. */
   random: RandomBelow = () => 0;
 
-  private constructor(options: ArenaOptions, control: Bystander, neighbours: Neighbours) {
+  private constructor(options: AttackHarnessOptions, baselineClient: ControlClient, clients: BrokerClients) {
     this.broker = options.broker;
     this.findings = options.findings;
     this.apis = options.apis;
-    this.#statedMemory = options.statedMemory;
-    this.#control = control;
-    this.#neighbours = neighbours;
+    this.#memoryLimit = options.memoryLimit;
+    this.#baselineClient = baselineClient;
+    this.#clients = clients;
   }
 
-  static async open(options: ArenaOptions): Promise<Arena> {
-    const control = await Bystander.start(options.idle.port, options.idle.pid);
-    return new Arena(options, control, await move(options.broker));
+  static async open(options: AttackHarnessOptions): Promise<AttackHarness> {
+    const baselineClient = await ControlClient.start(options.idle.port, options.idle.pid);
+    return new AttackHarness(options, baselineClient, await setUpClients(options.broker));
   }
 
   close(): void {
-    this.#neighbours.bystander.stop();
-    this.#neighbours.load.stop();
-    this.#control.stop();
+    this.#clients.controlClient.stop();
+    this.#clients.load.stop();
+    this.#baselineClient.stop();
   }
 
-  get world(): World {
-    return this.#neighbours.world;
+  get fixture(): BrokerFixture {
+    return this.#clients.fixture;
   }
 
   /** Whether the current attack has used up its budget. */
-  get over(): boolean {
-    return !this.#mayGoOn(this.#attempts);
+  get exhausted(): boolean {
+    return !this.#hasBudget(this.#attempts);
   }
 
-  beginAttack(seed: number, mayGoOn: (attempts: number) => boolean): void {
+  beginAttack(seed: number, hasBudget: (attempts: number) => boolean): void {
     this.#seed = seed;
     this.random = randomBelow(seed);
     this.#attempts = 0;
-    this.#mayGoOn = mayGoOn;
+    this.#hasBudget = hasBudget;
   }
 
   /**
    * Runs one case of an attack. A measured finding may be caused by machine load or by earlier cases, so it
    * is reported only if it recurs on a freshly started broker.
    */
-  async attempt(one: () => Promise<void>): Promise<void> {
+  async attempt(runCase: () => Promise<void>): Promise<void> {
     this.#attempts++;
     const run = async (): Promise<readonly Finding[]> => {
       this.random = randomBelow(this.#seed + this.#attempts);
-      const found = await this.findings.doubtful(() => this.#throughout(one));
-      const deed = this.#spoilt ?? found[0];
-      this.#spoilt = undefined;
-      if (deed !== undefined) await this.#revive(deed);
+      const found = await this.findings.suspected(() => this.#runGuarded(runCase));
+      const label = this.#failedCase ?? found[0];
+      this.#failedCase = undefined;
+      if (label !== undefined) await this.#replaceBroker(label);
       return found;
     };
-    let doubtful = await run();
-    for (let times = 0; times < REPETITIONS && doubtful.length > 0; times++) {
-      const again = new Set((await run()).map(({ kind }) => kind));
-      for (const finding of doubtful) if (again.has(finding.kind)) this.findings.add(finding);
-      doubtful = doubtful.filter(({ kind }) => !again.has(kind));
+    let unconfirmed = await run();
+    for (let times = 0; times < MAX_REPETITIONS && unconfirmed.length > 0; times++) {
+      const recurring = new Set((await run()).map(({ kind }) => kind));
+      for (const finding of unconfirmed) if (recurring.has(finding.kind)) this.findings.add(finding);
+      unconfirmed = unconfirmed.filter(({ kind }) => !recurring.has(kind));
     }
-    for (const finding of doubtful) this.findings.addOnce(finding);
+    for (const finding of unconfirmed) this.findings.addUnconfirmed(finding);
   }
 
   /** Runs a case. If the attack throws, records a finding and still checks the normal clients. */
-  async #throughout(one: () => Promise<void>): Promise<void> {
+  async #runGuarded(runCase: () => Promise<void>): Promise<void> {
     try {
-      await one();
+      await runCase();
     } catch (error) {
-      const deed: Deed = { api: 'all', where: 'the attack threw an error' };
-      const figure = error instanceof Error ? error.message : String(error);
-      this.findings.add({ ...deed, kind: 'no response', figure });
-      await this.judge(deed);
+      const label: CaseLabel = { api: 'all', where: 'the attack threw an error' };
+      const detail = error instanceof Error ? error.message : String(error);
+      this.findings.add({ ...label, kind: 'no response', detail });
+      await this.checkHealth(label);
     }
   }
 
   /** Returns a unique number for a request. */
-  nextCall(): number {
-    return ++this.#calls;
+  nextRequestId(): number {
+    return ++this.#requestCount;
   }
 
   /**
@@ -147,73 +147,73 @@ export class Arena {
    * before the next attempt.
    * @param stuck the broker did not respond to the attacker either, and must be replaced
    */
-  async judge(deed: Deed, stuck = false): Promise<void> {
+  async checkHealth(label: CaseLabel, stuck = false): Promise<void> {
     if (!this.broker.alive) {
-      this.findings.add({ ...deed, kind: 'the broker died', figure: lastLine(this.broker.log) });
-      this.#spoilt = deed;
+      this.findings.add({ ...label, kind: 'the broker died', detail: lastErrorLine(this.broker.log) });
+      this.#failedCase = label;
       return;
     }
-    const [waits, control, hurt] = await Promise.all([
-      this.#neighbours.bystander.waits(),
-      this.#control.waits(),
-      this.#askLoad(deed, 'look'),
+    const [latencies, baseline, loadFailed] = await Promise.all([
+      this.#clients.controlClient.latencies(),
+      this.#baselineClient.latencies(),
+      this.#checkLoad(label, 'poll'),
     ]);
-    this.#judgeWaits(deed, waits, control);
-    const tooMuch = this.#judgeMemory(deed);
-    if (stuck || tooMuch || hurt || waits.trouble !== undefined) this.#spoilt = deed;
+    this.#checkLatency(label, latencies, baseline);
+    const overMemoryLimit = this.#checkMemory(label);
+    if (stuck || overMemoryLimit || loadFailed || latencies.firstError !== undefined) this.#failedCase = label;
   }
 
   /** Kills and restarts the broker, then checks that every acknowledged record is still stored. */
-  async judgeRestart(): Promise<void> {
-    const deed: Deed = { api: 'all', where: 'final restart' };
-    if (await this.#restart(deed)) await this.#askLoad(deed, 'check');
+  async checkRestart(): Promise<void> {
+    const label: CaseLabel = { api: 'all', where: 'final restart' };
+    if (await this.#restart(label)) await this.#checkLoad(label, 'check');
   }
 
-  #judgeWaits(deed: Deed, waits: Waits, control: Waits): void {
-    if (waits.trouble !== undefined) {
-      this.findings.add({ ...deed, kind: 'a normal client failed', figure: waits.trouble });
+  #checkLatency(label: CaseLabel, latencies: LatencyReport, baseline: LatencyReport): void {
+    if (latencies.firstError !== undefined) {
+      this.findings.add({ ...label, kind: 'a normal client failed', detail: latencies.firstError });
     }
-    const trips = waits.workedMs / Math.max(control.usualWorkedMs, 0.1);
-    if (trips > MOST_ROUND_TRIPS) {
-      const figure = `${waits.workedOf} waited ${waits.longestMs.toFixed(0)} ms, the CPU time of ${trips.toFixed(0)} ` + 'idle round trips';
-      this.findings.add({ ...deed, kind: 'event loop stall', size: trips, figure });
-    } else if (waits.longestMs > SILENCE_MS + 10 * control.longestMs) {
-      const figure = `${waits.longestOf} waited ${waits.longestMs.toFixed(0)} ms, against ` + `${control.longestMs.toFixed(0)} ms on the idle broker`;
-      this.findings.add({ ...deed, kind: 'control client stalled', size: waits.longestMs, figure });
+    const trips = latencies.maxCpuMs / Math.max(baseline.medianCpuMs, 0.1);
+    if (trips > MAX_ROUND_TRIPS) {
+      const detail = `${latencies.maxCpuApi} waited ${latencies.longestMs.toFixed(0)} ms, the CPU time of ${trips.toFixed(0)} ` + 'idle round trips';
+      this.findings.add({ ...label, kind: 'event loop stall', size: trips, detail });
+    } else if (latencies.longestMs > MAX_STALL_MS + 10 * baseline.longestMs) {
+      const detail = `${latencies.longestApi} waited ${latencies.longestMs.toFixed(0)} ms, against ` + `${baseline.longestMs.toFixed(0)} ms on the idle broker`;
+      this.findings.add({ ...label, kind: 'control client stalled', size: latencies.longestMs, detail });
     }
   }
 
-  #judgeMemory(deed: Deed): boolean {
-    const { peak } = memoryOf(this.broker.pid);
-    if (peak <= this.#statedMemory) return false;
-    const figure = `peak ${megabytes(peak)}, documented limit ${megabytes(this.#statedMemory)}`;
-    this.findings.add({ ...deed, kind: 'memory', size: peak, figure });
+  #checkMemory(label: CaseLabel): boolean {
+    const { peak } = readMemory(this.broker.pid);
+    if (peak <= this.#memoryLimit) return false;
+    const detail = `peak ${megabytes(peak)}, documented limit ${megabytes(this.#memoryLimit)}`;
+    this.findings.add({ ...label, kind: 'memory', size: peak, detail });
     // V8 is slow to release memory, so the next case needs a fresh broker.
     return true;
   }
 
-  async #askLoad(deed: Deed, request: Request): Promise<boolean> {
-    const { acknowledged, lost, unread, trouble } = await this.#neighbours.load.ask(request);
-    if (trouble !== undefined)
-      this.findings.add({ ...deed, kind: 'a normal client failed', figure: trouble });
-    if (request === 'look') return trouble !== undefined;
+  async #checkLoad(label: CaseLabel, request: Request): Promise<boolean> {
+    const { acknowledged, lost, unread, firstError } = await this.#clients.load.query(request);
+    if (firstError !== undefined)
+      this.findings.add({ ...label, kind: 'a normal client failed', detail: firstError });
+    if (request === 'poll') return firstError !== undefined;
     process.stdout.write(`  normal load: ${acknowledged} records acknowledged\n`);
     if (lost > 0) {
-      this.findings.add({ ...deed, kind: 'lost', figure: `${lost} of ${acknowledged} acknowledged records` });
+      this.findings.add({ ...label, kind: 'lost', detail: `${lost} of ${acknowledged} acknowledged records` });
     }
     if (unread > 0) {
-      this.findings.add({ ...deed, kind: 'not consumed', figure: `${unread} of ${acknowledged} records` });
+      this.findings.add({ ...label, kind: 'not consumed', detail: `${unread} of ${acknowledged} records` });
     }
-    return trouble !== undefined || lost > 0 || unread > 0;
+    return firstError !== undefined || lost > 0 || unread > 0;
   }
 
-  async #restart(deed: Deed): Promise<boolean> {
+  async #restart(label: CaseLabel): Promise<boolean> {
     try {
       await this.broker.restart();
       return true;
     } catch {
-      const figure = lastLine(this.broker.log);
-      this.findings.add({ ...deed, kind: 'the broker failed to restart', figure });
+      const detail = lastErrorLine(this.broker.log);
+      this.findings.add({ ...label, kind: 'the broker failed to restart', detail });
       return false;
     }
   }
@@ -221,25 +221,25 @@ export class Arena {
   /**
    * Checks that the broker can restart on its data, then replaces it with an empty broker and a new fixture.
    */
-  async #revive(deed: Deed): Promise<void> {
-    this.#neighbours.bystander.stop();
-    this.#neighbours.load.stop();
-    await this.#restart(deed);
-    await this.broker.startAnew();
-    this.#neighbours = await move(this.broker);
+  async #replaceBroker(label: CaseLabel): Promise<void> {
+    this.#clients.controlClient.stop();
+    this.#clients.load.stop();
+    await this.#restart(label);
+    await this.broker.startEmpty();
+    this.#clients = await setUpClients(this.broker);
   }
 }
 
 /** Creates the fixture and starts the normal clients on an empty broker. */
-async function move(broker: BrokerUnderAttack): Promise<Neighbours> {
-  const world = await makeWorld(broker.port);
-  const [bystander, load] = await Promise.all([
-    Bystander.start(broker.port, broker.pid),
+async function setUpClients(broker: BrokerUnderAttack): Promise<BrokerClients> {
+  const fixture = await createFixture(broker.port);
+  const [controlClient, load] = await Promise.all([
+    ControlClient.start(broker.port, broker.pid),
     NormalLoad.start(broker.port),
   ]);
-  await bystander.waits();
-  forgetPeak(broker.pid);
-  return { world, bystander, load };
+  await controlClient.latencies();
+  resetPeak(broker.pid);
+  return { fixture, controlClient, load };
 }
 
 export function megabytes(bytes: number): string {
@@ -247,7 +247,7 @@ export function megabytes(bytes: number): string {
 }
 
 /** Returns the last error line of the log, or its last line if there is none. */
-function lastLine(log: string): string {
+function lastErrorLine(log: string): string {
   const lines = log
     .split('\n')
     .filter((line) => /heap out of memory|"level":(50|60)|moldau:|Error/.test(line));

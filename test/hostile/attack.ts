@@ -1,4 +1,4 @@
-import type { Arena } from './arena.ts';
+import type { AttackHarness } from './arena.ts';
 
 /**
  * An attack, defined in attacks/. `run` calls `harness.attempt` for each case until it has no more cases or
@@ -10,5 +10,5 @@ export interface Attack {
   readonly weight: number;
   /** Number of attempts in a `--short` run. Default: one per API. */
   readonly short?: number;
-  run(arena: Arena): Promise<string>;
+  run(harness: AttackHarness): Promise<string>;
 }

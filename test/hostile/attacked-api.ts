@@ -8,14 +8,14 @@ export function apiName({ request }: ApiCodecs): string {
 }
 
 /** Orders cases round-robin by API, so that even a short run covers every API. */
-export function everyApiFirst<T extends { readonly api: ApiCodecs }>(cases: readonly T[]): T[] {
-  const before = new Map<ApiCodecs, number>();
-  const ranked = cases.map((one) => {
-    const rank = before.get(one.api) ?? 0;
-    before.set(one.api, rank + 1);
-    return { one, rank };
+export function interleaveByApi<T extends { readonly api: ApiCodecs }>(cases: readonly T[]): T[] {
+  const counts = new Map<ApiCodecs, number>();
+  const ranked = cases.map((item) => {
+    const rank = counts.get(item.api) ?? 0;
+    counts.set(item.api, rank + 1);
+    return { item, rank };
   });
-  return ranked.toSorted((a, b) => a.rank - b.rank).map(({ one }) => one);
+  return ranked.toSorted((a, b) => a.rank - b.rank).map(({ item }) => item);
 }
 
 export function shuffled<T>(items: readonly T[], random: RandomBelow): T[] {

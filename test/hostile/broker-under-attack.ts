@@ -3,9 +3,9 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { createAuthority, issue } from '@moldau/broker/security/certificates/authority.ts';
+import { createCa, issueCertificate } from '@moldau/broker/security/certificates/authority.ts';
 import { BrokerProcess } from '../crash/broker-process.ts';
-import { processorMs } from './process-figures.ts';
+import { processCpuMs } from './process-figures.ts';
 
 export interface BrokerOptions {
   /** Root directory of the checkout that provides the broker. */
@@ -16,8 +16,8 @@ export interface BrokerOptions {
 }
 
 /** Offsets from the plaintext port. The idle broker uses the ports in between. */
-const LOGIN_PORT = 2;
-const TLS_PORT = 4;
+const SASL_PORT_OFFSET = 2;
+const TLS_PORT_OFFSET = 4;
 const CERTIFICATE = 'broker.pem';
 
 export class BrokerUnderAttack {
@@ -25,20 +25,20 @@ export class BrokerUnderAttack {
   #data: string;
   #process: BrokerProcess;
   /** CPU time of the earlier processes, in ms. */
-  #workedBefore = 0;
+  #previousCpuMs = 0;
 
   private constructor(options: BrokerOptions, data: string) {
     this.#options = options;
     this.#data = data;
-    this.#process = this.#over(data);
+    this.#process = this.#createProcess(data);
   }
 
   static async start(options: BrokerOptions): Promise<BrokerUnderAttack> {
-    const broker = new BrokerUnderAttack(options, await newFolder());
+    const broker = new BrokerUnderAttack(options, await createDataDirectory());
     try {
       await broker.#process.start();
     } catch (error) {
-      await broker.end();
+      await broker.stop();
       throw error;
     }
     return broker;
@@ -49,13 +49,13 @@ export class BrokerUnderAttack {
   }
 
   /** Port of the SASL listener. */
-  get loginPort(): number {
-    return this.port + LOGIN_PORT;
+  get saslPort(): number {
+    return this.port + SASL_PORT_OFFSET;
   }
 
   /** Port of the TLS listener. */
   get tlsPort(): number {
-    return this.port + TLS_PORT;
+    return this.port + TLS_PORT_OFFSET;
   }
 
   get pid(): number {
@@ -63,8 +63,8 @@ export class BrokerUnderAttack {
   }
 
   /** Total CPU time across restarts, in ms. */
-  get workedMs(): number {
-    return this.#workedBefore + processorMs(this.pid);
+  get totalCpuMs(): number {
+    return this.#previousCpuMs + processCpuMs(this.pid);
   }
 
   get log(): string {
@@ -79,35 +79,35 @@ export class BrokerUnderAttack {
    * Restarts the broker on the same data. Sends SIGKILL, or SIGTERM if `graceful` is set.
    * @throws if the broker does not become ready
    */
-  async restart(politely = false): Promise<void> {
-    this.#workedBefore = this.workedMs;
-    await (politely ? this.#process.stop() : this.#process.kill());
+  async restart(graceful = false): Promise<void> {
+    this.#previousCpuMs = this.totalCpuMs;
+    await (graceful ? this.#process.stop() : this.#process.kill());
     await this.#process.start();
   }
 
   /** Kills the broker and starts a new one on an empty directory. */
-  async startAnew(): Promise<void> {
-    this.#workedBefore = this.workedMs;
+  async startEmpty(): Promise<void> {
+    this.#previousCpuMs = this.totalCpuMs;
     await this.#process.kill();
     await rm(this.#data, { recursive: true, force: true });
-    this.#data = await newFolder();
-    this.#process = this.#over(this.#data);
+    this.#data = await createDataDirectory();
+    this.#process = this.#createProcess(this.#data);
     await this.#process.start();
   }
 
-  async end(): Promise<void> {
+  async stop(): Promise<void> {
     await this.#process.kill();
     await rm(this.#data, { recursive: true, force: true });
   }
 
-  #over(data: string): BrokerProcess {
+  #createProcess(data: string): BrokerProcess {
     const { root, port, heapMb } = this.#options;
     const command = [
       process.execPath,
       `--max-old-space-size=${heapMb}`,
       join(root, 'tools', 'run.mjs'),
       'packages/cli/src/main.ts serve --listen 127.0.0.1:{port} --data {data} --set group.initial.rebalance.delay.ms=0',
-      `--set listeners=PLAINTEXT://127.0.0.1:{port},LOGIN://127.0.0.1:${port + LOGIN_PORT},TLS://127.0.0.1:${port + TLS_PORT}`,
+      `--set listeners=PLAINTEXT://127.0.0.1:{port},LOGIN://127.0.0.1:${port + SASL_PORT_OFFSET},TLS://127.0.0.1:${port + TLS_PORT_OFFSET}`,
       '--set listener.security.protocol.map=PLAINTEXT:PLAINTEXT,LOGIN:SASL_PLAINTEXT,TLS:SSL',
       `--set ssl.keystore.type=PEM --set ssl.keystore.location=${join(data, CERTIFICATE)}`,
       '--set sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256',
@@ -116,11 +116,11 @@ export class BrokerUnderAttack {
   }
 }
 
-async function newFolder(): Promise<string> {
-  const folder = await mkdtemp(join(tmpdir(), 'moldau-hostile-'));
-  const times = { nowMs: Date.now(), days: 2 };
-  const authority = createAuthority({ name: 'hostile', ...times });
-  const { key, certificate } = issue(authority, { name: 'broker', hosts: ['localhost'], ...times });
-  await writeFile(join(folder, CERTIFICATE), key + certificate);
-  return folder;
+async function createDataDirectory(): Promise<string> {
+  const directory = await mkdtemp(join(tmpdir(), 'moldau-hostile-'));
+  const validity = { nowMs: Date.now(), days: 2 };
+  const ca = createCa({ name: 'hostile', ...validity });
+  const { key, certificate } = issueCertificate(ca, { name: 'broker', hosts: ['localhost'], ...validity });
+  await writeFile(join(directory, CERTIFICATE), key + certificate);
+  return directory;
 }

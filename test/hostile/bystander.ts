@@ -3,9 +3,9 @@
 import { fork, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
-import type { Waits } from './bystander-process.ts';
+import type { LatencyReport } from './bystander-process.ts';
 
-export class Bystander {
+export class ControlClient {
   readonly #process: ChildProcess;
 
   private constructor(child: ChildProcess) {
@@ -13,17 +13,17 @@ export class Bystander {
   }
 
   /** Resolves once the client has received its first response. */
-  static async start(port: number, pid: number): Promise<Bystander> {
-    const child = fork(join(import.meta.dirname, 'bystander-process.ts'), [String(port), String(pid)]);
+  static async start(port: number, pid: number): Promise<ControlClient> {
+    const child = fork(join(import.meta.dirname, 'control-client-process.ts'), [String(port), String(pid)]);
     await once(child, 'message');
-    return new Bystander(child);
+    return new ControlClient(child);
   }
 
   /** Returns the latencies since the previous call. */
-  async waits(): Promise<Waits> {
+  async latencies(): Promise<LatencyReport> {
     this.#process.send('waits');
-    const [waits] = (await once(this.#process, 'message')) as [Waits];
-    return waits;
+    const [latencies] = (await once(this.#process, 'message')) as [LatencyReport];
+    return latencies;
   }
 
   stop(): void {

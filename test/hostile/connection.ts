@@ -2,12 +2,12 @@
 // responses.
 import { connect, type Socket } from 'node:net';
 
-export type Answer =
+export type ReadResult =
   | { readonly kind: 'frame'; readonly bytes: Buffer }
   /** The broker closed the connection. */
   | { readonly kind: 'closed' }
   /** No response arrived in time. */
-  | { readonly kind: 'silent' };
+  | { readonly kind: 'timeout' };
 
 export class Connection implements Disposable {
   readonly #socket: Socket;
@@ -15,14 +15,14 @@ export class Connection implements Disposable {
   #size = 0;
   #closed = false;
   #wake: (() => void) | undefined;
-  #sipMs = 0;
+  #readIntervalMs = 0;
 
   private constructor(socket: Socket) {
     this.#socket = socket;
     socket.on('data', (bytes: Buffer) => {
       this.#chunks.push(bytes);
       this.#size += bytes.length;
-      if (this.#sipMs > 0) this.#pauseReading();
+      if (this.#readIntervalMs > 0) this.#pauseReading();
       this.#wake?.();
     });
     socket.on('error', () => {}); // resets are expected; 'close' follows
@@ -47,10 +47,10 @@ export class Connection implements Disposable {
   }
 
   /** Resolves to true once the kernel has accepted the bytes, or to false on disconnect or timeout. */
-  send(bytes: Uint8Array, withinMs = 60_000): Promise<boolean> {
+  send(bytes: Uint8Array, timeoutMs = 60_000): Promise<boolean> {
     return new Promise((resolve) => {
       if (this.#closed) return resolve(false);
-      const timer = setTimeout(() => resolve(false), withinMs);
+      const timer = setTimeout(() => resolve(false), timeoutMs);
       this.#socket.write(bytes, (error) => {
         clearTimeout(timer);
         resolve(error === undefined || error === null);
@@ -59,16 +59,16 @@ export class Connection implements Disposable {
   }
 
   /** Reads the next frame, without its length prefix. */
-  async answer(withinMs: number): Promise<Answer> {
-    const end = performance.now() + withinMs;
+  async read(timeoutMs: number): Promise<ReadResult> {
+    const deadline = performance.now() + timeoutMs;
     for (;;) {
-      const bytes = this.#take();
+      const bytes = this.#takeFrame();
       if (bytes !== undefined) return { kind: 'frame', bytes };
       if (this.#closed) return { kind: 'closed' };
-      const leftMs = end - performance.now();
-      if (leftMs <= 0) return { kind: 'silent' };
+      const remainingMs = deadline - performance.now();
+      if (remainingMs <= 0) return { kind: 'timeout' };
       await new Promise<void>((resolve) => {
-        const timer = setTimeout(resolve, leftMs);
+        const timer = setTimeout(resolve, remainingMs);
         this.#wake = () => {
           clearTimeout(timer);
           resolve();
@@ -83,8 +83,8 @@ export class Connection implements Disposable {
   }
 
   /** Limits reading to one chunk of at most 64 KB per `intervalMs`. */
-  sip(everyMs: number): void {
-    this.#sipMs = everyMs;
+  readSlowly(intervalMs: number): void {
+    this.#readIntervalMs = intervalMs;
   }
 
   /** Closes the connection with a TCP reset. */
@@ -98,18 +98,18 @@ export class Connection implements Disposable {
 
   #pauseReading(): void {
     this.#socket.pause();
-    setTimeout(() => this.#socket.resume(), this.#sipMs);
+    setTimeout(() => this.#socket.resume(), this.#readIntervalMs);
   }
 
-  #take(): Buffer | undefined {
+  #takeFrame(): Buffer | undefined {
     if (this.#size < 4) return undefined;
     if ((this.#chunks[0] as Buffer).length < 4) this.#chunks = [Buffer.concat(this.#chunks)];
-    const end = 4 + (this.#chunks[0] as Buffer).readUInt32BE(0);
-    if (this.#size < end) return undefined;
+    const deadline = 4 + (this.#chunks[0] as Buffer).readUInt32BE(0);
+    if (this.#size < deadline) return undefined;
     const all = this.#chunks.length === 1 ? (this.#chunks[0] as Buffer) : Buffer.concat(this.#chunks);
-    const rest = all.subarray(end);
+    const rest = all.subarray(deadline);
     this.#chunks = rest.length === 0 ? [] : [rest];
     this.#size = rest.length;
-    return all.subarray(4, end);
+    return all.subarray(4, deadline);
   }
 }

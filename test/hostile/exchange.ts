@@ -3,81 +3,81 @@
 import { Reader, responseHeaderVersion } from '@moldau/protocol';
 import { responseHeader } from '@moldau/protocol/generated/response-header.ts';
 import type { ApiCodecs } from '../fuzz/random-request.ts';
-import type { Arena, Deed } from './arena.ts';
-import type { Answer, Connection } from './connection.ts';
-import { processorMs } from './process-figures.ts';
+import type { AttackHarness, CaseLabel } from './arena.ts';
+import type { ReadResult, Connection } from './connection.ts';
+import { processCpuMs } from './process-figures.ts';
 
 const UNKNOWN_SERVER_ERROR = -1;
 /** Larger responses are not decoded. For those, it is enough that the broker survives. */
-const DECODED_BYTES = 16 * 2 ** 20;
+const MAX_DECODED_BYTES = 16 * 2 ** 20;
 const MAX_ELEMENTS = 20_000_000;
 
 /** The wall-clock timeout, as a multiple of the CPU timeout. */
-const MOST_CLOCK = 4;
+const WALL_CLOCK_FACTOR = 4;
 
 export interface Cost {
-  readonly answer: Answer['kind'];
-  readonly answerBytes: number;
+  readonly result: ReadResult['kind'];
+  readonly responseBytes: number;
   /** CPU time of the whole broker process, in ms. */
-  readonly processorMs: number;
+  readonly cpuMs: number;
 }
 
 /**
  * Reads the next response. The timeout is in broker CPU time, so that a busy machine does not trigger it.
  * @param timeoutMs broker CPU time in ms
  */
-export async function patientAnswer(
-  { broker }: Arena,
+export async function readResponse(
+  { broker }: AttackHarness,
   connection: Connection,
-  patienceMs: number,
-): Promise<Answer> {
-  const before = processorMs(broker.pid);
-  const end = performance.now() + MOST_CLOCK * patienceMs;
+  timeoutMs: number,
+): Promise<ReadResult> {
+  const before = processCpuMs(broker.pid);
+  const deadline = performance.now() + WALL_CLOCK_FACTOR * timeoutMs;
   for (;;) {
-    const answer = await connection.answer(Math.min(patienceMs, 1000));
-    const over = processorMs(broker.pid) - before > patienceMs || performance.now() > end;
-    if (answer.kind !== 'silent' || over || !broker.alive) return answer;
+    const result = await connection.read(Math.min(timeoutMs, 1000));
+    const timedOut = processCpuMs(broker.pid) - before > timeoutMs || performance.now() > deadline;
+    if (result.kind !== 'timeout' || timedOut || !broker.alive) return result;
   }
 }
 
 export async function exchange(
-  arena: Arena,
+  harness: AttackHarness,
   connection: Connection,
   api: ApiCodecs,
-  deed: Deed & { readonly version: number },
+  label: CaseLabel & { readonly version: number },
   frame: Uint8Array,
-  patienceMs: number,
+  timeoutMs: number,
 ): Promise<Cost> {
-  const before = processorMs(arena.broker.pid);
+  const before = processCpuMs(harness.broker.pid);
   await connection.send(frame);
-  const answer = await patientAnswer(arena, connection, patienceMs);
-  const cost = processorMs(arena.broker.pid) - before;
-  if (answer.kind === 'frame') checkAnswer(arena, api, deed, frame, answer.bytes);
-  const answerBytes = answer.kind === 'frame' ? answer.bytes.length : 0;
-  return { answer: answer.kind, answerBytes, processorMs: cost };
+  const result = await readResponse(harness, connection, timeoutMs);
+  const cost = processCpuMs(harness.broker.pid) - before;
+  if (result.kind === 'frame') checkResponse(harness, api, label, frame, result.bytes);
+  const responseBytes = result.kind === 'frame' ? result.bytes.length : 0;
+  return { result: result.kind, responseBytes, cpuMs: cost };
 }
 
-function checkAnswer(
-  arena: Arena,
+function checkResponse(
+  harness: AttackHarness,
   api: ApiCodecs,
-  deed: Deed & { readonly version: number },
+  label: CaseLabel & { readonly version: number },
   frame: Uint8Array,
   bytes: Buffer,
 ): void {
-  const wrong = (figure: string): void => arena.findings.add({ ...deed, kind: 'invalid response', figure });
+  const reportInvalid = (detail: string): void => harness.findings.add({ ...label, kind: 'invalid response', detail });
   try {
     const reader = new Reader(bytes, 0, bytes.length, MAX_ELEMENTS);
     const { apiKey } = api.request.message;
-    const header = responseHeader.decode(reader, responseHeaderVersion(apiKey, deed.version));
+    const header = responseHeader.decode(reader, responseHeaderVersion(apiKey, label.version));
     if (header.correlationId !== new DataView(frame.buffer, frame.byteOffset).getInt32(8)) {
-      return wrong(`correlation id ${header.correlationId}`);
+      return reportInvalid(`correlation id ${header.correlationId}`);
     }
-    if (bytes.length > DECODED_BYTES) return;
-    const message = api.response.codec.decode(reader, deed.version);
+    if (bytes.length > MAX_DECODED_BYTES) return;
+    const message = api.response.codec.decode(reader, label.version);
     reader.expectEnd();
-    if (hasError(message, UNKNOWN_SERVER_ERROR)) wrong('UNKNOWN_SERVER_ERROR');
+    if (hasError(message, UNKNOWN_SERVER_ERROR)) reportInvalid('UNKNOWN_SERVER_ERROR');
   } catch (error) {
-    wrong(error instanceof Error ? error.message : String(error));
+    reportInvalid(error instanceof Error ? error.message : String(error));
   }
 }
 

@@ -46,8 +46,8 @@ export async function produceBatch(
     newTopicProduceData({ name: topic, partitionData: [newPartitionProduceData({ index, records })] }),
   ];
   const request = newProduceRequest({ acks: -1, timeoutMs: 30_000, topicData });
-  const answer = await client.request(produceRequest, produceResponse, request, 9);
-  return answer.responses[0]?.partitionResponses[0]?.errorCode ?? -1;
+  const response = await client.request(produceRequest, produceResponse, request, 9);
+  return response.responses[0]?.partitionResponses[0]?.errorCode ?? -1;
 }
 
 export async function fillTopic(

@@ -13,7 +13,7 @@ export interface Finding {
   readonly amount?: string;
   /** Severity, used to pick the worst finding of a line. */
   readonly size?: number;
-  readonly figure: string;
+  readonly detail: string;
 }
 
 /**
@@ -31,25 +31,25 @@ const MEASURED: ReadonlySet<string> = new Set([
 
 export class Findings {
   readonly #all = new Map<string, { worst: Finding; readonly versions: Set<number>; times: number }>();
-  readonly #once: string[] = [];
-  #doubtful: Finding[] | undefined;
+  readonly #unconfirmed: string[] = [];
+  #suspected: Finding[] | undefined;
 
   /** Runs `action` and returns its measured findings instead of recording them. */
-  async doubtful(deed: () => Promise<void>): Promise<readonly Finding[]> {
+  async suspected(action: () => Promise<void>): Promise<readonly Finding[]> {
     const found: Finding[] = [];
-    this.#doubtful = found;
+    this.#suspected = found;
     try {
-      await deed();
+      await action();
     } finally {
-      this.#doubtful = undefined;
+      this.#suspected = undefined;
     }
     return found;
   }
 
   add(finding: Finding): void {
-    if (this.#doubtful !== undefined && MEASURED.has(finding.kind)) {
-      process.stdout.write(`  suspected ${line(finding)}\n`);
-      this.#doubtful.push(finding);
+    if (this.#suspected !== undefined && MEASURED.has(finding.kind)) {
+      process.stdout.write(`  suspected ${formatFinding(finding)}\n`);
+      this.#suspected.push(finding);
       return;
     }
     const key = [finding.kind, finding.api, finding.where].join('|');
@@ -57,7 +57,7 @@ export class Findings {
     if (known === undefined) {
       const versions = new Set(finding.version === undefined ? [] : [finding.version]);
       this.#all.set(key, { worst: finding, versions, times: 1 });
-      process.stdout.write(`  FOUND ${line(finding)}\n`);
+      process.stdout.write(`  FOUND ${formatFinding(finding)}\n`);
       return;
     }
     known.times++;
@@ -66,12 +66,12 @@ export class Findings {
   }
 
   /** Records a finding that did not recur. It is printed but does not fail the run. */
-  addOnce(finding: Finding): void {
-    this.#once.push(line(finding));
+  addUnconfirmed(finding: Finding): void {
+    this.#unconfirmed.push(formatFinding(finding));
   }
 
-  get once(): readonly string[] {
-    return this.#once;
+  get unconfirmed(): readonly string[] {
+    return this.#unconfirmed;
   }
 
   get size(): number {
@@ -80,21 +80,21 @@ export class Findings {
 
   lines(): string[] {
     return Array.from(this.#all.values(), ({ worst, versions, times }) =>
-      times === 1 ? line(worst, versions) : `${line(worst, versions)} (the worst of ${times})`,
+      times === 1 ? formatFinding(worst, versions) : `${formatFinding(worst, versions)} (the worst of ${times})`,
     ).sort();
   }
 }
 
-function line(
-  { kind, api, version, where, amount, figure }: Finding,
+function formatFinding(
+  { kind, api, version, where, amount, detail }: Finding,
   versions: ReadonlySet<number> = new Set(version === undefined ? [] : [version]),
 ): string {
-  const named = versions.size === 0 ? '' : ` ${ranges([...versions])}`;
-  return `${kind}: ${api}${named}, ${where}: ${amount === undefined ? '' : `${amount}: `}${figure}`;
+  const named = versions.size === 0 ? '' : ` ${formatRanges([...versions])}`;
+  return `${kind}: ${api}${named}, ${where}: ${amount === undefined ? '' : `${amount}: `}${detail}`;
 }
 
 /** Formats versions as ranges, such as `v2-4 v7`. */
-function ranges(versions: readonly number[]): string {
+function formatRanges(versions: readonly number[]): string {
   const parts: { from: number; to: number }[] = [];
   for (const version of versions.toSorted((a, b) => a - b)) {
     const last = parts.at(-1);

@@ -5,13 +5,13 @@ import { parseArgs } from 'node:util';
 import { freePorts } from '../crash/free-ports.ts';
 import { probe } from '../fuzz/probe.ts';
 import { allApiCodecs, type ApiCodecs } from '../fuzz/random-request.ts';
-import { Arena } from './arena.ts';
+import { AttackHarness } from './arena.ts';
 import type { Attack } from './attack.ts';
 import { apiName } from './attacked-api.ts';
 import { allAttacks } from './attacks/all-attacks.ts';
 import { BrokerUnderAttack, type BrokerOptions } from './broker-under-attack.ts';
 import { Findings } from './findings.ts';
-import { statedMemory } from './stated-memory.ts';
+import { documentedMemoryLimit } from './stated-memory.ts';
 
 const { values } = parseArgs({
   options: {
@@ -28,7 +28,7 @@ const { values } = parseArgs({
 /** `--short` uses a fixed seed, so that a new failure points to a code change. */
 const SHORT_SEED = 1;
 /** The budget of a `--short` run is CPU time, so a busy machine takes longer but covers the same cases. */
-const SHORT_WORK_MS = 55_000;
+const SHORT_CPU_BUDGET_MS = 55_000;
 
 async function main(): Promise<number> {
   const { short } = values;
@@ -43,58 +43,58 @@ async function main(): Promise<number> {
   const idle = await BrokerUnderAttack.start({ ...options, port: port + 1 });
   const broker = await BrokerUnderAttack.start(options);
   try {
-    const { attacks, apis } = chosen(await offered(port), values.only ?? []);
+    const { attacks, apis } = select(await advertisedApis(port), values.only ?? []);
     const length = short ? 'short form' : `${minutes} minutes`;
     process.stdout.write(`hostile: seed ${seed}, ${length}, ${apis.length} APIs\n`);
-    const arena = await Arena.open({ broker, idle, findings, apis, statedMemory: statedMemory(heapMb) });
+    const harness = await AttackHarness.open({ broker, idle, findings, apis, memoryLimit: documentedMemoryLimit(heapMb) });
     try {
       // A `--short` run starts with the smallest attacks. The remaining budget then covers one case of every
       // API.
       await runAll(
         short ? attacks.toReversed() : attacks,
-        arena,
+        harness,
         seed,
-        short ? SHORT_WORK_MS : minutes * 60_000,
+        short ? SHORT_CPU_BUDGET_MS : minutes * 60_000,
       );
-      await arena.judgeRestart();
+      await harness.checkRestart();
     } finally {
-      arena.close();
+      harness.close();
     }
   } finally {
-    await Promise.all([broker.end(), idle.end()]);
+    await Promise.all([broker.stop(), idle.stop()]);
   }
   process.stdout.write('\n');
-  for (const line of findings.once) process.stdout.write(`once  ${line}\n`);
+  for (const line of findings.unconfirmed) process.stdout.write(`once  ${line}\n`);
   for (const line of findings.lines()) process.stdout.write(`FOUND ${line}\n`);
   process.stdout.write(`hostile: replay with ${short ? '--short ' : ''}--seed ${seed}\n`);
   process.stdout.write(`${findings.size === 0 ? 1 : 0} passed, ${findings.size} failed\n`);
   return findings.size === 0 ? 0 : 1;
 }
 
-async function runAll(attacks: readonly Attack[], arena: Arena, seed: number, ms: number): Promise<void> {
-  const workedMs = (): number => arena.broker.workedMs + process.cpuUsage().user / 1000;
-  const nowMs = values.short ? workedMs : () => performance.now();
+async function runAll(attacks: readonly Attack[], harness: AttackHarness, seed: number, ms: number): Promise<void> {
+  const usedCpuMs = (): number => harness.broker.totalCpuMs + process.cpuUsage().user / 1000;
+  const nowMs = values.short ? usedCpuMs : () => performance.now();
   const end = nowMs() + ms;
   let weights = attacks.reduce((sum, { weight }) => sum + weight, 0);
   for (const attack of attacks) {
     const { name, weight, short } = attack;
-    const [begin, worked] = [performance.now(), workedMs()];
+    const [startedAt, cpuAtStart] = [performance.now(), usedCpuMs()];
     // Divide the remaining budget, so that earlier attacks' savings and overruns carry over.
-    const share = nowMs() + ((end - nowMs()) * weight) / weights;
-    const most = values.short ? (short ?? arena.apis.length) : Infinity;
-    arena.beginAttack(
+    const attackDeadline = nowMs() + ((end - nowMs()) * weight) / weights;
+    const maxAttempts = values.short ? (short ?? harness.apis.length) : Infinity;
+    harness.beginAttack(
       seed + hash(name),
-      (attempts) => attempts === 0 || (attempts < most && nowMs() < share),
+      (attempts) => attempts === 0 || (attempts < maxAttempts && nowMs() < attackDeadline),
     );
     weights -= weight;
-    const done = await attack.run(arena);
+    const done = await attack.run(harness);
     const seconds = (since: number): string => (since / 1000).toFixed(0);
-    const took = `${seconds(performance.now() - begin)} s, ${seconds(workedMs() - worked)} s of CPU time`;
+    const took = `${seconds(performance.now() - startedAt)} s, ${seconds(usedCpuMs() - cpuAtStart)} s of CPU time`;
     process.stdout.write(`${name}: ${done} in ${took}\n`);
   }
 }
 
-async function offered(port: number): Promise<readonly ApiCodecs[]> {
+async function advertisedApis(port: number): Promise<readonly ApiCodecs[]> {
   const { apis } = await probe('127.0.0.1', port, 10_000);
   const keys = new Set(apis.map(({ apiKey }) => apiKey));
   return [...(await allApiCodecs()).values()].filter(({ request }) => keys.has(request.message.apiKey));
@@ -104,19 +104,19 @@ async function offered(port: number): Promise<readonly ApiCodecs[]> {
  * Selects the attacks and APIs named in `only`. If it names no attack or no API, all of that kind are
  * selected.
  */
-function chosen(
-  offeredApis: readonly ApiCodecs[],
+function select(
+  advertised: readonly ApiCodecs[],
   only: readonly string[],
 ): { readonly attacks: readonly Attack[]; readonly apis: readonly ApiCodecs[] } {
   const attacks = allAttacks.filter(({ name }) => only.includes(name));
-  const apis = offeredApis.filter((api) => only.includes(apiName(api)));
+  const apis = advertised.filter((api) => only.includes(apiName(api)));
   if (attacks.length + apis.length < only.length) {
-    const names = [...allAttacks.map(({ name }) => name), ...offeredApis.map(apiName)];
+    const names = [...allAttacks.map(({ name }) => name), ...advertised.map(apiName)];
     throw new Error(`--only: expected one of ${names.join(', ')}`);
   }
   return {
     attacks: attacks.length > 0 ? attacks : allAttacks,
-    apis: apis.length > 0 ? apis : offeredApis,
+    apis: apis.length > 0 ? apis : advertised,
   };
 }
 

@@ -6,11 +6,11 @@ import type { Request, Report } from './normal-load.ts';
 const TOPIC = 'normal';
 const GROUP = 'normal';
 /** The producer sends RECORDS_PER_INTERVAL records of 1 KB at this interval. */
-const EVERY_MS = 50;
-const AT_A_TIME = 10;
+const INTERVAL_MS = 50;
+const RECORDS_PER_INTERVAL = 10;
 const VALUE_BYTES = 1000;
 /** Timeout for reading all acknowledged records. */
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
 const kafka = connect({ brokers: [`127.0.0.1:${process.argv[2]}`] });
 const producer = kafka.producer();
@@ -20,22 +20,22 @@ const unread = new Set<number>();
 /** Records that were read before the producer received their acknowledgement. */
 const early = new Set<number>();
 let next = 0;
-let trouble: string | undefined;
+let firstError: string | undefined;
 
-function numbered(): { value: Buffer; number: number } {
+function nextRecord(): { value: Buffer; number: number } {
   const value = Buffer.alloc(VALUE_BYTES, 'n');
   value.writeUInt32BE(next);
   return { value, number: next++ };
 }
 
-function failed(what: string): (error: unknown) => void {
+function recordError(what: string): (error: unknown) => void {
   return (error) => {
-    trouble ??= `${what}: ${error instanceof Error ? error.message : String(error)}`;
+    firstError ??= `${what}: ${error instanceof Error ? error.message : String(error)}`;
   };
 }
 
 async function produce(): Promise<void> {
-  const { value, number } = numbered();
+  const { value, number } = nextRecord();
   await producer.send(TOPIC, { value });
   acknowledged.add(number);
   if (!early.delete(number)) unread.add(number);
@@ -52,50 +52,50 @@ async function consume(): Promise<void> {
  * Reads the topic from the start with a new consumer, and returns the number of acknowledged records that are
  * missing.
  */
-async function missing(): Promise<number> {
-  const left = new Set(acknowledged);
+async function countMissing(): Promise<number> {
+  const remaining = new Set(acknowledged);
   const consumer = kafka.consumer({ assign: [{ topic: TOPIC, partition: 0 }], from: 'earliest' });
-  const signal = AbortSignal.timeout(PATIENCE_MS);
+  const signal = AbortSignal.timeout(TIMEOUT_MS);
   try {
     for await (const { value } of consumer.records({ signal })) {
-      left.delete(Buffer.from(value ?? []).readUInt32BE(0));
-      if (left.size === 0) return 0;
+      remaining.delete(Buffer.from(value ?? []).readUInt32BE(0));
+      if (remaining.size === 0) return 0;
     }
   } catch (error) {
     if (!signal.aborted) throw error;
   } finally {
     await consumer.close();
   }
-  return left.size;
+  return remaining.size;
 }
 
-async function readByTheGroup(): Promise<void> {
-  const end = performance.now() + PATIENCE_MS;
+async function waitForGroup(): Promise<void> {
+  const end = performance.now() + TIMEOUT_MS;
   while (unread.size > 0 && performance.now() < end) await new Promise((resolve) => setTimeout(resolve, 50));
 }
 
 await produce();
-consume().catch(failed('consumer'));
+consume().catch(recordError('consumer'));
 const timer = setInterval(() => {
-  for (let times = 0; times < AT_A_TIME; times++) produce().catch(failed('producer'));
-}, EVERY_MS);
+  for (let times = 0; times < RECORDS_PER_INTERVAL; times++) produce().catch(recordError('producer'));
+}, INTERVAL_MS);
 process.send?.('ready');
 
-async function answer(request: Request): Promise<void> {
+async function respond(request: Request): Promise<void> {
   let lost = 0;
   if (request === 'check') {
     clearInterval(timer);
-    await producer.flush().catch(failed('producer'));
-    await readByTheGroup();
-    lost = await missing().catch((error: unknown) => {
-      failed('reading again')(error);
+    await producer.flush().catch(recordError('producer'));
+    await waitForGroup();
+    lost = await countMissing().catch((error: unknown) => {
+      recordError('reading again')(error);
       return 0;
     });
   }
-  const report: Report = { acknowledged: acknowledged.size, unread: unread.size, lost, trouble };
-  trouble = undefined;
+  const report: Report = { acknowledged: acknowledged.size, unread: unread.size, lost, firstError };
+  firstError = undefined;
   process.send?.(report);
 }
 
-process.on('message', (request: Request) => void answer(request));
+process.on('message', (request: Request) => void respond(request));
 process.on('disconnect', () => process.exit(0));

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 /**
  * `poll` returns the current counts. `check` also stops the producer and verifies every acknowledged record.
  */
-export type Request = 'look' | 'check';
+export type Request = 'poll' | 'check';
 
 export interface Report {
   readonly acknowledged: number;
@@ -15,7 +15,7 @@ export interface Report {
   /** Acknowledged records that are not stored. */
   readonly lost: number;
   /** The first error that the application saw since the previous report. */
-  readonly trouble: string | undefined;
+  readonly firstError: string | undefined;
 }
 
 export class NormalLoad {
@@ -32,7 +32,7 @@ export class NormalLoad {
     return new NormalLoad(child);
   }
 
-  async ask(request: Request): Promise<Report> {
+  async query(request: Request): Promise<Report> {
     this.#process.send(request);
     const [report] = (await once(this.#process, 'message')) as [Report];
     return report;

@@ -3,30 +3,30 @@
 import { buildBatch } from '@moldau/protocol/records/index.ts';
 import type { Value } from '../../packages/protocol/gen/interpreter.ts';
 import type { FieldSchema } from '../../packages/protocol/gen/schema.ts';
-import type { FieldPath, ValueOf } from './request-shape.ts';
-import { HELD_GROUP, HELD_TRANSACTION, WIDE_PARTITIONS, type World } from './world.ts';
+import type { FieldPath, ValueProvider } from './request-shape.ts';
+import { FIXTURE_GROUP, FIXTURE_TRANSACTIONAL_ID, WIDE_PARTITIONS, type BrokerFixture } from './world.ts';
 
 /**
  * What an array's elements refer to: different existing resources (as far as there are enough), the same
  * resource, or resources that do not exist.
  */
-export type Filling = 'distinct' | 'repeated' | 'unknown';
-export const FILLINGS: readonly Filling[] = ['distinct', 'repeated', 'unknown'];
+export type FillMode = 'distinct' | 'repeated' | 'unknown';
+export const FILL_MODES: readonly FillMode[] = ['distinct', 'repeated', 'unknown'];
 
-export interface Naming {
+export interface ValueContext {
   readonly api: string;
   readonly version: number;
   /** The array that has many elements. */
   readonly target: FieldPath | undefined;
-  readonly filling: Filling;
-  readonly world: World;
+  readonly fillMode: FillMode;
+  readonly fixture: BrokerFixture;
   /** Unique for each request. */
-  readonly call: number;
+  readonly requestId: number;
   /** Resource type for the config APIs: topic, broker, logger, client metrics or group. */
   readonly resourceType: number;
 }
 
-type Rule = (naming: Naming, index: number, field: FieldSchema) => Value;
+type Rule = (context: ValueContext, index: number, field: FieldSchema) => Value;
 
 export const RESOURCE_TYPES: readonly number[] = [2, 4, 8, 16, 32];
 const BROKER_ID = 1;
@@ -37,41 +37,41 @@ const batch = buildBatch({ records: [{ timestamp: 1_700_000_000_000, value: Buff
 
 const named =
   (kind: string): Rule =>
-  ({ filling }, index) =>
-    filling === 'repeated' ? kind : `${kind}-${index}`;
+  ({ fillMode }, index) =>
+    fillMode === 'repeated' ? kind : `${kind}-${index}`;
 const always =
   (value: Value): Rule =>
   () =>
     value;
 
-const topic: Rule = ({ filling, world }, index) =>
-  filling === 'unknown' ? `none-${index}` : known(world, filling, index).name;
-const topicId: Rule = ({ filling, world }, index) => {
-  if (filling !== 'unknown') return known(world, filling, index).id;
+const topic: Rule = ({ fillMode, fixture }, index) =>
+  fillMode === 'unknown' ? `none-${index}` : knownTopic(fixture, fillMode, index).name;
+const topicId: Rule = ({ fillMode, fixture }, index) => {
+  if (fillMode !== 'unknown') return knownTopic(fixture, fillMode, index).id;
   const id = Buffer.alloc(16, UNKNOWN_ID);
   id.writeInt32BE(index, 8);
   return id;
 };
-const partition: Rule = ({ filling, target }, index) => {
-  if (filling === 'unknown') return NOT_A_PARTITION + index;
+const partition: Rule = ({ fillMode, target }, index) => {
+  if (fillMode === 'unknown') return NOT_A_PARTITION + index;
   // When the long array lists topics, use partition 0, because most topics have only one partition.
   const many = /partition/i.test(target?.split('.').at(-1) ?? '');
-  return filling === 'repeated' || !many ? 0 : index % WIDE_PARTITIONS;
+  return fillMode === 'repeated' || !many ? 0 : index % WIDE_PARTITIONS;
 };
-const group: Rule = ({ filling }, index) => (filling === 'repeated' ? HELD_GROUP : `group-${index}`);
-const resourceName: Rule = (naming, index, field) => {
-  switch (naming.resourceType) {
+const group: Rule = ({ fillMode }, index) => (fillMode === 'repeated' ? FIXTURE_GROUP : `group-${index}`);
+const resourceName: Rule = (context, index, field) => {
+  switch (context.resourceType) {
     case 2:
-      return topic(naming, index, field);
+      return topic(context, index, field);
     case 4:
     case 8:
-      return naming.filling === 'repeated' ? String(BROKER_ID) : String(BROKER_ID + index);
+      return context.fillMode === 'repeated' ? String(BROKER_ID) : String(BROKER_ID + index);
     default:
-      return named('thing')(naming, index, field);
+      return named('thing')(context, index, field);
   }
 };
 /** The member ID of the fixture's group. */
-const heldMember: Rule = ({ world }) => world.memberId;
+const fixtureMember: Rule = ({ fixture }) => fixture.memberId;
 
 const BY_FIELD: Readonly<Record<string, Rule>> = {
   topic,
@@ -91,13 +91,13 @@ const BY_FIELD: Readonly<Record<string, Rule>> = {
   groups: group,
   coordinatorKeys: group,
   key: group,
-  transactionalId: always(HELD_TRANSACTION),
-  v3AndBelowTransactionalId: always(HELD_TRANSACTION),
-  transactionalIds: named(HELD_TRANSACTION),
-  producerId: ({ world }) => world.producerId,
-  v3AndBelowProducerId: ({ world }) => world.producerId,
-  producerEpoch: ({ world }) => world.producerEpoch,
-  v3AndBelowProducerEpoch: ({ world }) => world.producerEpoch,
+  transactionalId: always(FIXTURE_TRANSACTIONAL_ID),
+  v3AndBelowTransactionalId: always(FIXTURE_TRANSACTIONAL_ID),
+  transactionalIds: named(FIXTURE_TRANSACTIONAL_ID),
+  producerId: ({ fixture }) => fixture.producerId,
+  v3AndBelowProducerId: ({ fixture }) => fixture.producerId,
+  producerEpoch: ({ fixture }) => fixture.producerEpoch,
+  v3AndBelowProducerEpoch: ({ fixture }) => fixture.producerEpoch,
   memberId: always(''),
   groupInstanceId: always(null),
   brokerIds: (_, index) => BROKER_ID + index,
@@ -166,8 +166,8 @@ const BY_PATH: Readonly<Record<string, Rule>> = {
   'CreatePartitions.topics.count': always(WIDE_PARTITIONS + 1),
   'CreatePartitions.topics.assignments': always(null),
   'CreatePartitions.validateOnly': always(true),
-  'CreateTopics.topics.name': (naming, index) =>
-    naming.filling === 'repeated' ? 'made' : `made-${naming.call}-${index}`,
+  'CreateTopics.topics.name': (context, index) =>
+    context.fillMode === 'repeated' ? 'made' : `made-${context.requestId}-${index}`,
   'CreateTopics.topics.numPartitions': always(1),
   'CreateTopics.topics.replicationFactor': always(1),
   'CreateTopics.topics.assignments': always([]),
@@ -197,7 +197,7 @@ const BY_PATH: Readonly<Record<string, Rule>> = {
   'DescribeQuorum.topics.topicName': named('__cluster_metadata'),
   'DescribeUserScramCredentials.users.name': named('user'),
   'Fetch.forgottenTopicsData': always([]),
-  'Heartbeat.memberId': heldMember,
+  'Heartbeat.memberId': fixtureMember,
   'IncrementalAlterConfigs.resources.configs.name': named('retention.ms'),
   'IncrementalAlterConfigs.resources.configs.value': always('1000000000'),
   'InitProducerId.transactionalId': always(null),
@@ -205,7 +205,7 @@ const BY_PATH: Readonly<Record<string, Rule>> = {
   'InitProducerId.producerId': always(-1),
   'InitProducerId.producerEpoch': always(-1),
   // A static member needs no member ID, so the broker goes on to process its protocols.
-  'JoinGroup.groupId': ({ call }) => `joined-${call}`,
+  'JoinGroup.groupId': ({ requestId }) => `joined-${requestId}`,
   'JoinGroup.groupInstanceId': always('static'),
   'JoinGroup.sessionTimeoutMs': always(6000),
   'JoinGroup.rebalanceTimeoutMs': always(100),
@@ -216,10 +216,10 @@ const BY_PATH: Readonly<Record<string, Rule>> = {
   'ListGroups.statesFilter.': named('Stable'),
   'ListGroups.typesFilter.': named('classic'),
   'ListTransactions.stateFilters.': named('Ongoing'),
-  'ListTransactions.producerIdFilters.': ({ filling }, index) => (filling === 'repeated' ? 1 : index),
-  'Metadata.topics.name': (naming, index, field) => (byId(naming) ? null : topic(naming, index, field)),
-  'Metadata.topics.topicId': (naming, index, field) =>
-    byId(naming) ? topicId(naming, index, field) : Buffer.alloc(16),
+  'ListTransactions.producerIdFilters.': ({ fillMode }, index) => (fillMode === 'repeated' ? 1 : index),
+  'Metadata.topics.name': (context, index, field) => (byId(context) ? null : topic(context, index, field)),
+  'Metadata.topics.topicId': (context, index, field) =>
+    byId(context) ? topicId(context, index, field) : Buffer.alloc(16),
   'OffsetCommit.groupId': always('offsets'),
   'OffsetFetch.groups.memberId': always(null),
   'OffsetFetch.groups.memberEpoch': always(-1),
@@ -231,7 +231,7 @@ const BY_PATH: Readonly<Record<string, Rule>> = {
   'ShareFetch.maxBytes': always(1_000_000),
   'ShareFetch.topics.partitions.acknowledgementBatches': always([]),
   // A joining member that sends its topology.
-  'StreamsGroupHeartbeat.groupId': ({ call }) => `streams-${call}`,
+  'StreamsGroupHeartbeat.groupId': ({ requestId }) => `streams-${requestId}`,
   'StreamsGroupHeartbeat.memberId': always('AAAAAAAAAAAAAAAAAAAAAQ'),
   'StreamsGroupHeartbeat.rebalanceTimeoutMs': always(1000),
   'StreamsGroupHeartbeat.processId': always('process'),
@@ -240,13 +240,13 @@ const BY_PATH: Readonly<Record<string, Rule>> = {
   'StreamsGroupHeartbeat.warmupTasks': always([]),
   'StreamsGroupHeartbeat.topology.subtopologies.sourceTopics.': topic,
   'StreamsGroupHeartbeat.topology.subtopologies.copartitionGroups': always([]),
-  'SyncGroup.groupId': always(HELD_GROUP),
-  'SyncGroup.generationId': ({ world }) => world.generationId,
-  'SyncGroup.memberId': heldMember,
+  'SyncGroup.groupId': always(FIXTURE_GROUP),
+  'SyncGroup.generationId': ({ fixture }) => fixture.generationId,
+  'SyncGroup.memberId': fixtureMember,
   'SyncGroup.protocolType': always('consumer'),
   'SyncGroup.protocolName': always('range'),
-  'SyncGroup.assignments.memberId': (naming, index) =>
-    naming.filling === 'repeated' ? naming.world.memberId : `nobody-${index}`,
+  'SyncGroup.assignments.memberId': (context, index) =>
+    context.fillMode === 'repeated' ? context.fixture.memberId : `nobody-${index}`,
   'TxnOffsetCommit.groupId': always('offsets'),
   'UpdateFeatures.featureUpdates.feature': named('feature'),
   'UpdateFeatures.featureUpdates.maxVersionLevel': always(1),
@@ -254,25 +254,25 @@ const BY_PATH: Readonly<Record<string, Rule>> = {
 };
 
 /** Returns the value provider for one request. */
-export function plausible(naming: Naming): ValueOf {
+export function plausibleValues(context: ValueContext): ValueProvider {
   return (path: FieldPath, field, index) => {
     // `path.` addresses an element of the array at `path`. The array as a whole may have a separate rule.
     const element = path.endsWith('.');
-    const rule = BY_PATH[`${naming.api}.${path}`] ?? BY_FIELD[field.name];
+    const rule = BY_PATH[`${context.api}.${path}`] ?? BY_FIELD[field.name];
     if (field.type.kind === 'array' && !element) {
-      return BY_PATH[`${naming.api}.${path}`]?.(naming, index, field);
+      return BY_PATH[`${context.api}.${path}`]?.(context, index, field);
     }
-    return rule?.(naming, index, field);
+    return rule?.(context, index, field);
   };
 }
 
 /** Metadata supports topic IDs from version 12. Use them in odd versions. */
-function byId({ version }: Naming): boolean {
+function byId({ version }: ValueContext): boolean {
   return version >= 12 && version % 2 === 1;
 }
 
-function known(world: World, filling: Filling, index: number): World['topics'][number] {
-  return world.topics[filling === 'repeated' ? 0 : index % world.topics.length] as World['topics'][number];
+function knownTopic(fixture: BrokerFixture, fillMode: FillMode, index: number): BrokerFixture['topics'][number] {
+  return fixture.topics[fillMode === 'repeated' ? 0 : index % fixture.topics.length] as BrokerFixture['topics'][number];
 }
 
 function topicNames(paths: readonly string[]): Record<string, Rule> {

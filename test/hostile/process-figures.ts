@@ -4,10 +4,10 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 
 /** Returns the CPU time of all threads in ms, or 0 if the process has exited. */
-export function processorMs(pid: number): number {
+export function processCpuMs(pid: number): number {
   let ms = 0;
   try {
-    for (const thread of readdirSync(`/proc/${pid}/task`)) ms += scheduled(`/proc/${pid}/task/${thread}`);
+    for (const thread of readdirSync(`/proc/${pid}/task`)) ms += readSchedstatMs(`/proc/${pid}/task/${thread}`);
   } catch {
     // A thread or the whole process exited during the scan.
   }
@@ -16,7 +16,7 @@ export function processorMs(pid: number): number {
 
 /** Returns the CPU time of the main thread, which runs the event loop, in ms. */
 export function eventLoopMs(pid: number): number {
-  return scheduled(`/proc/${pid}`);
+  return readSchedstatMs(`/proc/${pid}`);
 }
 
 export interface Memory {
@@ -26,7 +26,7 @@ export interface Memory {
   readonly peak: number;
 }
 
-export function memoryOf(pid: number): Memory {
+export function readMemory(pid: number): Memory {
   try {
     const status = readFileSync(`/proc/${pid}/status`, 'utf8');
     const bytes = (name: string): number =>
@@ -38,7 +38,7 @@ export function memoryOf(pid: number): Memory {
 }
 
 /** Resets the kernel's peak resident size for the process. */
-export function forgetPeak(pid: number): void {
+export function resetPeak(pid: number): void {
   try {
     writeFileSync(`/proc/${pid}/clear_refs`, '5');
   } catch {
@@ -47,9 +47,9 @@ export function forgetPeak(pid: number): void {
   }
 }
 
-function scheduled(folder: string): number {
+function readSchedstatMs(directory: string): number {
   try {
-    return Number(readFileSync(`${folder}/schedstat`, 'utf8').split(' ')[0]) / 1e6;
+    return Number(readFileSync(`${directory}/schedstat`, 'utf8').split(' ')[0]) / 1e6;
   } catch {
     return 0;
   }

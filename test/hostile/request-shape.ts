@@ -3,7 +3,7 @@
 import { interpretDefault, type StructValue, type Value } from '../../packages/protocol/gen/interpreter.ts';
 import {
   contains,
-  structOf,
+  getStruct,
   type FieldSchema,
   type MessageSchema,
   type StructSchema,
@@ -13,20 +13,20 @@ import {
 export type FieldPath = string;
 
 /** Returns the value for a field of an element, or undefined for the schema's default. */
-export type ValueOf = (path: FieldPath, field: FieldSchema, index: number) => Value;
+export type ValueProvider = (path: FieldPath, field: FieldSchema, index: number) => Value;
 
-export function arraysIn(message: MessageSchema, version: number): FieldPath[] {
-  return fieldsIn(message, version)
+export function listArrays(message: MessageSchema, version: number): FieldPath[] {
+  return listFields(message, version)
     .filter(({ field }) => field.type.kind === 'array')
     .map(({ path }) => path);
 }
 
 /** Returns every field of the version, at any depth. */
-export function fieldsIn(
+export function listFields(
   message: MessageSchema,
   version: number,
 ): { readonly path: FieldPath; readonly field: FieldSchema }[] {
-  const below = (
+  const collect = (
     struct: StructSchema,
     prefix: string,
   ): { readonly path: FieldPath; readonly field: FieldSchema }[] =>
@@ -34,22 +34,22 @@ export function fieldsIn(
       .filter((field) => contains(field.versions, version))
       .flatMap((field) => {
         const path = `${prefix}${field.name}`;
-        const inner = structOf(field.type);
-        return [{ path, field }, ...(inner === null ? [] : below(inner, `${path}.`))];
+        const inner = getStruct(field.type);
+        return [{ path, field }, ...(inner === null ? [] : collect(inner, `${path}.`))];
       });
-  return below(message.root, '');
+  return collect(message.root, '');
 }
 
 /**
  * Builds a message with `count` elements in the array at `target`. Other arrays have one element, unless
  * `getValue` provides them.
  */
-export function shapedMessage(
+export function buildMessage(
   message: MessageSchema,
   version: number,
   target: FieldPath | undefined,
   count: number,
-  valueOf: ValueOf,
+  getValue: ValueProvider,
 ): StructValue {
   const shapeStruct = (struct: StructSchema, prefix: string, index: number): StructValue => {
     const value: StructValue = {};
@@ -62,8 +62,8 @@ export function shapedMessage(
   };
   const shapeField = (field: FieldSchema, path: FieldPath, index: number): Value => {
     const { type } = field;
-    const given = path === target ? undefined : valueOf(path, field, index);
-    if (given !== undefined) return given;
+    const provided = path === target ? undefined : getValue(path, field, index);
+    if (provided !== undefined) return provided;
     if (type.kind === 'primitive') return interpretDefault(field);
     if (type.kind === 'struct') return shapeStruct(type.struct, `${path}.`, index);
     const { element } = type;
@@ -75,7 +75,7 @@ export function shapedMessage(
       if (typeof element !== 'string') return shapeStruct(element, `${path}.`, number);
       const fitting = element === 'int16' ? number % 2 ** 15 : number;
       return (
-        valueOf(`${path}.`, field, number) ?? (element === 'string' ? `${field.name}-${number}` : fitting)
+        getValue(`${path}.`, field, number) ?? (element === 'string' ? `${field.name}-${number}` : fitting)
       );
     });
   };

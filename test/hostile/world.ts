@@ -29,17 +29,17 @@ import {
   syncGroupResponse,
 } from '@moldau/protocol/generated/sync-group.ts';
 import { WireClient } from '../crash/wire-client.ts';
-import { askUntil } from '../interop/deadline.ts';
+import { pollUntil } from '../interop/deadline.ts';
 
 /** A topic with many partitions. */
-export const WIDE = 'wide';
+export const WIDE_TOPIC = 'wide';
 export const WIDE_PARTITIONS = 500;
 /** Number of topics with one partition. */
 export const KNOWN_TOPICS = 200;
-export const HELD_GROUP = 'held';
-export const HELD_TRANSACTION = 'held';
+export const FIXTURE_GROUP = 'held';
+export const FIXTURE_TRANSACTIONAL_ID = 'held';
 
-export interface World {
+export interface BrokerFixture {
   /** The first is WIDE_TOPIC. */
   readonly topics: readonly { readonly name: string; readonly id: Uint8Array }[];
   readonly memberId: string;
@@ -48,29 +48,29 @@ export interface World {
   readonly producerEpoch: number;
 }
 
-export async function makeWorld(port: number): Promise<World> {
+export async function createFixture(port: number): Promise<BrokerFixture> {
   const client = await WireClient.open(port);
   try {
     return {
       topics: await topics(client),
-      ...(await member(client)),
-      ...(await transaction(client)),
+      ...(await joinGroup(client)),
+      ...(await initTransactionalProducer(client)),
     };
   } finally {
     client.close();
   }
 }
 
-async function topics(client: WireClient): Promise<World['topics']> {
-  const wanted = [
-    newCreatableTopic({ name: WIDE, numPartitions: WIDE_PARTITIONS, replicationFactor: 1 }),
+async function topics(client: WireClient): Promise<BrokerFixture['topics']> {
+  const creatable = [
+    newCreatableTopic({ name: WIDE_TOPIC, numPartitions: WIDE_PARTITIONS, replicationFactor: 1 }),
     ...Array.from({ length: KNOWN_TOPICS }, (_, index) =>
       newCreatableTopic({ name: `known-${index}`, numPartitions: 1, replicationFactor: 1 }),
     ),
   ];
-  const request = newCreateTopicsRequest({ topics: wanted, timeoutMs: 30_000 });
-  const answer = await client.request(createTopicsRequest, createTopicsResponse, request);
-  return answer.topics.map(({ name, topicId, errorCode }) => {
+  const request = newCreateTopicsRequest({ topics: creatable, timeoutMs: 30_000 });
+  const response = await client.request(createTopicsRequest, createTopicsResponse, request);
+  return response.topics.map(({ name, topicId, errorCode }) => {
     if (errorCode !== 0) throw new Error(`failed to create ${name}: ${errorName(errorCode)}`);
     return { name, id: Uint8Array.from(topicId) };
   });
@@ -80,23 +80,23 @@ async function topics(client: WireClient): Promise<World['topics']> {
  * Waits for the coordinator, which also creates the internal topic. Key type 0 is a group and 1 is a
  * transactional ID.
  */
-async function coordinator(client: WireClient, keyType: 0 | 1, key: string): Promise<void> {
+async function waitForCoordinator(client: WireClient, keyType: 0 | 1, key: string): Promise<void> {
   const request = newFindCoordinatorRequest({ keyType, coordinatorKeys: [key] });
-  await askUntil(
+  await pollUntil(
     `the coordinator of ${key}`,
     () => client.request(findCoordinatorRequest, findCoordinatorResponse, request),
     ({ coordinators }) => coordinators[0]?.errorCode === 0,
   );
 }
 
-async function member(client: WireClient): Promise<{ memberId: string; generationId: number }> {
-  await coordinator(client, 0, HELD_GROUP);
+async function joinGroup(client: WireClient): Promise<{ memberId: string; generationId: number }> {
+  await waitForCoordinator(client, 0, FIXTURE_GROUP);
   let memberId = '';
-  const joined = await askUntil(
+  const joined = await pollUntil(
     'to join a group',
     async () => {
       const request = newJoinGroupRequest({
-        groupId: HELD_GROUP,
+        groupId: FIXTURE_GROUP,
         // The member sends no heartbeats, so use a timeout that outlasts any run (within
         // group.max.session.timeout.ms).
         sessionTimeoutMs: 1_800_000,
@@ -105,14 +105,14 @@ async function member(client: WireClient): Promise<{ memberId: string; generatio
         protocolType: 'consumer',
         protocols: [newJoinGroupRequestProtocol({ name: 'range', metadata: new Uint8Array(8) })],
       });
-      const answer = await client.request(joinGroupRequest, joinGroupResponse, request);
-      memberId = answer.memberId;
-      return answer;
+      const response = await client.request(joinGroupRequest, joinGroupResponse, request);
+      memberId = response.memberId;
+      return response;
     },
     ({ errorCode }) => errorCode === 0,
   );
   const sync = newSyncGroupRequest({
-    groupId: HELD_GROUP,
+    groupId: FIXTURE_GROUP,
     generationId: joined.generationId,
     memberId,
     protocolType: 'consumer',
@@ -122,13 +122,13 @@ async function member(client: WireClient): Promise<{ memberId: string; generatio
   return { memberId, generationId: joined.generationId };
 }
 
-async function transaction(client: WireClient): Promise<{ producerId: number; producerEpoch: number }> {
-  await coordinator(client, 1, HELD_TRANSACTION);
+async function initTransactionalProducer(client: WireClient): Promise<{ producerId: number; producerEpoch: number }> {
+  await waitForCoordinator(client, 1, FIXTURE_TRANSACTIONAL_ID);
   const request = newInitProducerIdRequest({
-    transactionalId: HELD_TRANSACTION,
+    transactionalId: FIXTURE_TRANSACTIONAL_ID,
     transactionTimeoutMs: 900_000,
   });
-  const { producerId, producerEpoch } = await askUntil(
+  const { producerId, producerEpoch } = await pollUntil(
     'a transactional producer',
     () => client.request(initProducerIdRequest, initProducerIdResponse, request, 4),
     ({ errorCode }) => errorCode === 0,

@@ -7,8 +7,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 
 export const root: string = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
-export const here: string = join(root, 'test', 'interop');
-export const cacheFolder: string = join(root, '.cache', 'interop');
+export const interopDirectory: string = join(root, 'test', 'interop');
+export const cacheDirectory: string = join(root, '.cache', 'interop');
 
 /**
  * A cache entry name that changes with the pom. Maven does not remove the jars of an earlier version from a
@@ -26,31 +26,31 @@ export const nameForPom = (name: string, pom: string): string =>
  */
 export async function installOnce(
   name: string,
-  folder: string,
+  directory: string,
   inputs: readonly string[],
   install: () => Promise<unknown>,
 ): Promise<void> {
   const hash = createHash('sha256');
   for (const path of inputs) hash.update(readFileSync(path));
-  const stamp = join(cacheFolder, `${name}.installed`);
-  const wanted = hash.digest('hex');
+  const stamp = join(cacheDirectory, `${name}.installed`);
+  const inputsHash = hash.digest('hex');
   const installed = (): boolean =>
-    existsSync(folder) && existsSync(stamp) && readFileSync(stamp, 'utf8') === wanted;
+    existsSync(directory) && existsSync(stamp) && readFileSync(stamp, 'utf8') === inputsHash;
   if (installed()) return;
-  mkdirSync(cacheFolder, { recursive: true });
-  const lock = join(cacheFolder, `${name}.installing`);
-  while (!locked(lock)) await sleep(100);
+  mkdirSync(cacheDirectory, { recursive: true });
+  const lock = join(cacheDirectory, `${name}.installing`);
+  while (!tryLock(lock)) await sleep(100);
   try {
     if (installed()) return;
     await install();
-    writeFileSync(stamp, wanted);
+    writeFileSync(stamp, inputsHash);
   } finally {
     rmSync(lock);
   }
 }
 
 /** Tries to acquire the lock file. Removes the file if its holder has exited. */
-function locked(lock: string): boolean {
+function tryLock(lock: string): boolean {
   try {
     writeFileSync(lock, String(process.pid), { flag: 'wx' });
     return true;

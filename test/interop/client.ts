@@ -2,8 +2,8 @@
 // InteropClient.
 import type { Security } from './agent/security.ts';
 import type { Row } from './dataset.ts';
-import type { Changing } from './deadline.ts';
-import type { Received } from './received.ts';
+import type { ChangeNotifier } from './deadline.ts';
+import type { ReceivedRecords } from './received.ts';
 import type { Scenario } from './scenario.ts';
 
 export type Codec = 'none' | 'gzip' | 'snappy' | 'lz4' | 'zstd';
@@ -47,11 +47,11 @@ export interface JoinOptions {
  */
 export interface Member {
   /** All records delivered so far. */
-  readonly received: Received;
+  readonly received: ReceivedRecords;
   /** The current assignment, as the client reports it. */
   readonly assigned: ReadonlySet<number>;
   /** Notified whenever `received` or `assigned` changes. */
-  readonly changing: Changing;
+  readonly changes: ChangeNotifier;
   /** Leaves the group gracefully. */
   leave(): Promise<void>;
   /** Kills the member with SIGKILL, so that it does not leave the group. Resolves when it has exited. */
@@ -64,7 +64,7 @@ export interface Member {
  */
 export const FEATURES = {
   committed: 'fetching committed offsets',
-  findsPartitions: 'discovering new partitions while consuming',
+  discoversPartitions: 'discovering new partitions while consuming',
 } as const;
 
 export interface InteropClient {
@@ -74,14 +74,14 @@ export interface InteropClient {
   /** For each codec, true if the client can produce with it, or else the reason. */
   readonly codecs: Readonly<Record<Codec, true | string>>;
   /** The scenarios and `FEATURES` that the client does not support, each with the reason. */
-  readonly notOffered: Readonly<Record<string, string>>;
+  readonly unsupported: Readonly<Record<string, string>>;
   /** Scenarios specific to this client. */
-  readonly ownScenarios: readonly Scenario[];
+  readonly extraScenarios: readonly Scenario[];
   /**
    * Returns the headers that the producer sets for a row. Some clients can only set the same headers on all
    * records.
    */
-  headersOf(row: Row): Readonly<Record<string, string>>;
+  headersFor(row: Row): Readonly<Record<string, string>>;
 
   createTopic(topic: string, partitions: number): Promise<void>;
   partitionCount(topic: string): Promise<number>;
@@ -103,13 +103,13 @@ export interface InteropClient {
   close(): Promise<void>;
 }
 
-/** Creates a client. `prepare` installs its dependencies into the cache directory, or throws MissingTool. */
-export interface ClientSource {
+/** Creates a client. `prepare` installs its dependencies into the cache directory, or throws MissingToolError. */
+export interface ClientFactory {
   readonly name: string;
   prepare(bootstrap: string): Promise<InteropClient>;
 }
 
 /** A client factory that also supports TLS and SASL. */
-export interface SecuredSource extends ClientSource {
+export interface SecureClientFactory extends ClientFactory {
   prepare(bootstrap: string, security?: Security): Promise<InteropClient>;
 }

@@ -6,7 +6,7 @@
 // that end at the current time.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { clientsNode } from './clients-node/folder.ts';
+import { nodeClientsDirectory } from './clients-node/folder.ts';
 
 export interface Row {
   readonly key: string;
@@ -19,7 +19,7 @@ export const SOURCE = 'flights-10k.json';
 
 /** Reads the data set from the installed package. */
 export function loadRows(now: number): Row[] {
-  const path = join(clientsNode, 'node_modules', 'vega-datasets', 'data', SOURCE);
+  const path = join(nodeClientsDirectory, 'node_modules', 'vega-datasets', 'data', SOURCE);
   const flights = JSON.parse(readFileSync(path, 'utf8')) as { origin: string }[];
   return flights.map((flight, index) => ({
     key: flight.origin,

@@ -2,38 +2,38 @@
 // re-check their condition. A timeout error reports what was awaited and the progress so far.
 
 /** Default timeout for one wait. It is generous because it is reached only on failure. */
-export const PATIENCE_MS = 120_000;
+export const DEFAULT_TIMEOUT_MS = 120_000;
 
 export class DeadlineError extends Error {
   override readonly name = 'DeadlineError';
 }
 
 /** Notifies `until` of changes to some state. */
-export class Changing {
+export class ChangeNotifier {
   readonly #watchers = new Set<() => void>();
   #failure: Error | undefined;
 
   /** Call after every change. */
-  changed(): void {
-    for (const look of this.#watchers) look();
+  notify(): void {
+    for (const listener of this.#watchers) listener();
   }
 
   /** Signals that no more changes will occur. Waiters whose condition is still false are rejected. */
   fail(failure: Error): void {
     this.#failure ??= failure;
-    this.changed();
+    this.notify();
   }
 
   get failure(): Error | undefined {
     return this.#failure;
   }
 
-  watch(look: () => void): void {
-    this.#watchers.add(look);
+  watch(listener: () => void): void {
+    this.#watchers.add(listener);
   }
 
-  unwatch(look: () => void): void {
-    this.#watchers.delete(look);
+  unwatch(listener: () => void): void {
+    this.#watchers.delete(listener);
   }
 }
 
@@ -42,31 +42,31 @@ export class Changing {
  * notifier fails or `deadlineMs` elapses. The error includes `description` and the result of `progress`.
  */
 export function until(
-  things: readonly Changing[],
-  what: string,
+  notifiers: readonly ChangeNotifier[],
+  description: string,
   condition: () => boolean,
   progress: () => string = () => '',
-  deadlineMs: number = PATIENCE_MS,
+  deadlineMs: number = DEFAULT_TIMEOUT_MS,
 ): Promise<void> {
   return new Promise((resolve, reject) => {
     const settle = (error?: Error): void => {
       clearTimeout(timer);
-      for (const thing of things) thing.unwatch(look);
+      for (const notifier of notifiers) notifier.unwatch(check);
       if (error === undefined) resolve();
       else reject(error);
     };
-    const look = (): void => {
+    const check = (): void => {
       if (condition()) return settle();
-      const failure = things.find((thing) => thing.failure !== undefined)?.failure;
+      const failure = notifiers.find((notifier) => notifier.failure !== undefined)?.failure;
       if (failure !== undefined) {
-        settle(new Error(`${what}: ${failure.message} ${progress()}`.trim(), { cause: failure }));
+        settle(new Error(`${description}: ${failure.message} ${progress()}`.trim(), { cause: failure }));
       }
     };
     const timer = setTimeout(() => {
-      settle(new DeadlineError(`${what}: timed out after ${deadlineMs / 1000} s. ${progress()}`.trim()));
+      settle(new DeadlineError(`${description}: timed out after ${deadlineMs / 1000} s. ${progress()}`.trim()));
     }, deadlineMs);
-    for (const thing of things) thing.watch(look);
-    look();
+    for (const notifier of notifiers) notifier.watch(check);
+    check();
   });
 }
 
@@ -75,24 +75,24 @@ export function until(
  * polled, such as a new topic's partition count. There is no delay between attempts, because each takes a
  * round trip.
  */
-export async function askUntil<T>(
-  what: string,
-  ask: () => Promise<T>,
-  condition: (answer: T) => boolean,
-  deadlineMs: number = PATIENCE_MS,
+export async function pollUntil<T>(
+  description: string,
+  query: () => Promise<T>,
+  condition: (result: T) => boolean,
+  deadlineMs: number = DEFAULT_TIMEOUT_MS,
 ): Promise<T> {
-  const end = performance.now() + deadlineMs;
+  const deadline = performance.now() + deadlineMs;
   for (;;) {
     let last: string;
     try {
-      const answer = await ask();
-      if (condition(answer)) return answer;
-      last = JSON.stringify(answer);
+      const result = await query();
+      if (condition(result)) return result;
+      last = JSON.stringify(result);
     } catch (error) {
       last = error instanceof Error ? error.message : String(error);
     }
-    if (performance.now() > end) {
-      throw new DeadlineError(`${what}: timed out after ${deadlineMs / 1000} s; last result: ${last}`);
+    if (performance.now() > deadline) {
+      throw new DeadlineError(`${description}: timed out after ${deadlineMs / 1000} s; last result: ${last}`);
     }
   }
 }

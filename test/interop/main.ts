@@ -1,13 +1,13 @@
 // `npm run test:interop`: runs third-party clients against Moldau. Every scenario must also pass against
 // Apache Kafka (`--bootstrap`); otherwise the scenario is wrong. See README.md.
 import { runAdoptSuite } from './adopt/run-adopt.ts';
-import type { ClientSource } from './client.ts';
+import type { ClientFactory } from './client.ts';
 import { allClients } from './clients/all-clients.ts';
-import { installClientsNode } from './clients-node/folder.ts';
+import { installNodeClients } from './clients-node/folder.ts';
 import { loadRows } from './dataset.ts';
 import { runJavaCodec } from './java-codec/java-codec.ts';
 import { runJavaRecords } from './java-records/run-java-records.ts';
-import { isToleratedGap } from './missing-tool.ts';
+import { isSkippable } from './missing-tool.ts';
 import { startMoldau, type MoldauProcess } from './moldau-process.ts';
 import { parseOptions, USAGE, type InteropOptions } from './options.ts';
 import { resultTable, summary, type Result } from './result.ts';
@@ -46,7 +46,7 @@ async function main(): Promise<number> {
 }
 
 async function runClients(options: InteropOptions, results: Result[]): Promise<void> {
-  await installClientsNode();
+  await installNodeClients();
   const rows = loadRows(Date.now());
   writeRowsFile(rows);
   let moldau: MoldauProcess | undefined;
@@ -62,14 +62,14 @@ async function runClients(options: InteropOptions, results: Result[]): Promise<v
   process.stdout.write(
     `interop: ${moldau === undefined ? 'broker' : `moldau (ready in ${moldau.readyMs.toFixed(0)} ms)`} at ${bootstrap}\n`,
   );
-  const queue: ClientSource[] = allClients.filter(({ name }) => options.clients?.includes(name) ?? true);
+  const queue: ClientFactory[] = allClients.filter(({ name }) => options.clients?.includes(name) ?? true);
   const worker = async (): Promise<void> => {
-    for (let source = queue.shift(); source !== undefined; source = queue.shift()) {
+    for (let factory = queue.shift(); factory !== undefined; factory = queue.shift()) {
       await runClient({
-        source,
+        factory,
         bootstrap,
         rows,
-        wanted: ({ name }) => options.scenarios?.some((part) => name.includes(part)) ?? true,
+        isSelected: ({ name }) => options.scenarios?.some((part) => name.includes(part)) ?? true,
         report(result) {
           results.push(result);
           const mark = { pass: 'ok  ', fail: 'FAIL', skip: 'skip' }[result.outcome];
@@ -82,15 +82,15 @@ async function runClients(options: InteropOptions, results: Result[]): Promise<v
     }
   };
   await Promise.all(Array.from({ length: options.parallel }, worker));
-  if (moldau !== undefined) await checkEnd(moldau, results);
+  if (moldau !== undefined) await stopAndCheck(moldau, results);
 }
 
 /** Checks that the broker survived the run and shuts down cleanly. */
-async function checkEnd(moldau: MoldauProcess, results: Result[]): Promise<void> {
-  const before = moldau.exited();
-  const how = before ?? (await moldau.stop());
-  const ok = before === undefined && how === 'ended with status 0';
-  const reason = ok ? '' : `moldau ${how}: ${moldau.log()}`;
+async function stopAndCheck(moldau: MoldauProcess, results: Result[]): Promise<void> {
+  const earlyExit = moldau.exited();
+  const exit = earlyExit ?? (await moldau.stop());
+  const ok = earlyExit === undefined && exit === 'ended with status 0';
+  const reason = ok ? '' : `moldau ${exit}: ${moldau.log()}`;
   results.push({
     client: 'moldau',
     scenario: 'stays up, then stops on SIGTERM',
@@ -104,16 +104,16 @@ async function checkEnd(moldau: MoldauProcess, results: Result[]): Promise<void>
 async function runCodecSuites(results: Result[]): Promise<void> {
   await runSuite(results, 'messages', async () => {
     const { pairs, layouts, messages, failures } = await runJavaCodec();
-    return { said: `${pairs} (API, version) pairs and ${layouts} layouts, ${messages} messages`, failures };
+    return { description: `${pairs} (API, version) pairs and ${layouts} layouts, ${messages} messages`, failures };
   });
   await runSuite(results, 'record batches', async () => {
     const { checks, failures } = await runJavaRecords();
-    return { said: `${checks} batches and records`, failures };
+    return { description: `${checks} batches and records`, failures };
   });
   await runSuite(results, 'log directories, both directions', async () => {
     const { lines, files, failures } = await runAdoptSuite();
     return {
-      said: `${lines} lines from adopted directories, ${files} files read by Kafka's DumpLogSegments`,
+      description: `${lines} lines from adopted directories, ${files} files read by Kafka's DumpLogSegments`,
       failures,
     };
   });
@@ -122,7 +122,7 @@ async function runCodecSuites(results: Result[]): Promise<void> {
 async function runSuite(
   results: Result[],
   scenario: string,
-  run: () => Promise<{ said: string; failures: readonly string[] }>,
+  run: () => Promise<{ description: string; failures: readonly string[] }>,
 ): Promise<void> {
   const started = performance.now();
   const client = "Kafka's Java classes";
@@ -132,11 +132,11 @@ async function runSuite(
     process.stdout.write(`${outcome} ${client}: ${scenario} (${seconds.toFixed(1)} s) ${reason}\n`);
   };
   try {
-    const { said, failures } = await run();
-    if (failures.length === 0) report('pass', said);
-    else report('fail', `${failures.length} differences in ${said}: ${failures.slice(0, 5).join('; ')}`);
+    const { description, failures } = await run();
+    if (failures.length === 0) report('pass', description);
+    else report('fail', `${failures.length} differences in ${description}: ${failures.slice(0, 5).join('; ')}`);
   } catch (error) {
-    report(isToleratedGap(error) ? 'skip' : 'fail', error instanceof Error ? error.message : String(error));
+    report(isSkippable(error) ? 'skip' : 'fail', error instanceof Error ? error.message : String(error));
   }
 }
 

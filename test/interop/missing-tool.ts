@@ -2,13 +2,13 @@
 // skipped with a message. With CI=true it fails, so that a missing tool cannot hide behind a passing build.
 import { spawnSync } from 'node:child_process';
 
-export class MissingTool extends Error {
-  override readonly name = 'MissingTool';
+export class MissingToolError extends Error {
+  override readonly name = 'MissingToolError';
 }
 
 /** Returns whether the error is a missing tool and skipping is allowed. */
-export function isToleratedGap(error: unknown): boolean {
-  return error instanceof MissingTool && process.env['CI'] !== 'true';
+export function isSkippable(error: unknown): boolean {
+  return error instanceof MissingToolError && process.env['CI'] !== 'true';
 }
 
 /**
@@ -16,10 +16,10 @@ export function isToleratedGap(error: unknown): boolean {
  * @param purpose completes "it is needed to ..." in the error
  * @throws MissingToolError if none is found
  */
-export function needCommand(commands: readonly string[], purpose: string): string {
+export function requireCommand(commands: readonly string[], purpose: string): string {
   const found = findCommand(commands);
   if (found === undefined)
-    throw new MissingTool(`${commands.join(' or ')} was not found on the PATH; it is needed to ${purpose}`);
+    throw new MissingToolError(`${commands.join(' or ')} was not found on the PATH; it is needed to ${purpose}`);
   return found;
 }
 

@@ -7,7 +7,7 @@ import { createInterface } from 'node:readline';
 import { startClusterAsMoldau } from '../cluster/start-cluster.ts';
 import { freePorts } from '../crash/free-ports.ts';
 import { root } from './cache-folder.ts';
-import { Changing, until } from './deadline.ts';
+import { ChangeNotifier, until } from './deadline.ts';
 
 export interface MoldauProcess {
   /** The `host:port[,host:port...]` list from the READY line. */
@@ -47,7 +47,7 @@ export async function startMoldau(flags: readonly string[] = [], cluster = false
     ],
     { cwd: root, stdio: ['ignore', 'pipe', 'pipe'] },
   );
-  const changing = new Changing();
+  const changes = new ChangeNotifier();
   let bootstrap = '';
   let log = '';
   let exited: string | undefined;
@@ -55,15 +55,15 @@ export async function startMoldau(flags: readonly string[] = [], cluster = false
     const ready = /^READY (\S+)/.exec(line);
     if (ready?.[1] === undefined) return;
     bootstrap = ready[1];
-    changing.changed();
+    changes.notify();
   });
   child.stderr.on('data', (bytes: Buffer) => {
     log = (log + bytes.toString()).slice(-8000);
   });
   const ended = new Promise<string>((resolve) => {
-    const end = (how: string): void => {
-      exited ??= how;
-      changing.fail(new Error(`moldau ${how}: ${log}`));
+    const end = (exit: string): void => {
+      exited ??= exit;
+      changes.fail(new Error(`moldau ${exit}: ${log}`));
       resolve(exited);
     };
     child.on('error', (error) => end(`failed to start (${error.message})`));
@@ -74,13 +74,13 @@ export async function startMoldau(flags: readonly string[] = [], cluster = false
   const stop = async (): Promise<string> => {
     child.kill('SIGTERM');
     const timer = setTimeout(() => child.kill('SIGKILL'), 10_000);
-    const how = await ended;
+    const exit = await ended;
     clearTimeout(timer);
     await rm(data, { recursive: true, force: true });
-    return how;
+    return exit;
   };
   try {
-    await until([changing], 'moldau to be ready', () => bootstrap !== '');
+    await until([changes], 'moldau to be ready', () => bootstrap !== '');
   } catch (error) {
     await stop();
     throw error;

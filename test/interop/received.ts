@@ -1,7 +1,7 @@
 // The records that a group member has received.
 import type { ReceivedRecord } from './client.ts';
 
-export class Received {
+export class ReceivedRecords {
   /** In delivery order, including duplicates. */
   readonly records: ReceivedRecord[] = [];
   readonly #positions = new Set<string>();

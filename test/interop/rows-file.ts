@@ -2,10 +2,10 @@
 import { createReadStream, mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { cacheFolder } from './cache-folder.ts';
+import { cacheDirectory } from './cache-folder.ts';
 import type { Row } from './dataset.ts';
 
-export const rowsFile: string = join(cacheFolder, 'rows.jsonl');
+export const rowsFile: string = join(cacheDirectory, 'rows.jsonl');
 
 export function writeRowsFile(rows: readonly Row[]): void {
   mkdirSync(dirname(rowsFile), { recursive: true });

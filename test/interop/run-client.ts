@@ -1,34 +1,34 @@
 // Runs one client's scenarios sequentially and reports each result.
-import type { ClientSource, InteropClient, Member } from './client.ts';
+import type { ClientFactory, InteropClient, Member } from './client.ts';
 import type { Row } from './dataset.ts';
-import { isToleratedGap } from './missing-tool.ts';
+import { isSkippable } from './missing-tool.ts';
 import type { Result } from './result.ts';
-import { NotOffered, type Scenario, type ScenarioContext } from './scenario.ts';
+import { UnsupportedError, type Scenario, type ScenarioContext } from './scenario.ts';
 import { allScenarios } from './scenarios/all-scenarios.ts';
 
 export interface ClientRun {
-  readonly source: ClientSource;
+  readonly factory: ClientFactory;
   readonly bootstrap: string;
   readonly rows: readonly Row[];
   /** Selects the scenarios to run. */
-  readonly wanted: (scenario: Scenario) => boolean;
+  readonly isSelected: (scenario: Scenario) => boolean;
   readonly report: (result: Result) => void;
 }
 
 /** Unique to this run, so that the suite can be repeated against the same broker. */
-const run = `${process.pid}-${Date.now().toString(36)}`;
+const runId = `${process.pid}-${Date.now().toString(36)}`;
 
 export async function runClient(options: ClientRun): Promise<void> {
-  const { source, report } = options;
+  const { factory, report } = options;
   let client: InteropClient;
   try {
-    client = await source.prepare(options.bootstrap);
+    client = await factory.prepare(options.bootstrap);
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);
     report({
-      client: source.name,
+      client: factory.name,
       scenario: 'start',
-      outcome: isToleratedGap(error) ? 'skip' : 'fail',
+      outcome: isSkippable(error) ? 'skip' : 'fail',
       reason,
       seconds: 0,
     });
@@ -36,8 +36,8 @@ export async function runClient(options: ClientRun): Promise<void> {
   }
   process.stdout.write(`${client.name} is version ${client.version}\n`);
   try {
-    for (const scenario of [...allScenarios, ...client.ownScenarios]) {
-      if (options.wanted(scenario)) report(await runScenario(client, scenario, options.rows));
+    for (const scenario of [...allScenarios, ...client.extraScenarios]) {
+      if (options.isSelected(scenario)) report(await runScenario(client, scenario, options.rows));
     }
   } finally {
     await client.close();
@@ -50,13 +50,13 @@ async function runScenario(client: InteropClient, scenario: Scenario, rows: read
     const seconds = (performance.now() - started) / 1000;
     return { client: client.name, scenario: scenario.name, outcome, reason, seconds };
   };
-  const missing = client.notOffered[scenario.name];
+  const missing = client.unsupported[scenario.name];
   if (missing !== undefined) return result('skip', missing);
   const members: Member[] = [];
   const context: ScenarioContext = {
     client,
     rows,
-    name: (what) => `${what}-${client.name.replaceAll(/[^a-zA-Z]+/g, '-')}-${run}`,
+    uniqueName: (prefix) => `${prefix}-${client.name.replaceAll(/[^a-zA-Z]+/g, '-')}-${runId}`,
     async join(options) {
       const member = await client.join(options);
       members.push(member);
@@ -67,7 +67,7 @@ async function runScenario(client: InteropClient, scenario: Scenario, rows: read
     await scenario.run(context);
     return result('pass');
   } catch (error) {
-    if (error instanceof NotOffered) return result('skip', error.message);
+    if (error instanceof UnsupportedError) return result('skip', error.message);
     return result('fail', error instanceof Error ? error.message : String(error));
   } finally {
     await Promise.all(members.map((member) => member.kill()));

@@ -1,6 +1,6 @@
 // Runs a command to completion with a timeout.
 import { spawn } from 'node:child_process';
-import { PATIENCE_MS } from './deadline.ts';
+import { DEFAULT_TIMEOUT_MS } from './deadline.ts';
 
 export interface CommandOptions {
   /** Text to write to stdin. */
@@ -16,7 +16,7 @@ export function runCommand(
   args: readonly string[],
   options: CommandOptions = {},
 ): Promise<string> {
-  const deadlineMs = options.deadlineMs ?? PATIENCE_MS;
+  const deadlineMs = options.deadlineMs ?? DEFAULT_TIMEOUT_MS;
   return new Promise((resolve, reject) => {
     const child = spawn(command, args, {
       cwd: options.cwd,
@@ -25,9 +25,9 @@ export function runCommand(
     });
     const out: Buffer[] = [];
     const err: Buffer[] = [];
-    let late = false;
+    let timedOut = false;
     const timer = setTimeout(() => {
-      late = true;
+      timedOut = true;
       child.kill('SIGKILL');
     }, deadlineMs);
     child.stdout.on('data', (bytes: Buffer) => out.push(bytes));
@@ -43,11 +43,11 @@ export function runCommand(
       clearTimeout(timer);
       const text = Buffer.concat(out).toString();
       if (code === 0) return resolve(text);
-      const how = late
+      const exit = timedOut
         ? `took longer than ${deadlineMs / 1000} s`
         : `ended with ${signal ?? `status ${code}`}`;
-      const said = `${Buffer.concat(err).toString()}\n${text}`.trim().slice(-2000);
-      reject(new Error(`${[command, ...args].join(' ').slice(0, 300)} ${how}: ${said}`));
+      const output = `${Buffer.concat(err).toString()}\n${text}`.trim().slice(-2000);
+      reject(new Error(`${[command, ...args].join(' ').slice(0, 300)} ${exit}: ${output}`));
     });
   });
 }

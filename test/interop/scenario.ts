@@ -7,7 +7,7 @@ export interface ScenarioContext {
   /** All 10,000 rows of the data set. */
   readonly rows: readonly Row[];
   /** Returns a name that is unique across runs against the same broker. */
-  readonly name: (what: string) => string;
+  readonly uniqueName: (prefix: string) => string;
   /** Calls `client.join`, and kills the member when the scenario ends. */
   readonly join: (options: JoinOptions) => Promise<Member>;
 }
@@ -18,6 +18,6 @@ export interface Scenario {
 }
 
 /** Thrown by a scenario that the client does not support. The scenario is reported as skipped. */
-export class NotOffered extends Error {
-  override readonly name = 'NotOffered';
+export class UnsupportedError extends Error {
+  override readonly name = 'UnsupportedError';
 }

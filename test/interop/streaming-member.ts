@@ -3,40 +3,40 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import type { Member, ReceivedRecord } from './client.ts';
-import { Changing } from './deadline.ts';
-import { Received } from './received.ts';
+import { ChangeNotifier } from './deadline.ts';
+import { ReceivedRecords } from './received.ts';
 
 /** A parsed output line: a record, assigned or revoked partitions, or undefined for any other line. */
-export type Said =
+export type ToolEvent =
   | { readonly record: ReceivedRecord }
   | { readonly assigned: readonly number[] }
   | { readonly revoked: readonly number[] }
   | undefined;
 
 /** Time allowed for the tool to leave its group after SIGTERM. */
-const LEAVE_MS = 15_000;
+const LEAVE_TIMEOUT_MS = 15_000;
 
 export class StreamingMember implements Member {
-  readonly received = new Received();
+  readonly received = new ReceivedRecords();
   readonly assigned = new Set<number>();
-  readonly changing = new Changing();
+  readonly changes = new ChangeNotifier();
   readonly #child: ChildProcess;
-  readonly #ended: Promise<void>;
-  #ending = false;
+  readonly #exited: Promise<void>;
+  #stopping = false;
   #stderr = '';
 
   /** Starts the tool. `parseLine` receives each line of stdout and stderr. */
-  constructor(command: string, args: readonly string[], understand: (line: string) => Said) {
+  constructor(command: string, args: readonly string[], parseLine: (line: string) => ToolEvent) {
     const child = spawn(command, args, { stdio: ['ignore', 'pipe', 'pipe'] });
     this.#child = child;
-    createInterface({ input: child.stdout }).on('line', (line) => this.#heard(understand(line)));
+    createInterface({ input: child.stdout }).on('line', (line) => this.#onEvent(parseLine(line)));
     createInterface({ input: child.stderr }).on('line', (line) => {
       this.#stderr = `${this.#stderr}\n${line}`.slice(-2000);
-      this.#heard(understand(line));
+      this.#onEvent(parseLine(line));
     });
-    this.#ended = new Promise((resolve) => {
-      const end = (how: string): void => {
-        if (!this.#ending) this.changing.fail(new Error(`${command} ${how}: ${this.#stderr}`));
+    this.#exited = new Promise((resolve) => {
+      const end = (exit: string): void => {
+        if (!this.#stopping) this.changes.fail(new Error(`${command} ${exit}: ${this.#stderr}`));
         resolve();
       };
       child.on('error', (error) => end(`failed to start (${error.message})`));
@@ -53,18 +53,18 @@ export class StreamingMember implements Member {
   }
 
   async #end(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
-    this.#ending = true;
+    this.#stopping = true;
     this.#child.kill(signal);
-    const timer = setTimeout(() => this.#child.kill('SIGKILL'), LEAVE_MS);
-    await this.#ended;
+    const timer = setTimeout(() => this.#child.kill('SIGKILL'), LEAVE_TIMEOUT_MS);
+    await this.#exited;
     clearTimeout(timer);
   }
 
-  #heard(said: Said): void {
-    if (said === undefined) return;
-    if ('record' in said) this.received.add(said.record);
-    else if ('assigned' in said) for (const partition of said.assigned) this.assigned.add(partition);
-    else for (const partition of said.revoked) this.assigned.delete(partition);
-    this.changing.changed();
+  #onEvent(event: ToolEvent): void {
+    if (event === undefined) return;
+    if ('record' in event) this.received.add(event.record);
+    else if ('assigned' in event) for (const partition of event.assigned) this.assigned.add(partition);
+    else for (const partition of event.revoked) this.assigned.delete(partition);
+    this.changes.notify();
   }
 }

@@ -4,7 +4,7 @@ import type { InteropClient, ReceivedRecord } from './client.ts';
 import type { Row } from './dataset.ts';
 import { distinct, verifyDeliveryOrder, verifyRecords } from './verify.ts';
 
-const client = { headersOf: (row: Row) => row.headers } as InteropClient;
+const client = { headersFor: (row: Row) => row.headers } as InteropClient;
 const rows: Row[] = ['a1', 'b1', 'a2', 'b2', 'a3'].map((value, index) => ({
   key: value.slice(0, 1),
   value,

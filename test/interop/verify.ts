@@ -12,10 +12,10 @@ import type { Row } from './dataset.ts';
 export function distinct(records: readonly ReceivedRecord[]): ReceivedRecord[] {
   const seen = new Map<string, ReceivedRecord>();
   for (const record of records) {
-    const at = `${record.partition}:${record.offset}`;
-    const first = seen.get(at);
-    if (first === undefined) seen.set(at, record);
-    else assert.deepEqual(record, first, `offset ${at} (partition:offset) was delivered twice with different content`);
+    const position = `${record.partition}:${record.offset}`;
+    const first = seen.get(position);
+    if (first === undefined) seen.set(position, record);
+    else assert.deepEqual(record, first, `offset ${position} (partition:offset) was delivered twice with different content`);
   }
   return [...seen.values()];
 }
@@ -32,13 +32,13 @@ export function verifyRecords(
   options: { readonly keysMayMove?: boolean } = {},
 ): void {
   assert.equal(records.length, rows.length, 'number of records');
-  const got = byKey(records);
-  const wanted = byKey(rows);
-  assert.deepEqual([...got.keys()].sort(), [...wanted.keys()].sort(), 'keys');
-  for (const [key, of] of got) {
-    const sent = (wanted.get(key) ?? []).map((row) => content(row.value, client.headersOf(row)));
-    const partitions = new Set(of.map((record) => record.partition));
-    const ordered = of.toSorted((a, b) => a.partition - b.partition || a.offset - b.offset);
+  const actual = byKey(records);
+  const expected = byKey(rows);
+  assert.deepEqual([...actual.keys()].sort(), [...expected.keys()].sort(), 'keys');
+  for (const [key, keyRecords] of actual) {
+    const sent = (expected.get(key) ?? []).map((row) => content(row.value, client.headersFor(row)));
+    const partitions = new Set(keyRecords.map((record) => record.partition));
+    const ordered = keyRecords.toSorted((a, b) => a.partition - b.partition || a.offset - b.offset);
     const received = ordered.map((record) => content(record.value, record.headers));
     if (options.keysMayMove === true && partitions.size > 1) {
       assert.deepEqual(received.sort(), sent.sort(), `records of key ${key}`);

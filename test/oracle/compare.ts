@@ -8,12 +8,12 @@ import { openBatch } from '@moldau/protocol/records/record-reader.ts';
 import { errorName } from '@moldau/protocol';
 
 /** Fields with human-readable text. */
-const WORDS: readonly string[] = ['errorMessage', 'batchIndexErrorMessage', 'documentation'];
+const TEXT_FIELDS: readonly string[] = ['errorMessage', 'batchIndexErrorMessage', 'documentation'];
 
 /** Normalization rules by field name. */
-const RULES: Readonly<Record<string, (value: unknown) => unknown>> = {
+const NORMALIZERS: Readonly<Record<string, (value: unknown) => unknown>> = {
   // Broker and cluster identity.
-  ...all(
+  ...forFields(
     [
       'topicId',
       'nodeId',
@@ -31,13 +31,13 @@ const RULES: Readonly<Record<string, (value: unknown) => unknown>> = {
     ],
     () => 'place',
   ),
-  ...all(['producerId', 'memberId', 'leader'], (value) => (value === '' || value === -1 ? value : 'id')),
+  ...forFields(['producerId', 'memberId', 'leader'], (value) => (value === '' || value === -1 ? value : 'id')),
   clientInstanceId: (value) => ((value as Uint8Array).every((byte) => byte === 0) ? 0 : 'id'),
   subscriptionId: (value) => (value === 0 ? 0 : 'id'),
   sessionId: (value) => (value === 0 ? 0 : 'id'),
   // Sizes, durations and timestamps.
-  ...all(['throttleTimeMs', 'totalBytes', 'usableBytes', 'partitionSize'], () => 'amount'),
-  ...all(
+  ...forFields(['throttleTimeMs', 'totalBytes', 'usableBytes', 'partitionSize'], () => 'amount'),
+  ...forFields(
     [
       'logAppendTimeMs',
       'lastTimestamp',
@@ -48,8 +48,8 @@ const RULES: Readonly<Record<string, (value: unknown) => unknown>> = {
     (value) => (value === -1 ? -1 : 'moment'),
   ),
   // The wording is not compared. Moldau may send text where Kafka sends none, but not the reverse.
-  ...all(WORDS, (value) => (value === null || value === '' ? 'none' : 'words')),
-  ...all(['errorCode', 'topicConfigErrorCode'], (value) => errorName(value as number)),
+  ...forFields(TEXT_FIELDS, (value) => (value === null || value === '' ? 'none' : 'words')),
+  ...forFields(['errorCode', 'topicConfigErrorCode'], (value) => errorName(value as number)),
   records: (value) => (value === null ? null : describeRecords(value as Uint8Array)),
 };
 
@@ -67,7 +67,7 @@ const SORTED_BY = [
   'key',
 ];
 
-function all(
+function forFields(
   names: readonly string[],
   rule: (value: unknown) => unknown,
 ): Record<string, (value: unknown) => unknown> {
@@ -83,12 +83,12 @@ export interface Difference {
 }
 
 /** Returns a response's normalized fields by path. */
-export function fieldsOf(answer: unknown): Map<string, string> {
-  return new Map(flatten(answer, []));
+export function normalizedFields(response: unknown): Map<string, string> {
+  return new Map(flatten(response, []));
 }
 
 export function differences(kafka: unknown, moldau: unknown): Difference[] {
-  return differingFields(fieldsOf(kafka), fieldsOf(moldau));
+  return differingFields(normalizedFields(kafka), normalizedFields(moldau));
 }
 
 export function differingFields(
@@ -98,8 +98,8 @@ export function differingFields(
   const found: Difference[] = [];
   for (const where of new Set([...a.keys(), ...b.keys()])) {
     const [left, right] = [a.get(where) ?? 'missing', b.get(where) ?? 'missing'];
-    const moreWords = left === '"none"' && right === '"words"';
-    if (left !== right && !moreWords)
+    const extraText = left === '"none"' && right === '"words"';
+    if (left !== right && !extraText)
       found.push({ path: where.replace(/\[[^\]]*\]/g, ''), where, kafka: left, moldau: right });
   }
   return found;
@@ -107,20 +107,20 @@ export function differingFields(
 
 function* flatten(value: unknown, path: readonly string[]): Generator<[string, string]> {
   const field = (path.at(-1) ?? '').replace(/\[.*/, '');
-  const rule = RULES[field];
+  const rule = NORMALIZERS[field];
   if (rule !== undefined) yield [path.join('.'), JSON.stringify(rule(value))];
   else if (value instanceof Uint8Array) yield [path.join('.'), Buffer.from(value).toString('hex')];
   else if (Array.isArray(value)) {
     if (value.length === 0) yield [path.join('.'), '[]'];
     for (const [i, item] of sorted(value).entries())
-      yield* flatten(item, [...path.slice(0, -1), `${path.at(-1)}[${keyOf(item) ?? i}]`]);
+      yield* flatten(item, [...path.slice(0, -1), `${path.at(-1)}[${sortKey(item) ?? i}]`]);
   } else if (typeof value === 'object' && value !== null) {
     for (const [name, item] of Object.entries(value))
       if (name !== 'unknownTaggedFields') yield* flatten(item, [...path, name]);
   } else yield [path.join('.'), JSON.stringify(value)];
 }
 
-function keyOf(item: unknown): string | undefined {
+function sortKey(item: unknown): string | undefined {
   if (typeof item !== 'object' || item === null) return undefined;
   // A quota is identified by all components of its entity.
   if ('entity' in item && Array.isArray(item.entity)) return item.entity.map(entityKey).sort().join('/');
@@ -135,8 +135,8 @@ function entityKey({ entityType, entityName }: Record<string, unknown>): string 
 }
 
 function sorted(items: readonly unknown[]): unknown[] {
-  return items.every((item) => keyOf(item) !== undefined)
-    ? items.toSorted((a, b) => (keyOf(a)! < keyOf(b)! ? -1 : 1))
+  return items.every((item) => sortKey(item) !== undefined)
+    ? items.toSorted((a, b) => (sortKey(a)! < sortKey(b)! ? -1 : 1))
     : [...items];
 }
 

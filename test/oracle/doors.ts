@@ -1,14 +1,14 @@
 // The server (Moldau or Kafka) of the authentication comparisons. It has a plaintext listener and a SASL
 // listener.
-import type { Asker } from '@moldau/broker/testing/ask.ts';
+import type { RequestSender } from '@moldau/broker/testing/ask.ts';
 
-export interface Doors {
+export interface SecuredServer {
   /** Opens a connection to the SASL listener or the plaintext listener. */
-  readonly open: (locked: boolean) => Promise<Asker>;
+  readonly open: (sasl: boolean) => Promise<RequestSender>;
   /** Returns the server's time in ms since the Unix epoch. */
   readonly now: () => number;
   /** Waits until earlier changes have propagated. */
-  readonly settle: () => Promise<void>;
+  readonly awaitPropagation: () => Promise<void>;
 }
 
 const MODULES = 'org.apache.kafka.common.security';
@@ -20,8 +20,8 @@ const USERS = ['al', 'bo', 'cy', 'di'].map((user) => `user_${user}="${user}"`).j
  * @param plaintext address of the plaintext listener
  * @param sasl address of the SASL listener
  */
-export const lockedSettings = (open: string, locked: string): string[] => [
-  `listeners=IN://${locked},PLAINTEXT://${open}`,
+export const securedConfigs = (plaintext: string, sasl: string): string[] => [
+  `listeners=IN://${sasl},PLAINTEXT://${plaintext}`,
   'listener.security.protocol.map=PLAINTEXT:PLAINTEXT,IN:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT',
   'inter.broker.listener.name=PLAINTEXT',
   'sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512',

@@ -9,10 +9,10 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { connect } from '@moldau/client';
 import { WireClient } from '../crash/wire-client.ts';
-import { cacheFolder } from '../interop/cache-folder.ts';
-import { askUntil } from '../interop/deadline.ts';
+import { cacheDirectory } from '../interop/cache-folder.ts';
+import { pollUntil } from '../interop/deadline.ts';
 import { JavaTools } from '../interop/java/tools.ts';
-import { askByName } from './ask-by-name.ts';
+import { requestByName } from './ask-by-name.ts';
 
 const { values } = parseArgs({ options: { moldau: { type: 'string' }, kafka: { type: 'string' } } });
 const { moldau, kafka } = values;
@@ -22,22 +22,22 @@ if (moldau === undefined || kafka === undefined)
   );
 
 /** Time for a broker to finish the work that continues after a response. */
-const SETTLE_MS = 1500;
+const PROPAGATION_MS = 1500;
 const TOPIC = 'orders';
-const OFFSETS_FILE = join(cacheFolder, 'group-tools.csv');
+const OFFSETS_FILE = join(cacheDirectory, 'group-tools.csv');
 
 type Tool = 'groups' | 'shares' | 'streams';
 
 /** The API and the join fields of each group type. */
-const KINDS: Readonly<Record<Tool, { readonly api: string; readonly joining: Record<string, unknown> }>> = {
+const KINDS: Readonly<Record<Tool, { readonly api: string; readonly joinFields: Record<string, unknown> }>> = {
   groups: {
     api: 'ConsumerGroupHeartbeat',
-    joining: { rebalanceTimeoutMs: 60_000, subscribedTopicNames: [TOPIC], topicPartitions: [] },
+    joinFields: { rebalanceTimeoutMs: 60_000, subscribedTopicNames: [TOPIC], topicPartitions: [] },
   },
-  shares: { api: 'ShareGroupHeartbeat', joining: { subscribedTopicNames: [TOPIC] } },
+  shares: { api: 'ShareGroupHeartbeat', joinFields: { subscribedTopicNames: [TOPIC] } },
   streams: {
     api: 'StreamsGroupHeartbeat',
-    joining: {
+    joinFields: {
       rebalanceTimeoutMs: 60_000,
       topology: { epoch: 0, subtopologies: [{ subtopologyId: '0', sourceTopics: [TOPIC] }] },
       processId: 'process',
@@ -67,7 +67,7 @@ const MORE_RESETS = [
 ];
 
 /** Returns the commands to run. Order matters, because the last ones delete the groups. */
-function commandsOf(tool: Tool): string[][] {
+function createCommands(tool: Tool): string[][] {
   const [live, left, none] = [`${tool}-live`, `${tool}-left`, `${tool}-none`];
   const topic = tool === 'streams' ? '--input-topic' : '--topic';
   const allTopics = tool === 'streams' ? '--all-input-topics' : '--all-topics';
@@ -94,11 +94,11 @@ function commandsOf(tool: Tool): string[][] {
     ),
     ['--describe', '--all-groups', '--timeout', '9000'],
     ['--describe', '--all-groups', '--members'],
-    ...resets.flatMap((how) => {
-      const scope = how[0] === '--from-file' ? [] : [topic, TOPIC];
+    ...resets.flatMap((strategy) => {
+      const scope = strategy[0] === '--from-file' ? [] : [topic, TOPIC];
       return [
-        [...reset, ...scope, ...how, '--dry-run'],
-        [...reset, ...scope, ...how, '--execute'],
+        [...reset, ...scope, ...strategy, '--dry-run'],
+        [...reset, ...scope, ...strategy, '--execute'],
       ];
     }),
     [...reset, allTopics, '--to-earliest', '--dry-run'],
@@ -122,39 +122,39 @@ function commandsOf(tool: Tool): string[][] {
  * For each group type, creates one group with a member and one whose member has left. Returns a function that
  * stops the remaining members.
  */
-async function makeGroups(address: string): Promise<() => void> {
+async function createGroups(address: string): Promise<() => void> {
   await using client = connect({ brokers: [address] });
   await client.admin.topics.create({ topic: TOPIC, partitions: 3 });
   const records = Array.from({ length: 9 }, (_, at) => ({ partition: at % 3, value: 'x' }));
   await client.producer().sendMany(TOPIC, records);
   // Looking up a coordinator creates `__consumer_offsets`. GROUP_ID_NOT_FOUND shows that the coordinator is
   // ready.
-  await askUntil(
+  await pollUntil(
     'a coordinator',
     () => client.admin.groups.describe(['any']),
-    ([answer]) => answer?.error?.code === 'GROUP_ID_NOT_FOUND' || answer?.error === undefined,
+    ([response]) => response?.error?.code === 'GROUP_ID_NOT_FOUND' || response?.error === undefined,
   );
-  const wire = await WireClient.open(Number(address.split(':')[1]));
-  const beats: NodeJS.Timeout[] = [];
+  const connection = await WireClient.open(Number(address.split(':')[1]));
+  const heartbeatTimers: NodeJS.Timeout[] = [];
   for (const tool of ['groups', 'shares', 'streams'] as const)
     for (const state of ['live', 'left']) {
-      const { api, joining } = KINDS[tool];
+      const { api, joinFields } = KINDS[tool];
       let memberEpoch = 0;
-      const beat = async (epoch = memberEpoch, more = {}): Promise<void> => {
+      const heartbeat = async (epoch = memberEpoch, more = {}): Promise<void> => {
         const fields = { groupId: `${tool}-${state}`, memberId: 'member', memberEpoch: epoch, ...more };
-        const answer = await askByName(wire, api, fields);
-        assert.equal(answer['errorCode'], 0, `${api}: ${String(answer['errorMessage'])}`);
-        memberEpoch = answer['memberEpoch'] as number;
+        const response = await requestByName(connection, api, fields);
+        assert.equal(response['errorCode'], 0, `${api}: ${String(response['errorMessage'])}`);
+        memberEpoch = response['memberEpoch'] as number;
       };
-      await beat(0, joining);
-      await pause(SETTLE_MS);
-      await beat();
-      if (state === 'left') await beat(-1);
-      else beats.push(setInterval(() => void beat(), SETTLE_MS));
+      await heartbeat(0, joinFields);
+      await pause(PROPAGATION_MS);
+      await heartbeat();
+      if (state === 'left') await heartbeat(-1);
+      else heartbeatTimers.push(setInterval(() => void heartbeat(), PROPAGATION_MS));
     }
   return () => {
-    for (const timer of beats) clearInterval(timer);
-    wire.close();
+    for (const timer of heartbeatTimers) clearInterval(timer);
+    connection.close();
   };
 }
 
@@ -168,7 +168,7 @@ const comparable = (text: string): string =>
     .toSorted()
     .join('\n');
 
-async function outputOf(tools: JavaTools, tool: Tool, args: readonly string[]): Promise<string> {
+async function runTool(tools: JavaTools, tool: Tool, args: readonly string[]): Promise<string> {
   try {
     return comparable(await tools.run(tool, args));
   } catch (error) {
@@ -177,21 +177,21 @@ async function outputOf(tools: JavaTools, tool: Tool, args: readonly string[]): 
 }
 
 writeFileSync(OFFSETS_FILE, `${TOPIC},0,1\n${TOPIC},1,2\n`);
-const ends = await Promise.all([makeGroups(kafka), makeGroups(moldau)]);
+const cleanups = await Promise.all([createGroups(kafka), createGroups(moldau)]);
 const [theirs, ours] = [await JavaTools.install(kafka), await JavaTools.install(moldau)];
 let compared = 0;
 let differing = 0;
 for (const tool of ['groups', 'shares', 'streams'] as const)
-  for (const args of commandsOf(tool)) {
-    const [expected, told] = await Promise.all([outputOf(theirs, tool, args), outputOf(ours, tool, args)]);
+  for (const args of createCommands(tool)) {
+    const [expected, actual] = await Promise.all([runTool(theirs, tool, args), runTool(ours, tool, args)]);
     compared += 1;
-    if (expected === told) continue;
+    if (expected === actual) continue;
     differing += 1;
     process.stdout.write(
-      `DIFFERS ${tool} ${args.join(' ')}\n--- Kafka\n${expected}\n--- Moldau\n${told}\n\n`,
+      `DIFFERS ${tool} ${args.join(' ')}\n--- Kafka\n${expected}\n--- Moldau\n${actual}\n\n`,
     );
   }
-for (const end of ends) end();
+for (const cleanup of cleanups) cleanup();
 await Promise.all([theirs.close(), ours.close()]);
 process.stdout.write(`${compared} commands compared, ${differing} differ\n`);
 process.exitCode = differing === 0 ? 0 : 1;

@@ -8,29 +8,29 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { differingFields, type Difference } from './compare.ts';
 
 /** Response fields, keyed by request, then by round (or principal), then by field path. */
-export type Answers = Map<string, Map<string, ReadonlyMap<string, string>>>;
+export type RecordedResponses = Map<string, Map<string, ReadonlyMap<string, string>>>;
 
-const BETWEEN_ROUNDS = '; ';
-const IS = ' = ';
+const ROUND_SEPARATOR = '; ';
+const VALUE_SEPARATOR = ' = ';
 
-export function readAnswers(file: URL): Answers {
-  const answers: Answers = new Map();
+export function readResponses(file: URL): RecordedResponses {
+  const responses: RecordedResponses = new Map();
   for (const request of readFileSync(file, 'utf8').split(/^== /m).slice(1)) {
     const [name = '', ...distinct] = request.replace(/\n$/, '').split(/\n-- /);
     const byRound = new Map<string, ReadonlyMap<string, string>>();
-    for (const answer of distinct) {
-      const [rounds = '', ...lines] = answer.split('\n');
+    for (const response of distinct) {
+      const [rounds = '', ...lines] = response.split('\n');
       const fields = new Map(
         lines.map((line) => {
-          const end = line.indexOf(IS);
-          return [line.slice(0, end), line.slice(end + IS.length)] as const;
+          const end = line.indexOf(VALUE_SEPARATOR);
+          return [line.slice(0, end), line.slice(end + VALUE_SEPARATOR.length)] as const;
         }),
       );
-      for (const round of rounds.split(BETWEEN_ROUNDS)) byRound.set(round, fields);
+      for (const round of rounds.split(ROUND_SEPARATOR)) byRound.set(round, fields);
     }
-    answers.set(name, byRound);
+    responses.set(name, byRound);
   }
-  return answers;
+  return responses;
 }
 
 /**
@@ -38,29 +38,29 @@ export function readAnswers(file: URL): Answers {
  * @throws if no response from Kafka is recorded for a request
  */
 export function* differences(
-  kafkas: Answers,
-  ours: Answers,
+  recorded: RecordedResponses,
+  ours: RecordedResponses,
 ): Generator<Difference & { readonly request: string; readonly round: string }> {
   for (const [request, byRound] of ours)
-    for (const [round, answer] of byRound) {
-      const theirs = kafkas.get(request)?.get(round);
+    for (const [round, response] of byRound) {
+      const theirs = recorded.get(request)?.get(round);
       assert.ok(theirs !== undefined, `a Kafka response is recorded for "${request}" in "${round}"`);
-      for (const difference of differingFields(theirs, answer)) yield { ...difference, request, round };
+      for (const difference of differingFields(theirs, response)) yield { ...difference, request, round };
     }
 }
 
-export function writeAnswers(file: URL, answers: Answers): void {
+export function writeResponses(file: URL, responses: RecordedResponses): void {
   const lines: string[] = [];
-  for (const [request, byRound] of answers) {
+  for (const [request, byRound] of responses) {
     lines.push(`== ${request}`);
     const distinct = new Map<string, string[]>();
     for (const [round, fields] of byRound) {
-      const text = [...fields].map(([path, value]) => `${path}${IS}${value}`).join('\n');
+      const text = [...fields].map(([path, value]) => `${path}${VALUE_SEPARATOR}${value}`).join('\n');
       const rounds = distinct.get(text);
       if (rounds === undefined) distinct.set(text, [round]);
       else rounds.push(round);
     }
-    for (const [text, rounds] of distinct) lines.push(`-- ${rounds.join(BETWEEN_ROUNDS)}`, text);
+    for (const [text, rounds] of distinct) lines.push(`-- ${rounds.join(ROUND_SEPARATOR)}`, text);
   }
   writeFileSync(file, `${lines.join('\n')}\n`);
 }

@@ -5,10 +5,10 @@
 import { parseArgs } from 'node:util';
 import type { StructValue } from '../../packages/protocol/gen/interpreter.ts';
 import { WireClient } from '../crash/wire-client.ts';
-import { askByName } from './ask-by-name.ts';
+import { requestByName } from './ask-by-name.ts';
 import { differences, type Difference } from './compare.ts';
 import { INTENDED, type IntendedDifference } from './intended-differences.ts';
-import { newMemory, type Memory, type Step } from './step.ts';
+import { newRunState, type RunState, type Step } from './step.ts';
 import { STEPS } from './steps.ts';
 
 const { values } = parseArgs({
@@ -25,7 +25,7 @@ const run = String(Date.now() % 10_000_000);
 /** A server, with the state saved from its earlier responses. */
 class Server {
   readonly #port: number;
-  readonly memory: Memory = newMemory(run);
+  readonly state: RunState = newRunState(run);
   /** Keyed by the step's `client`. */
   readonly #clients = new Map<string, WireClient>();
 
@@ -34,18 +34,18 @@ class Server {
   }
 
   /** Returns the response, or an object with the error message if there is none. */
-  async answer(step: Step): Promise<StructValue> {
-    const { by = '' } = step;
+  async send(step: Step): Promise<StructValue> {
+    const { client: by = '' } = step;
     try {
       const client = this.#clients.get(by) ?? (await WireClient.open(this.#port));
       this.#clients.set(by, client);
-      const response = await inTime(askByName(client, step.api, step.fields(this.memory), step.version));
-step.keep?.(response, this.memory);
+      const response = await withTimeout(requestByName(client, step.api, step.fields(this.state), step.version));
+step.save?.(response, this.state);
 return response;
     } catch (error) {
       this.#clients.get(by)?.close();
       this.#clients.delete(by);
-      return { noAnswer: (error as Error).message };
+      return { noResponse: (error as Error).message };
     }
   }
 
@@ -55,13 +55,13 @@ return response;
 }
 
 /** Timeout per step. A group's first join waits three seconds in Kafka. */
-const ANSWER_LIMIT_MS = 6000;
+const RESPONSE_TIMEOUT_MS = 6000;
 
-async function inTime<Result>(work: Promise<Result>): Promise<Result> {
-  const { promise: late, reject } = Promise.withResolvers<never>();
-  const timer = setTimeout(() => reject(new Error('timed out waiting for a response')), ANSWER_LIMIT_MS);
+async function withTimeout<Result>(work: Promise<Result>): Promise<Result> {
+  const { promise: timeout, reject } = Promise.withResolvers<never>();
+  const timer = setTimeout(() => reject(new Error('timed out waiting for a response')), RESPONSE_TIMEOUT_MS);
   try {
-    return await Promise.race([work, late]);
+    return await Promise.race([work, timeout]);
   } finally {
     clearTimeout(timer);
   }
@@ -71,8 +71,8 @@ async function inTime<Result>(work: Promise<Result>): Promise<Result> {
 function covers(path: string, { path: field, where }: Difference): boolean {
   if (path.startsWith('.')) return field.endsWith(path);
   // Configs are identified by the key in brackets.
-  const isOfSetting = where.includes(`[${path}]`) || where.replaceAll('].', '.').endsWith(`[${path}`);
-  return field.startsWith(path) || isOfSetting;
+  const isConfig = where.includes(`[${path}]`) || where.replaceAll('].', '.').endsWith(`[${path}`);
+  return field.startsWith(path) || isConfig;
 }
 
 const kafka = new Server(values.kafka);
@@ -80,10 +80,10 @@ const moldau = new Server(values.moldau);
 const used = new Set<IntendedDifference>();
 let differing = 0;
 for (const step of STEPS) {
-  const [theirs, ours] = await Promise.all([kafka.answer(step), moldau.answer(step)]);
-  if (step.settleMs !== undefined) await new Promise((resolve) => setTimeout(resolve, step.settleMs));
+  const [theirs, ours] = await Promise.all([kafka.send(step), moldau.send(step)]);
+  if (step.waitMs !== undefined) await new Promise((resolve) => setTimeout(resolve, step.waitMs));
   if (values.only !== undefined && !step.name.includes(values.only)) continue;
-  const compared = step.compared ?? ((answer: StructValue): unknown => answer);
+  const compared = step.compared ?? ((response: StructValue): unknown => response);
   const found = differences(compared(theirs), compared(ours)).filter((difference) => {
     const intended = INTENDED.find(
       ({ step: name, path }) => step.name.startsWith(name) && covers(path, difference),

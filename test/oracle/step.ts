@@ -2,7 +2,7 @@
 import type { StructValue } from '../../packages/protocol/gen/interpreter.ts';
 
 /** Server-specific values from earlier responses, such as IDs, that later requests need. */
-export interface Memory {
+export interface RunState {
   /** A suffix for topic and group names, unique to the run. */
   readonly run: string;
   topicId: Uint8Array;
@@ -33,18 +33,18 @@ export interface Step {
   readonly api: string;
   /** Default: the highest. */
   readonly version?: number;
-  readonly fields: (memory: Memory) => Record<string, unknown>;
+  readonly fields: (state: RunState) => Record<string, unknown>;
   /** Saves values from the response for later steps. */
-  readonly keep?: (answer: StructValue, memory: Memory) => void;
+  readonly save?: (response: StructValue, state: RunState) => void;
   /** Selects the part of the response to compare. Default: all of it. */
-  readonly compared?: (answer: StructValue) => unknown;
+  readonly compared?: (response: StructValue) => unknown;
   /** Name of the client that sends the request. Each client has a separate connection. */
-  readonly by?: string;
+  readonly client?: string;
   /** Time to wait after this step, so that a metadata change reaches Kafka's broker. */
-  readonly settleMs?: number;
+  readonly waitMs?: number;
 }
 
-export function newMemory(run: string): Memory {
+export function newRunState(run: string): RunState {
   return {
     run,
     topicId: new Uint8Array(16),

@@ -3,13 +3,13 @@
 import type { Step } from './step.ts';
 import { access } from './steps/access.ts';
 import { batches } from './steps/batches.ts';
-import { brokerSettings } from './steps/broker-settings.ts';
+import { brokerConfigs } from './steps/broker-settings.ts';
 import { clientMetrics } from './steps/client-metrics.ts';
 import { configs } from './steps/configs.ts';
 import { consumerGroups } from './steps/consumer-groups.ts';
-import { ending } from './steps/ending.ts';
+import { finalSteps } from './steps/ending.ts';
 import { features } from './steps/features.ts';
-import { groupSettings } from './steps/group-settings.ts';
+import { groupConfigs } from './steps/group-settings.ts';
 import { groups } from './steps/groups.ts';
 import { kafka44 } from './steps/kafka-4-4.ts';
 import { producing } from './steps/producing.ts';
@@ -26,8 +26,8 @@ import { transactionsInPartitions } from './steps/transactions-in-partitions.ts'
 export const STEPS: readonly Step[] = [
   ...topics,
   ...configs,
-  ...brokerSettings,
-  ...groupSettings,
+  ...brokerConfigs,
+  ...groupConfigs,
   ...clientMetrics,
   ...features,
   ...quorum,
@@ -44,5 +44,5 @@ export const STEPS: readonly Step[] = [
   ...reassignments,
   ...quotas,
   ...access,
-  ...ending,
+  ...finalSteps,
 ];

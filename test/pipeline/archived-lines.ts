@@ -2,12 +2,12 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { pythonWith } from '../interop/python-environment.ts';
+import { installPythonEnvironment } from '../interop/python-environment.ts';
 import { runCommand } from '../interop/run-command.ts';
 
-const here = join(import.meta.dirname, 'python');
+const pythonDirectory = join(import.meta.dirname, 'python');
 
-export async function linesOf(
+export async function readArchivedLines(
   files: ReadonlyMap<string, Uint8Array>,
 ): Promise<ReadonlyMap<string, readonly string[]>> {
   const [first = ''] = files.keys();
@@ -15,21 +15,21 @@ export async function linesOf(
     return new Map(
       [...files].map(([name, bytes]) => [name, Buffer.from(bytes).toString().trimEnd().split('\n')]),
     );
-  const python = await pythonWith('pipeline-readers', join(here, 'requirements.txt'));
-  const folder = mkdtempSync(join(tmpdir(), 'moldau-archived-'));
+  const python = await installPythonEnvironment('pipeline-readers', join(pythonDirectory, 'requirements.txt'));
+  const directory = mkdtempSync(join(tmpdir(), 'moldau-archived-'));
   try {
-    for (const [name, bytes] of files) writeFileSync(join(folder, name), bytes);
+    for (const [name, bytes] of files) writeFileSync(join(directory, name), bytes);
     const lines = new Map<string, string[]>();
-    for (const line of (await runCommand(python, [join(here, 'read_files.py'), folder]))
+    for (const line of (await runCommand(python, [join(pythonDirectory, 'read_files.py'), directory]))
       .trimEnd()
       .split('\n')) {
       const [name = '', record = ''] = line.split('\t');
-      const there = lines.get(name);
-      if (there === undefined) lines.set(name, [record]);
-      else there.push(record);
+      const existing = lines.get(name);
+      if (existing === undefined) lines.set(name, [record]);
+      else existing.push(record);
     }
     return lines;
   } finally {
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   }
 }

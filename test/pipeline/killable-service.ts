@@ -12,10 +12,10 @@ import { freePorts, isFree } from '../crash/free-ports.ts';
 
 const run = promisify(execFile);
 /** Includes installation time. */
-const LIMIT_MS = 480_000;
-const TRIES = 4;
+const SCRIPT_TIMEOUT_MS = 480_000;
+const MAX_ATTEMPTS = 4;
 /** The scripts' default install directory. An existing installation there is reused. */
-const INSTALLED = '/tmp/services';
+const INSTALL_DIRECTORY = '/tmp/services';
 
 const PORTS = {
   opensearch: ['OPENSEARCH_PORT', 'OPENSEARCH_TRANSPORT_PORT'],
@@ -29,34 +29,34 @@ export class KillableService {
   readonly port: number;
   readonly #name: ServiceName;
   readonly #script: string;
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #environment: NodeJS.ProcessEnv;
 
-  private constructor(name: ServiceName, folder: string, port: number) {
+  private constructor(name: ServiceName, directory: string, port: number) {
     this.#name = name;
     this.#script = join(serviceScripts(), `${name}.sh`);
-    this.#folder = folder;
+    this.#directory = directory;
     this.port = port;
     const ports = PORTS[name].map((variable, at) => [variable, String(port + at)]);
-    this.#environment = { ...process.env, SERVICES_DIR: folder, ...Object.fromEntries(ports) };
-    process.once('exit', () => this.#endNow());
+    this.#environment = { ...process.env, SERVICES_DIR: directory, ...Object.fromEntries(ports) };
+    process.once('exit', () => this.#stopNow());
   }
 
   /** @throws MissingToolError if the service scripts are not available */
   static async start(name: ServiceName): Promise<KillableService> {
-    const folder = mkdtempSync(join(tmpdir(), `moldau-${name}-`));
+    const directory = mkdtempSync(join(tmpdir(), `moldau-${name}-`));
     // PostgreSQL runs as a different user.
-    await chmod(folder, 0o755);
-    mkdirSync(join(folder, name));
-    for (const part of ['lib', 'venv'].filter((each) => existsSync(join(INSTALLED, name, each))))
-      symlinkSync(join(INSTALLED, name, part), join(folder, name, part));
+    await chmod(directory, 0o755);
+    mkdirSync(join(directory, name));
+    for (const part of ['lib', 'venv'].filter((each) => existsSync(join(INSTALL_DIRECTORY, name, each))))
+      symlinkSync(join(INSTALL_DIRECTORY, name, part), join(directory, name, part));
     // The pom records which jars are in `lib`. Copy it instead of linking, because the script may overwrite
     // it.
-    const jars = join(INSTALLED, name, 'pom.xml');
-    if (existsSync(jars)) cpSync(jars, join(folder, name, 'pom.xml'));
+    const pom = join(INSTALL_DIRECTORY, name, 'pom.xml');
+    if (existsSync(pom)) cpSync(pom, join(directory, name, 'pom.xml'));
     const service = new KillableService(
       name,
-      folder,
+      directory,
       name === 's3' ? await freeStorePort() : await freePorts(2),
     );
     await service.start();
@@ -65,18 +65,18 @@ export class KillableService {
 
   async start(): Promise<void> {
     // On a busy machine the script can time out before the service is up. Calling it again resumes the wait.
-    for (let tries = 1; ; tries++)
+    for (let attempt = 1; ; attempt++)
       try {
-        return await this.#call('start');
+        return await this.#runScript('start');
       } catch (error) {
-        if (tries === TRIES) throw error;
+        if (attempt === MAX_ATTEMPTS) throw error;
       }
   }
 
   /** Kills the service with SIGKILL, as in a machine failure. */
   async kill(): Promise<void> {
-    if (this.#name === 'postgres') return await this.#call('kill-primary');
-    const [pid] = readFileSync(join(this.#folder, this.#name, 'pid'), 'utf8').split(' ');
+    if (this.#name === 'postgres') return await this.#runScript('kill-primary');
+    const [pid] = readFileSync(join(this.#directory, this.#name, 'pid'), 'utf8').split(' ');
     process.kill(Number(pid), 'SIGKILL');
     // A large process holds its ports for a moment after the signal.
     const ports = PORTS[this.#name].map((_, at) => this.port + at);
@@ -84,19 +84,19 @@ export class KillableService {
   }
 
   /** Stops the service and deletes its data. */
-  async end(): Promise<void> {
-    await this.#call('clean');
-    rmSync(this.#folder, { recursive: true, force: true });
+  async stop(): Promise<void> {
+    await this.#runScript('clean');
+    rmSync(this.#directory, { recursive: true, force: true });
   }
 
-  async #call(command: string): Promise<void> {
-    await run('bash', [this.#script, command], { env: this.#environment, timeout: LIMIT_MS });
+  async #runScript(command: string): Promise<void> {
+    await run('bash', [this.#script, command], { env: this.#environment, timeout: SCRIPT_TIMEOUT_MS });
   }
 
   /** Synchronous cleanup on process exit, so that an aborted run leaves no service running. */
-  #endNow(): void {
-    if (!existsSync(this.#folder)) return;
+  #stopNow(): void {
+    if (!existsSync(this.#directory)) return;
     execFileSync('bash', [this.#script, 'clean'], { env: this.#environment, stdio: 'ignore' });
-    rmSync(this.#folder, { recursive: true, force: true });
+    rmSync(this.#directory, { recursive: true, force: true });
   }
 }

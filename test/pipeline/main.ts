@@ -1,8 +1,8 @@
 // `npm run test:pipeline`: streams clicks into a search engine, HDFS, a bucket and a database, and kills each
 // component once. See README.md.
 import { parseArgs } from 'node:util';
-import { startTestedBroker } from '../crash/tested-broker.ts';
-import { isToleratedGap } from '../interop/missing-tool.ts';
+import { startBrokerUnderTest } from '../crash/tested-broker.ts';
+import { isSkippable } from '../interop/missing-tool.ts';
 import { KillableService } from './killable-service.ts';
 import { runPipeline } from './run-pipeline.ts';
 import { TARGETS } from './targets.ts';
@@ -14,7 +14,7 @@ const { values } = parseArgs({
     targets: { type: 'string', default: Object.keys(TARGETS).join(',') },
   },
 });
-const say = (line: string): void => void process.stdout.write(`${line}\n`);
+const print = (line: string): void => void process.stdout.write(`${line}\n`);
 const count = { passed: 0, failed: 0, skipped: 0 };
 /**
  * A short session timeout, so that a killed worker's partitions are reassigned quickly. Kafka's default
@@ -31,31 +31,31 @@ async function run(): Promise<void> {
       if (target === undefined)
         throw new Error(`unknown target ${name}: expected one of ${Object.keys(TARGETS).join(', ')}`);
       const service = await KillableService.start(target.service);
-      stack.defer(() => service.end());
+      stack.defer(() => service.stop());
       services.set(name, service);
     }),
   );
-  const settings = ['min.session', 'session'].map(
+  const config = ['min.session', 'session'].map(
     (which) => `group.consumer.${which}.timeout.ms=${SESSION_MS}`,
   );
-  const broker = await startTestedBroker({ brokers: 1, settings });
-  stack.defer(() => broker.end());
+  const broker = await startBrokerUnderTest({ brokers: 1, configs: config });
+  stack.defer(() => broker.stop());
   const violations = await runPipeline({
     broker,
     services,
     clicks: Number(values.clicks),
-    foreign: values.foreign,
-    say,
+    binaryFormats: values.foreign,
+    print,
   });
-  for (const violation of violations) say(`VIOLATION ${violation}`);
+  for (const violation of violations) print(`VIOLATION ${violation}`);
   count[violations.length === 0 ? 'passed' : 'failed'] += 1;
 }
 
 try {
   await run();
 } catch (error) {
-  count[isToleratedGap(error) ? 'skipped' : 'failed'] += 1;
-  say(`pipeline: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`);
+  count[isSkippable(error) ? 'skipped' : 'failed'] += 1;
+  print(`pipeline: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`);
 }
-say(`${count.passed} passed, ${count.failed} failed, ${count.skipped} skipped`);
+print(`${count.passed} passed, ${count.failed} failed, ${count.skipped} skipped`);
 process.exitCode = count.failed === 0 ? 0 : 1;

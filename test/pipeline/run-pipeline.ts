@@ -11,34 +11,34 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect, json, string, topic, type Kafka } from '@moldau/client';
-import type { TestedBroker } from '../crash/tested-broker.ts';
+import type { BrokerUnderTest } from '../crash/tested-broker.ts';
 import { root } from '../interop/cache-folder.ts';
-import { linesOf } from './archived-lines.ts';
+import { readArchivedLines } from './archived-lines.ts';
 import type { KillableService } from './killable-service.ts';
 import { TARGETS } from './targets.ts';
 
 const PARTITIONS = 3;
-const BATCH = 2000;
+const BATCH_SIZE = 2000;
 /** Timeout for the remaining clicks to arrive after everything has recovered. */
-const ARRIVAL_MS = 240_000;
+const DELIVERY_TIMEOUT_MS = 240_000;
 const clicks = topic('clicks', { key: string(), value: json<{ n: number; page: string }>() });
 
 export interface PipelineOptions {
-  readonly broker: TestedBroker;
+  readonly broker: BrokerUnderTest;
   /** Keyed by the names in `TARGETS`. */
   readonly services: ReadonlyMap<string, KillableService>;
   readonly clicks: number;
   /** Write the archives as Avro and Parquet instead of JSON. */
-  readonly foreign: boolean;
-  readonly say: (line: string) => void;
+  readonly binaryFormats: boolean;
+  readonly print: (line: string) => void;
 }
 
 /** Runs the pipeline and returns the violations. */
 export async function runPipeline(options: PipelineOptions): Promise<readonly string[]> {
-  const { broker, services, say } = options;
-  const folder = mkdtempSync(join(tmpdir(), 'moldau-pipeline-'));
-  const file = join(folder, 'shop.json');
-  writeFileSync(file, JSON.stringify({ connectors: connectors(options, folder) }));
+  const { broker, services, print } = options;
+  const directory = mkdtempSync(join(tmpdir(), 'moldau-pipeline-'));
+  const file = join(directory, 'shop.json');
+  writeFileSync(file, JSON.stringify({ connectors: connectors(options, directory) }));
   await using kafka = connect({ brokers: [broker.bootstrap], requestTimeout: 120_000 });
   await kafka.admin.topics.create({ topic: 'clicks', partitions: PARTITIONS });
   let worker = startWorker(file, broker.bootstrap);
@@ -49,13 +49,13 @@ export async function runPipeline(options: PipelineOptions): Promise<readonly st
     worker = startWorker(file, broker.bootstrap);
     return Promise.resolve();
   };
-  const comingBack: Promise<void>[] = [];
+  const restarts: Promise<void>[] = [];
   const kills: readonly (readonly [string, () => Promise<void>])[] = [
     ['the worker', killWorker],
     ...[...services].map(([name, service]) => {
       const kill = async (): Promise<void> => {
         await service.kill();
-        comingBack.push(service.start());
+        restarts.push(service.start());
       };
       return [name, kill] as const;
     }),
@@ -70,38 +70,38 @@ export async function runPipeline(options: PipelineOptions): Promise<readonly st
   ];
   try {
     const part = Math.ceil(options.clicks / kills.length);
-    const begin = performance.now();
-    const passed = (): string => `${((performance.now() - begin) / 1000).toFixed(1)} s`;
-    let brought = 0;
+    const startedAt = performance.now();
+    const elapsed = (): string => `${((performance.now() - startedAt) / 1000).toFixed(1)} s`;
+    let delivered = 0;
     for (const [at, [name, kill]] of kills.entries()) {
       const sent = send(kafka, at * part, Math.min(options.clicks, (at + 1) * part));
       // Kill while some of these clicks have been delivered and others have not.
-      brought = await moreThan(kafka, [...services.keys()], brought);
-      say(`${passed()}: killing ${name}`);
+      delivered = await waitForProgress(kafka, [...services.keys()], delivered);
+      print(`${elapsed()}: killing ${name}`);
       await Promise.all([kill(), sent]);
     }
-    await Promise.all(comingBack);
-    say(`${passed()}: all components have recovered`);
-    await arrival(kafka, [...services.keys()]);
-    say(`${passed()}: ${options.clicks} clicks have arrived`);
+    await Promise.all(restarts);
+    print(`${elapsed()}: all components have recovered`);
+    await waitForDelivery(kafka, [...services.keys()]);
+    print(`${elapsed()}: ${options.clicks} clicks have arrived`);
     worker.kill('SIGTERM');
     await once(worker, 'exit');
-    return await judge(kafka, services, options.clicks);
+    return await findViolations(kafka, services, options.clicks);
   } finally {
     worker.kill('SIGKILL');
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   }
 }
 
-function connectors({ services, foreign }: PipelineOptions, folder: string): object {
+function connectors({ services, binaryFormats }: PipelineOptions, directory: string): object {
   const common = { topics: 'clicks', 'offset.flush.interval.ms': 500, 'errors.retry.delay.max.ms': 2000 };
   const all = [...services].map(([name, { port }]) => {
     const target = TARGETS[name]!;
     const format =
-      foreign && target.foreign !== undefined
-        ? { 'format.class': target.foreign, columns: ['n:long', 'page'] }
+      binaryFormats && target.binaryFormat !== undefined
+        ? { 'format.class': target.binaryFormat, columns: ['n:long', 'page'] }
         : {};
-    return [name, { ...common, ...target.settings(port, folder), ...format }];
+    return [name, { ...common, ...target.config(port, directory), ...format }];
   });
   return Object.fromEntries(all) as object;
 }
@@ -114,86 +114,86 @@ function startWorker(file: string, bootstrap: string): ChildProcess {
 
 async function send(kafka: Kafka, from: number, to: number): Promise<void> {
   await using producer = kafka.producer({ deliveryTimeout: 240_000 });
-  for (let at = from; at < to; at += BATCH) {
-    const records = Array.from({ length: Math.min(BATCH, to - at) }, (_, more) => ({
-      key: `visitor-${(at + more) % 997}`,
-      value: { n: at + more, page: `/books/${(at + more) % 50}` },
+  for (let at = from; at < to; at += BATCH_SIZE) {
+    const records = Array.from({ length: Math.min(BATCH_SIZE, to - at) }, (_, index) => ({
+      key: `visitor-${(at + index) % 997}`,
+      value: { n: at + index, page: `/books/${(at + index) % 50}` },
     }));
     await producer.sendMany(clicks, records);
   }
 }
 
-const PLACES = Array.from({ length: PARTITIONS }, (_, partition) => ({ topic: 'clicks', partition }));
+const TOPIC_PARTITIONS = Array.from({ length: PARTITIONS }, (_, partition) => ({ topic: 'clicks', partition }));
 
 /** Waits until the connectors' total committed offset exceeds `before`, and returns the new total. */
-async function moreThan(kafka: Kafka, names: readonly string[], before: number): Promise<number> {
-  return await patiently('waiting for progress', async () => {
-    const committed = await Promise.all(names.map((name) => progressOf(kafka, name)));
+async function waitForProgress(kafka: Kafka, names: readonly string[], before: number): Promise<number> {
+  return await poll('waiting for progress', async () => {
+    const committed = await Promise.all(names.map((name) => getProgress(kafka, name)));
     const sum = committed.reduce((total, { done }) => total + done, 0);
-    return { value: sum > before ? sum : undefined, left: `still ${before}` };
+    return { value: sum > before ? sum : undefined, remaining: `still ${before}` };
   });
 }
 
 /** Resolves when all connectors have committed every record. */
-async function arrival(kafka: Kafka, names: readonly string[]): Promise<void> {
-  await patiently('waiting for all clicks', async () => {
-    const committed = await Promise.all(names.map((name) => progressOf(kafka, name)));
-    const left = names.flatMap((name, at) => {
+async function waitForDelivery(kafka: Kafka, names: readonly string[]): Promise<void> {
+  await poll('waiting for all clicks', async () => {
+    const committed = await Promise.all(names.map((name) => getProgress(kafka, name)));
+    const remaining = names.flatMap((name, at) => {
       const { all, done } = committed[at]!;
       return done === all ? [] : `${all - done} of ${name}`;
     });
-    return { value: left.length === 0 ? true : undefined, left: left.join(', ') };
+    return { value: remaining.length === 0 ? true : undefined, remaining: remaining.join(', ') };
   });
 }
 
-async function progressOf(
+async function getProgress(
   kafka: Kafka,
   name: string,
 ): Promise<{ readonly done: number; readonly all: number }> {
-  await using consumer = kafka.consumer({ group: `connect-${name}`, assign: PLACES });
+  await using consumer = kafka.consumer({ group: `connect-${name}`, assign: TOPIC_PARTITIONS });
   const [committed, ends] = await Promise.all([consumer.committed(), consumer.endOffsets()]);
   const sum = (offsets: readonly { readonly offset: number }[]): number =>
     offsets.reduce((total, { offset }) => total + offset, 0);
   return { done: sum(committed), all: sum(ends) };
 }
 
-async function patiently<T>(
-  what: string,
-  look: () => Promise<{ readonly value: T | undefined; readonly left: string }>,
+async function poll<T>(
+  description: string,
+  check: () => Promise<{ readonly value: T | undefined; readonly remaining: string }>,
 ): Promise<T> {
-  for (const limit = performance.now() + ARRIVAL_MS; ;) {
-    const { value, left } = await look();
+  for (const deadline = performance.now() + DELIVERY_TIMEOUT_MS; ;) {
+    const { value, remaining } = await check();
     if (value !== undefined) return value;
-    if (performance.now() > limit) throw new Error(`${what}: timed out after ${ARRIVAL_MS} ms; ${left}`);
+    if (performance.now() > deadline) throw new Error(`${description}: timed out after ${DELIVERY_TIMEOUT_MS} ms; ${remaining}`);
     await delay(200);
   }
 }
 
-async function judge(kafka: Kafka, services: PipelineOptions['services'], wanted: number): Promise<string[]> {
-  const stored = await readAgain(kafka);
+async function findViolations(kafka: Kafka, services: PipelineOptions['services'], expected: number): Promise<string[]> {
+  const stored = await readTopic(kafka);
   const numbers = stored.flat().map((line) => (JSON.parse(line) as { n: number }).n);
-  const problems = wrongNumbers('the topic', numbers, wanted);
+  const problems = checkNumbers('the topic', numbers, expected);
   for (const [name, { port }] of services) {
     const found = await TARGETS[name]!.read(port);
     problems.push(
       ...('numbers' in found
-        ? wrongNumbers(name, found.numbers, wanted)
-        : wrongFiles(name, await linesOf(found.files), stored)),
+        ? checkNumbers(name, found.numbers, expected)
+        : checkFiles(name, await readArchivedLines(found.files), stored)),
     );
   }
   return problems;
 }
 
-function wrongNumbers(where: string, found: readonly number[], wanted: number): string[] {
+function checkNumbers(destination: string, found: readonly number[], expected: number): string[] {
   const sorted = Float64Array.from(found).sort();
-  const at = sorted.findIndex((number, place) => number !== place);
-  if (at < 0 && sorted.length === wanted) return [];
-  return [`${where} has ${sorted.length} clicks, expected ${wanted}; position ${at} holds ${sorted[at]}`];
+  const at = sorted.findIndex((number, position) => number !== position);
+  if (at < 0 && sorted.length === expected) return [];
+  return [`${destination} has ${sorted.length} clicks, expected ${expected}; position ${at} holds ${sorted[at]}`];
 }
 
 /** Checks that each partition's files, concatenated, equal the topic's records. */
-function wrongFiles(
-  where: string,
+function checkFiles(
+  destination: string,
   files: ReadonlyMap<string, readonly string[]>,
   stored: readonly (readonly string[])[],
 ): string[] {
@@ -202,15 +202,15 @@ function wrongFiles(
     const lines = names.flatMap((name) => files.get(name)!);
     const at = records.findIndex((record, offset) => record !== lines[offset]);
     if (at < 0 && lines.length === records.length) return [];
-    return `${where} has ${lines.length} lines of partition ${partition}, not ${records.length}; the first difference is at ${at}`;
+    return `${destination} has ${lines.length} lines of partition ${partition}, not ${records.length}; the first difference is at ${at}`;
   });
 }
 
 /** Reads the whole topic with a new group. Returns the records by partition. */
-async function readAgain(kafka: Kafka): Promise<readonly (readonly string[])[]> {
+async function readTopic(kafka: Kafka): Promise<readonly (readonly string[])[]> {
   await using consumer = kafka.consumer({ group: 'again', topics: ['clicks'], from: 'earliest' });
-  const ends = await consumer.endOffsets(PLACES);
-  const records = PLACES.map((): string[] => []);
+  const ends = await consumer.endOffsets(TOPIC_PARTITIONS);
+  const records = TOPIC_PARTITIONS.map((): string[] => []);
   let missing = ends.reduce((sum, { offset }) => sum + offset, 0);
   for await (const { partition, offset, value } of consumer) {
     const read = records[partition]!;

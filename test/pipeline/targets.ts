@@ -9,24 +9,24 @@ import type { ServiceName } from './killable-service.ts';
 export type Files = ReadonlyMap<string, Uint8Array>;
 
 /** What a destination stored: the click numbers, including duplicates, or files. */
-export type Found = { readonly numbers: readonly number[] } | { readonly files: Files };
+export type StoredData = { readonly numbers: readonly number[] } | { readonly files: Files };
 
 export interface Target {
   readonly service: ServiceName;
-  readonly settings: (port: number, folder: string) => Readonly<Record<string, unknown>>;
-  readonly read: (port: number) => Promise<Found>;
+  readonly config: (port: number, directory: string) => Readonly<Record<string, unknown>>;
+  readonly read: (port: number) => Promise<StoredData>;
   /** For file destinations: the format used with `--foreign`. */
-  readonly foreign?: 'avro' | 'parquet';
+  readonly binaryFormat?: 'avro' | 'parquet';
 }
 
-const PAGE = 10_000;
-const FILES = { 'flush.size': 5000, 'rotate.interval.ms': 3000 };
-const BUCKET = { 'aws.access.key.id': 'access', 'aws.secret.access.key': 'secretsecret' };
+const PAGE_SIZE = 10_000;
+const ROTATION_CONFIG = { 'flush.size': 5000, 'rotate.interval.ms': 3000 };
+const BUCKET_CREDENTIALS = { 'aws.access.key.id': 'access', 'aws.secret.access.key': 'secretsecret' };
 
 export const TARGETS: Readonly<Record<string, Target>> = {
   index: {
     service: 'opensearch',
-    settings: (port) => ({
+    config: (port) => ({
       'connector.class': 'search',
       'connection.url': `http://127.0.0.1:${port}`,
       'key.ignore': true,
@@ -35,22 +35,22 @@ export const TARGETS: Readonly<Record<string, Target>> = {
   },
   archive: {
     service: 'hdfs',
-    foreign: 'avro',
-    settings: (port, folder) => ({
+    binaryFormat: 'avro',
+    config: (port, directory) => ({
       'connector.class': 'hdfs',
       'hdfs.url': `http://127.0.0.1:${port}`,
       'hadoop.user': 'root',
-      'staging.dir': `${folder}/hdfs`,
-      ...FILES,
+      'staging.dir': `${directory}/hdfs`,
+      ...ROTATION_CONFIG,
     }),
     async read(port) {
-      const place = `http://127.0.0.1:${port}/webhdfs/v1/topics/clicks`;
-      const listed = (await (await fetch(`${place}?op=LISTSTATUS&user.name=root`)).json()) as {
+      const url = `http://127.0.0.1:${port}/webhdfs/v1/topics/clicks`;
+      const listed = (await (await fetch(`${url}?op=LISTSTATUS&user.name=root`)).json()) as {
         FileStatuses: { FileStatus: { pathSuffix: string }[] };
       };
       const files = new Map<string, Uint8Array>();
       for (const { pathSuffix: name } of listed.FileStatuses.FileStatus) {
-        const file = await fetch(`${place}/${encodeURIComponent(name)}?op=OPEN&user.name=root`);
+        const file = await fetch(`${url}/${encodeURIComponent(name)}?op=OPEN&user.name=root`);
         files.set(name, new Uint8Array(await file.arrayBuffer()));
       }
       return { files };
@@ -58,14 +58,14 @@ export const TARGETS: Readonly<Record<string, Target>> = {
   },
   bucket: {
     service: 's3',
-    foreign: 'parquet',
-    settings: (port, folder) => ({
+    binaryFormat: 'parquet',
+    config: (port, directory) => ({
       'connector.class': 's3',
       's3.bucket.name': 'test',
       'store.url': `http://127.0.0.1:${port}`,
-      'staging.dir': `${folder}/s3`,
-      ...BUCKET,
-      ...FILES,
+      'staging.dir': `${directory}/s3`,
+      ...BUCKET_CREDENTIALS,
+      ...ROTATION_CONFIG,
     }),
     async read(port) {
       const store = await openBucket({
@@ -84,7 +84,7 @@ export const TARGETS: Readonly<Record<string, Target>> = {
   },
   table: {
     service: 'postgres',
-    settings: (port) => ({
+    config: (port) => ({
       'connector.class': 'postgres',
       'connection.url': `postgres://127.0.0.1:${port}/postgres`,
       'connection.user': 'postgres',
@@ -106,7 +106,7 @@ async function searchAll(index: string): Promise<readonly number[]> {
   // Sort by ID as a tiebreaker, so that paging skips no document with a duplicate number.
   for (let after: unknown; ;) {
     const query = {
-      size: PAGE,
+      size: PAGE_SIZE,
       _source: ['n'],
       sort: ['n', '_id'],
       ...(after === undefined ? {} : { search_after: after }),
@@ -122,7 +122,7 @@ async function searchAll(index: string): Promise<readonly number[]> {
       hits: { hits: { _source: { n: number }; sort: unknown }[] };
     };
     for (const { _source } of hits.hits) numbers.push(_source.n);
-    if (hits.hits.length < PAGE) return numbers;
+    if (hits.hits.length < PAGE_SIZE) return numbers;
     after = hits.hits.at(-1)!.sort;
   }
 }

@@ -3,9 +3,9 @@
 // README.md.
 import { parseArgs } from 'node:util';
 import { JavaPrograms } from '../crash/java-programs.ts';
-import { startTestedBroker } from '../crash/tested-broker.ts';
+import { startBrokerUnderTest } from '../crash/tested-broker.ts';
 import { JavaTools } from '../interop/java/tools.ts';
-import { isToleratedGap } from '../interop/missing-tool.ts';
+import { isSkippable } from '../interop/missing-tool.ts';
 import { runStreams } from './run-streams.ts';
 import { windowedJoin } from './windowed-join.ts';
 import { wordCount } from './word-count.ts';
@@ -26,7 +26,7 @@ const { values } = parseArgs({
     pause: { type: 'boolean', default: false },
   },
 });
-const say = (line: string): void => void process.stdout.write(`${line}\n`);
+const print = (line: string): void => void process.stdout.write(`${line}\n`);
 const records = Number(values.records);
 const seed = Number(values.seed ?? Date.now() % 1_000_000);
 // Round to whole seconds. Both runs use the same record timestamps.
@@ -43,41 +43,41 @@ let skipped = 0;
 async function runAll(): Promise<void> {
   const programs = await JavaPrograms.install('java-streams', import.meta.dirname);
   const { on, bootstrap, broker: command } = values;
-  const choice = { on, bootstrap, command, brokers: Number(values.brokers) };
+  const brokerOptions = { on, bootstrap, command, brokers: Number(values.brokers) };
   for (const streamsCase of cases) {
     for (const faults of [false, true]) {
       if (faults && (values.bootstrap !== undefined || values.kills === '0')) continue;
-      const broker = await startTestedBroker(choice);
+      const broker = await startBrokerUnderTest(brokerOptions);
       const withTools = values.protocol === 'streams' && !faults;
       const tools = withTools ? await JavaTools.install(broker.bootstrap) : undefined;
       const name = `${streamsCase.program} with the ${values.protocol} protocol, ` + `${faults ? 'with faults' : 'without faults'}`;
       try {
         const kills = faults ? Number(values.kills) : 0;
-        const { figures, violations } = await runStreams({
+        const { summary, violations } = await runStreams({
           case: streamsCase,
           partitions: PARTITIONS,
           broker,
           programs,
           kills,
           killProgram: faults,
-          withSecond: faults && values.protocol === 'streams',
-          pausesSecond: values.pause,
+          withSecondInstance: faults && values.protocol === 'streams',
+          pausesSecondInstance: values.pause,
           protocol: values.protocol,
           tools,
           seed,
-          say,
+          print,
         });
-        for (const violation of violations.slice(0, 10)) say(`VIOLATION ${violation}`);
-        say(`${name}: ${figures}; ${violations.length} violations (seed ${seed})`);
+        for (const violation of violations.slice(0, 10)) print(`VIOLATION ${violation}`);
+        print(`${name}: ${summary}; ${violations.length} violations (seed ${seed})`);
         if (violations.length === 0) passed += 1;
         else failed += 1;
       } catch (error) {
         failed += 1;
-        say(`${name}: FAILED (seed ${seed}): ${error instanceof Error ? error.message : String(error)}`);
-        say(`  end of the broker log: ${broker.process?.log.slice(-1500) ?? ''}`);
+        print(`${name}: FAILED (seed ${seed}): ${error instanceof Error ? error.message : String(error)}`);
+        print(`  end of the broker log: ${broker.process?.log.slice(-1500) ?? ''}`);
       } finally {
         await tools?.close();
-        await broker.end();
+        await broker.stop();
       }
     }
   }
@@ -86,10 +86,10 @@ async function runAll(): Promise<void> {
 try {
   await runAll();
 } catch (error) {
-  if (isToleratedGap(error)) skipped += 1;
+  if (isSkippable(error)) skipped += 1;
   else failed += 1;
-  say(error instanceof Error ? error.message : String(error));
+  print(error instanceof Error ? error.message : String(error));
 }
 
-say(`${passed} passed, ${failed} failed, ${skipped} skipped`);
+print(`${passed} passed, ${failed} failed, ${skipped} skipped`);
 process.exitCode = failed === 0 ? 0 : 1;

@@ -3,48 +3,48 @@ import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import type { JavaPrograms } from '../crash/java-programs.ts';
-import { killUnderWay, Progress } from '../crash/kills-under-way.ts';
+import { killDuringWork, Progress } from '../crash/kills-under-way.ts';
 import { ProgramProcess } from '../crash/program-process.ts';
-import type { TestedBroker } from '../crash/tested-broker.ts';
+import type { BrokerUnderTest } from '../crash/tested-broker.ts';
 import { TopicTool } from '../crash/topic-tool.ts';
-import { cacheFolder } from '../interop/cache-folder.ts';
+import { cacheDirectory } from '../interop/cache-folder.ts';
 import type { JavaTools } from '../interop/java/tools.ts';
 import type { StreamsCase } from './streams-case.ts';
-import { violationsOfDeletion, violationsOfRunningGroup } from './streams-tool.ts';
+import { checkGroupDeletion, checkRunningGroup } from './streams-tool.ts';
 
 /** Timeout for any step. The clients' own timeouts are up to one minute. */
-const PATIENCE_S = 150;
+const TIMEOUT_S = 150;
 /** Longer than the session timeout and the transaction timeout, which are 10 s each. */
 const PAUSE_MS = 12_000;
 
 export interface RunOptions {
   readonly case: StreamsCase;
   readonly partitions: number;
-  readonly broker: TestedBroker;
+  readonly broker: BrokerUnderTest;
   readonly programs: JavaPrograms;
   readonly kills: number;
   /** Whether to kill the application once, before the broker is killed. */
   readonly killProgram: boolean;
   /** Whether a second instance joins during the run and leaves before the end. */
-  readonly withSecond: boolean;
+  readonly withSecondInstance: boolean;
   /** Whether the second instance is paused until its tasks have been reassigned. */
-  readonly pausesSecond: boolean;
+  readonly pausesSecondInstance: boolean;
   /** The group protocol: `classic`, or `streams` (KIP-1071). */
   readonly protocol: string;
   /** Kafka's tools, to check that they can describe and delete the streams group. */
   readonly tools: JavaTools | undefined;
   readonly seed: number;
-  readonly say: (line: string) => void;
+  readonly print: (line: string) => void;
 }
 
 export interface RunResult {
   readonly violations: readonly string[];
   /** A human-readable summary of the run. */
-  readonly figures: string;
+  readonly summary: string;
 }
 
 /** Creates and fills the input topics, and creates the output topic. */
-async function makeTopics(tool: TopicTool, name: string, options: RunOptions): Promise<void> {
+async function createTopics(tool: TopicTool, name: string, options: RunOptions): Promise<void> {
   const { inputs, output } = options.case;
   for (const { topic, records } of inputs) {
     await tool.create(`${name}-${topic}`, options.partitions);
@@ -54,24 +54,24 @@ async function makeTopics(tool: TopicTool, name: string, options: RunOptions): P
 }
 
 /** Pauses an instance until its tasks move. It must not write output for them after it resumes. */
-async function pauseUnderWay(
+async function pauseDuringWork(
   instance: ProgramProcess,
   progress: Progress,
-  say: (line: string) => void,
+  print: (line: string) => void,
 ): Promise<void> {
-  await progress.exceeds(progress.total / 4, PATIENCE_S * 1000);
-  say(`  paused the second instance at ${progress.done} of ${progress.total}`);
+  await progress.waitUntilAbove(progress.total / 4, TIMEOUT_S * 1000);
+  print(`  paused the second instance at ${progress.done} of ${progress.total}`);
   await instance.pause(PAUSE_MS);
 }
 
 export async function runStreams(options: RunOptions): Promise<RunResult> {
-  const { case: streamsCase, broker, programs, say } = options;
-  const begun = performance.now();
+  const { case: streamsCase, broker, programs, print } = options;
+  const startedAt = performance.now();
   const name = `streams-${streamsCase.program}-${process.pid}-${Date.now()}`;
   const tool = new TopicTool(programs, broker.bootstrap);
-  await makeTopics(tool, name, options);
-  const folder = join(cacheFolder, `state-${name}`);
-  mkdirSync(folder, { recursive: true });
+  await createTopics(tool, name, options);
+  const directory = join(cacheDirectory, `state-${name}`);
+  mkdirSync(directory, { recursive: true });
   const total = streamsCase.inputs.reduce((sum, { records }) => sum + records.length, 0);
   const progress = new Progress(total);
   let stores = '';
@@ -80,7 +80,7 @@ export async function runStreams(options: RunOptions): Promise<RunResult> {
       name: streamsCase.program,
       command: programs.command(
         'StreamsProgram',
-        [streamsCase.program, broker.bootstrap, name, join(folder, instance), options.protocol],
+        [streamsCase.program, broker.bootstrap, name, join(directory, instance), options.protocol],
         'warn',
       ),
       onLine(line) {
@@ -88,57 +88,57 @@ export async function runStreams(options: RunOptions): Promise<RunResult> {
         if (line === 'rocksdb' || line === 'in-memory') stores = line;
       },
       onFailure: (error) => progress.fail(error),
-      logFile: `${folder}.log`,
+      logFile: `${directory}.log`,
     });
   let program = start();
   let second: ProgramProcess | undefined;
   try {
     if (options.killProgram) {
-      await progress.exceeds(total / 10, PATIENCE_S * 1000);
+      await progress.waitUntilAbove(total / 10, TIMEOUT_S * 1000);
       await program.kill();
-      say(`  ${streamsCase.program} killed at ${progress.done} of ${total}`);
+      print(`  ${streamsCase.program} killed at ${progress.done} of ${total}`);
       program = start();
     }
-    if (options.withSecond) {
-      await progress.exceeds(total / 10, PATIENCE_S * 1000);
+    if (options.withSecondInstance) {
+      await progress.waitUntilAbove(total / 10, TIMEOUT_S * 1000);
       second = start('second');
     }
     let slowestMs = 0;
     if (broker.process !== undefined && options.kills > 0) {
-      const killed = killUnderWay({
+      const killed = killDuringWork({
         broker: broker.process,
         kills: options.kills,
         progress,
         random: new SeededRandom(options.seed),
-        say,
-        patienceMs: PATIENCE_S * 1000,
+        print,
+        timeoutMs: TIMEOUT_S * 1000,
       });
-      const paused = options.pausesSecond && second !== undefined && pauseUnderWay(second, progress, say);
+      const paused = options.pausesSecondInstance && second !== undefined && pauseDuringWork(second, progress, print);
       [slowestMs] = await Promise.all([killed, paused]);
     }
-    const secondEnd = await second?.stop();
+    const secondExit = await second?.stop();
     const output = `${name}-${streamsCase.output}`;
-    await tool.read(output, streamsCase.outputCount, PATIENCE_S);
+    await tool.read(output, streamsCase.outputCount, TIMEOUT_S);
     const { tools } = options;
-    const toldOtherwise = tools === undefined ? [] : await violationsOfRunningGroup(tools, name);
-    const how = await program.stop();
+    const toolViolations = tools === undefined ? [] : await checkRunningGroup(tools, name);
+    const exit = await program.stop();
     // Read again after shutdown. Any record beyond the expected count is a duplicate.
-    const records = await tool.read(output, streamsCase.outputCount, PATIENCE_S);
-    const violations = [...streamsCase.violationsOf(records), ...toldOtherwise];
-    if (tools !== undefined) violations.push(...(await violationsOfDeletion(tools, name)));
-    if (how !== 'ended with status 0') violations.push(`the program ${how}: ${program.log}`);
-    if (second !== undefined && secondEnd !== 'ended with status 0')
-      violations.push(`the second program ${secondEnd}: ${second.log}`);
-    const seconds = ((performance.now() - begun) / 1000).toFixed(0);
+    const records = await tool.read(output, streamsCase.outputCount, TIMEOUT_S);
+    const violations = [...streamsCase.findViolations(records), ...toolViolations];
+    if (tools !== undefined) violations.push(...(await checkGroupDeletion(tools, name)));
+    if (exit !== 'ended with status 0') violations.push(`the program ${exit}: ${program.log}`);
+    if (second !== undefined && secondExit !== 'ended with status 0')
+      violations.push(`the second program ${secondExit}: ${second.log}`);
+    const seconds = ((performance.now() - startedAt) / 1000).toFixed(0);
     const kills = broker.process === undefined ? 0 : options.kills;
-    const figures =
+    const summary =
       `${kills} kills, ${total} records in, ${records.length} out of ${streamsCase.outputCount}, ` +
       `${program.lastLine}, ${stores} stores, slowest start ${slowestMs.toFixed(0)} ms, ${seconds} s`;
-    if (violations.length === 0) rmSync(`${folder}.log`, { force: true });
-    return { violations, figures };
+    if (violations.length === 0) rmSync(`${directory}.log`, { force: true });
+    return { violations, summary };
   } finally {
     await program.kill();
     await second?.kill();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   }
 }

@@ -9,5 +9,5 @@ export interface StreamsCase {
   readonly output: string;
   readonly outputCount: number;
   /** Returns a description of each error in the output. */
-  violationsOf(output: readonly ReadRecord[]): string[];
+  findViolations(output: readonly ReadRecord[]): string[];
 }

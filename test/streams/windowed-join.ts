@@ -5,7 +5,7 @@ import type { ReadRecord, TopicRecord } from '../crash/topic-tool.ts';
 import type { StreamsCase } from './streams-case.ts';
 
 /** Must match StreamsProgram.java. */
-const APART_MS = 1000;
+const WINDOW_MS = 1000;
 const KEYS = 50;
 /** Timestamp step between the records of one side. It gives each record about two join partners. */
 const MS_PER_RECORD = 20;
@@ -20,7 +20,7 @@ export function windowedJoin(records: number, partitions: number, seed: number, 
       return { partition: key % partitions, timestamp, key: `k${key}`, value: `${name}${index}` };
     });
   const [left, right] = [side('l'), side('r')];
-  const expected = pairsOf(left, right);
+  const expected = expectedPairs(left, right);
   return {
     program: 'join',
     inputs: [
@@ -29,16 +29,16 @@ export function windowedJoin(records: number, partitions: number, seed: number, 
     ],
     output: 'pairs',
     outputCount: expected.size,
-    violationsOf: (output) => checkPairs(output, expected),
+    findViolations: (output) => checkPairs(output, expected),
   };
 }
 
-function pairsOf(left: readonly TopicRecord[], right: readonly TopicRecord[]): Set<string> {
+function expectedPairs(left: readonly TopicRecord[], right: readonly TopicRecord[]): Set<string> {
   const byKey = Map.groupBy(right, ({ key }) => key);
   const pairs = new Set<string>();
   for (const one of left) {
     for (const other of byKey.get(one.key) ?? []) {
-      if (Math.abs(one.timestamp - other.timestamp) <= APART_MS) pairs.add(`${one.value}|${other.value}`);
+      if (Math.abs(one.timestamp - other.timestamp) <= WINDOW_MS) pairs.add(`${one.value}|${other.value}`);
     }
   }
   return pairs;

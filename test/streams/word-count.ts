@@ -25,7 +25,7 @@ export function wordCount(lines: number, partitions: number, seed: number, now: 
     inputs: [{ topic: 'lines', records }],
     output: 'counts',
     outputCount: lines * WORDS_PER_LINE,
-    violationsOf: (output) => checkCounts(output, expected),
+    findViolations: (output) => checkCounts(output, expected),
   };
 }
 

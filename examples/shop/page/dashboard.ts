@@ -1,15 +1,15 @@
 // The dashboard page. It renders the updates that the server pushes.
 
 import * as echarts from 'echarts';
-import type { PageNews } from '../page-news.ts';
+import type { DashboardUpdate } from '../page-news.ts';
 import type { Step } from '../shop-event.ts';
-import { isDark, language, pictureOf, prepare, isProduct, shortWon, won, WORDS } from './words.ts';
+import { isDark, language, renderPicture, initPage, isProduct, shortWon, won, WORDS } from './words.ts';
 
 const charts = {
   clicks: echarts.init(document.querySelector<HTMLElement>('#clicks')),
   sales: echarts.init(document.querySelector<HTMLElement>('#sales')),
 };
-let last: PageNews | undefined;
+let last: DashboardUpdate | undefined;
 
 const element = (id: string): HTMLElement => document.getElementById(id)!;
 const count = (value: number): string => value.toLocaleString('en');
@@ -17,22 +17,22 @@ const count = (value: number): string => value.toLocaleString('en');
 function draw(): void {
   if (last === undefined) return;
   const { view } = last;
-  const { view: looked, pay: bought } = view.funnel;
+  const { view: viewers, pay: buyers } = view.funnel;
   element('money').textContent = won(view.minutes.reduce((sum, { money }) => sum + money, 0));
   element('orders').textContent = count(view.orders);
-  element('visitors').textContent = count(looked);
-  element('rate').textContent = looked === 0 ? '–' : `${((100 * bought) / looked).toFixed(1)}%`;
+  element('visitors').textContent = count(viewers);
+  element('rate').textContent = viewers === 0 ? '–' : `${((100 * buyers) / viewers).toFixed(1)}%`;
   drawCharts(view);
   drawLists(view);
   drawFlow(last);
 }
 
-function drawLists(view: PageNews['view']): void {
+function drawLists(view: DashboardUpdate['view']): void {
   const words = WORDS[language()];
-  const most = Math.max(1, view.funnel.view);
+  const max = Math.max(1, view.funnel.view);
   const steps = Object.entries(view.funnel) as [Step, number][];
   element('funnel').innerHTML = steps
-    .map(([step, value]) => row(words.steps[step], value, most, `${Math.round((100 * value) / most)}%`))
+    .map(([step, value]) => row(words.steps[step], value, max, `${Math.round((100 * value) / max)}%`))
     .join('');
   const all = view.sources.reduce((sum, { visitors }) => sum + visitors, 0);
   element('sources').innerHTML = view.sources
@@ -48,25 +48,25 @@ function drawLists(view: PageNews['view']): void {
   const sellers = view.sellers.slice(0, 5).map(({ product, sold, money }) => {
     // Escape unknown product names, because they come from posted events.
     const name = isProduct(product) ? words.names[product] : new Option(product).innerHTML;
-    return `<li>${pictureOf(product)}<span>${name}<br><small>${words.sold(count(sold))}</small></span><b>${won(money)}</b></li>`;
+    return `<li>${renderPicture(product)}<span>${name}<br><small>${words.sold(count(sold))}</small></span><b>${won(money)}</b></li>`;
   });
   element('sellers').innerHTML = sellers.length === 0 ? `<li>${words.none}</li>` : sellers.join('');
 }
 
-function row(name: string, value: number, most: number, part: string): string {
-  const width = ((100 * value) / most).toFixed(1);
-  return `<li><span>${name}</span><b>${count(value)} <small>${part}</small></b><div class="bar"><i style="width:${width}%"></i></div></li>`;
+function row(name: string, value: number, max: number, percent: string): string {
+  const width = ((100 * value) / max).toFixed(1);
+  return `<li><span>${name}</span><b>${count(value)} <small>${percent}</small></b><div class="bar"><i style="width:${width}%"></i></div></li>`;
 }
 
-function drawCharts({ minutes }: PageNews['view']): void {
+function drawCharts({ minutes }: DashboardUpdate['view']): void {
   const words = WORDS[language()];
-  const colour = (light: string, dark: string): string => (isDark() ? dark : light);
-  const quiet = colour('#5b6a65', '#98a8a2');
-  const line = colour('#e6ebe8', '#2b3532');
+  const color = (light: string, dark: string): string => (isDark() ? dark : light);
+  const quiet = color('#5b6a65', '#98a8a2');
+  const line = color('#e6ebe8', '#2b3532');
   const [main, weak, money] = [
-    colour('#2f7d66', '#6cc0a5'),
-    colour('#a9cfc1', '#3f7263'),
-    colour('#c2571a', '#f09a62'),
+    color('#2f7d66', '#6cc0a5'),
+    color('#a9cfc1', '#3f7263'),
+    color('#c2571a', '#f09a62'),
   ];
   const times = minutes.map(({ at }) =>
     new Date(at).toLocaleTimeString('en-GB', { hour: '2-digit', minute: '2-digit' }),
@@ -119,27 +119,27 @@ function drawCharts({ minutes }: PageNews['view']): void {
   });
 }
 
-function drawFlow({ stored, ways, away }: PageNews): void {
+function drawFlow({ stored, destinations, stale }: DashboardUpdate): void {
   const words = WORDS[language()];
-  const parts = ways.map(({ name, lag, waits }) => {
-    const state = waits ? words.waits(count(lag)) : lag > 0 ? words.behind(count(lag)) : words.current;
-    return `<div class="${waits ? 'waits' : ''}"><b>${words[name]}</b><span>${state}</span></div>`;
+  const parts = destinations.map(({ name, lag, retrying }) => {
+    const state = retrying ? words.waits(count(lag)) : lag > 0 ? words.behind(count(lag)) : words.current;
+    return `<div class="${retrying ? 'waits' : ''}"><b>${words[name]}</b><span>${state}</span></div>`;
   });
   element('flow').innerHTML =
     `<h2>${words.flow}</h2><div><b>${words.collect}</b><span>${words.collected(count(stored))}</span></div>${parts.join('')}`;
-  trouble(away ? words.away(count(ways.find(({ name }) => name === 'index')?.lag ?? 0)) : undefined);
+  showError(stale ? words.away(count(destinations.find(({ name }) => name === 'index')?.lag ?? 0)) : undefined);
 }
 
-function trouble(text: string | undefined): void {
-  element('trouble').hidden = text === undefined;
-  element('trouble').textContent = text ?? '';
+function showError(text: string | undefined): void {
+  element('error').hidden = text === undefined;
+  element('error').textContent = text ?? '';
 }
 
-const news = new EventSource('/updates');
-news.addEventListener('message', ({ data }: MessageEvent<string>) => {
-  last = JSON.parse(data) as PageNews;
+const updates = new EventSource('/updates');
+updates.addEventListener('message', ({ data }: MessageEvent<string>) => {
+  last = JSON.parse(data) as DashboardUpdate;
   draw();
 });
-news.addEventListener('error', () => trouble(WORDS[language()].lost));
+updates.addEventListener('error', () => showError(WORDS[language()].lost));
 addEventListener('resize', () => Object.values(charts).forEach((chart) => chart.resize()));
-prepare(draw);
+initPage(draw);

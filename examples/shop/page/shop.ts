@@ -1,7 +1,7 @@
 // The shop page: a few products and a cart. Every click is sent to the collector.
 
 import type { ShopEvent, Step } from '../shop-event.ts';
-import { language, pictureOf, prepare, type Product, won, WORDS } from './words.ts';
+import { language, renderPicture, initPage, type Product, won, WORDS } from './words.ts';
 
 interface Offer {
   readonly collector: string;
@@ -14,7 +14,7 @@ const cart: Product[] = [];
 let thanked = false;
 
 /** Uses a beacon, which is delivered even if the visitor leaves the page. */
-function tell(step: Step, product: Product): void {
+function track(step: Step, product: Product): void {
   const amount = step === 'pay' ? prices[product] : 0;
   const event: ShopEvent = { step, visitor, product, amount, source: 'direct', at: new Date().toISOString() };
   navigator.sendBeacon(collector, JSON.stringify(event));
@@ -25,7 +25,7 @@ function drawShelf(): void {
   const shelf = document.querySelector('#shelf')!;
   shelf.innerHTML = (Object.keys(prices) as Product[])
     .map(
-      (product) => `<article data-product="${product}">${pictureOf(product)}<h2>${words.names[product]}</h2>
+      (product) => `<article data-product="${product}">${renderPicture(product)}<h2>${words.names[product]}</h2>
       <p>${won(prices[product])}</p><button>${words.add}</button></article>`,
     )
     .join('');
@@ -33,7 +33,7 @@ function drawShelf(): void {
 
 function drawCart(): void {
   const words = WORDS[language()];
-  const pieces = Map.groupBy(cart, (product) => product);
+  const itemsByProduct = Map.groupBy(cart, (product) => product);
   const total = cart.reduce((sum, product) => sum + prices[product], 0);
   const pay = document.querySelector<HTMLElement>('#pay')!;
   pay.hidden = cart.length === 0;
@@ -42,7 +42,7 @@ function drawCart(): void {
   document.querySelector('#cart span')!.textContent =
     cart.length === 0
       ? words.thanks
-      : [...pieces]
+      : [...itemsByProduct]
           .map(([product, { length }]) => `${words.names[product]}${length === 1 ? '' : ` × ${length}`}`)
           .join(', ');
 }
@@ -51,17 +51,17 @@ document.querySelector('#shelf')!.addEventListener('click', ({ target }) => {
   const article = (target as Element).closest<HTMLElement>('article');
   if (article === null) return;
   const product = article.dataset['product'] as Product;
-  tell('view', product);
+  track('view', product);
   if (!(target instanceof HTMLButtonElement)) return;
-  tell('cart', product);
+  track('cart', product);
   cart.push(product);
   drawCart();
 });
 
 document.querySelector('#pay')!.addEventListener('click', () => {
   for (const product of cart) {
-    tell('checkout', product);
-    tell('pay', product);
+    track('checkout', product);
+    track('pay', product);
   }
   cart.length = 0;
   thanked = true;
@@ -72,5 +72,5 @@ const draw = (): void => {
   drawShelf();
   drawCart();
 };
-prepare(draw);
+initPage(draw);
 draw();

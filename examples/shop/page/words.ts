@@ -142,7 +142,7 @@ export function isProduct(name: string): name is Product {
   return Object.hasOwn(PICTURES, name);
 }
 
-export function pictureOf(product: string): string {
+export function renderPicture(product: string): string {
   const [outline, glaze] = PICTURES[isProduct(product) ? product : 'moonjar'];
   return `<svg viewBox="0 0 64 64" aria-hidden="true"><path d="${outline}" fill="${glaze}"/></svg>`;
 }
@@ -162,8 +162,8 @@ export const shortWon = (amount: number): string =>
  * Translates all elements with `data-say` and wires up the header buttons. Calls `changed` when the page must
  * be redrawn.
  */
-export function prepare(changed: () => void): void {
-  const say = (): void => {
+export function initPage(changed: () => void): void {
+  const translate = (): void => {
     const words = WORDS[language()];
     document.documentElement.lang = language();
     for (const each of document.querySelectorAll<HTMLElement>('[data-say]')) {
@@ -174,23 +174,23 @@ export function prepare(changed: () => void): void {
     for (const each of document.querySelectorAll<HTMLElement>('[data-language]'))
       each.setAttribute('aria-pressed', String(each.dataset['language'] === language()));
   };
-  const paint = (): void => {
+  const applyTheme = (): void => {
     document.documentElement.style.colorScheme = localStorage.getItem('theme') ?? 'light dark';
   };
   for (const each of document.querySelectorAll<HTMLElement>('[data-language]'))
     each.addEventListener('click', () => {
       localStorage.setItem('language', each.dataset['language']!);
-      say();
+      translate();
       changed();
     });
   document.querySelector('#theme')?.addEventListener('click', () => {
     localStorage.setItem('theme', isDark() ? 'light' : 'dark');
-    paint();
+    applyTheme();
     changed();
   });
   matchMedia('(prefers-color-scheme: dark)').addEventListener('change', changed);
-  paint();
-  say();
+  applyTheme();
+  translate();
 }
 
 export function isDark(): boolean {

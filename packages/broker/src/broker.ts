@@ -7,15 +7,15 @@ import {
 } from '@moldau/protocol/generated/metadata.ts';
 import type { Address, Clock, Dialer, Network, Random } from '@moldau/runtime';
 import { GroupCoordinator } from './coordinator/group/group-coordinator.ts';
-import { groupSettingsOf } from './coordinator/group/group-settings-of.ts';
-import { TopicsOfImage } from './coordinator/group/topics-of-image.ts';
+import { createGroupCoordinatorConfig } from './coordinator/group/group-settings-of.ts';
+import { ImageTopicCatalog } from './coordinator/group/topics-of-image.ts';
 import type { TransactionCoordinator } from './coordinator/transaction/transaction-coordinator.ts';
-import type { Decompression } from './fairness/decompression.ts';
-import type { Turns } from './fairness/turns.ts';
-import type { MemoryPlan } from './fairness/memory-plan.ts';
+import type { Decompressor } from './fairness/decompression.ts';
+import type { CooperativeScheduler } from './fairness/turns.ts';
+import type { MemoryBudget } from './fairness/memory-plan.ts';
 import { FetchSessionCache } from './handlers/fetch/fetch-session-cache.ts';
 import { TARGET_BYTES } from './handlers/fetch/fetch-targets.ts';
-import { WAITING_PARTITION_BYTES, WaitingFetches } from './handlers/fetch/waiting-fetches.ts';
+import { DELAYED_FETCH_PARTITION_BYTES, DelayedFetches } from './handlers/fetch/waiting-fetches.ts';
 import { createDeadLetterTopic, ensureInternalTopic } from './handlers/auto-create-topic.ts';
 import { allApis } from './handlers/all-apis.ts';
 import type { Services } from './handlers/services.ts';
@@ -25,56 +25,56 @@ import { GroupConfigs } from './settings/group-configs.ts';
 import { streamsGroupConfig } from './settings/streams-group-config.ts';
 import { GROUP_METADATA_TOPIC } from './settings/internal-topics.ts';
 import type { MetadataStore } from './metadata/metadata-store.ts';
-import { ownRequest } from './own-requests.ts';
-import type { Partitions } from './partition/partitions.ts';
-import type { OwnConnections } from './peers/own-connections.ts';
+import { handleLocalRequest } from './own-requests.ts';
+import type { PartitionManager } from './partition/partitions.ts';
+import type { InProcessConnections } from './peers/own-connections.ts';
 import { PeerConnections } from './peers/peer-connections.ts';
-import type { ConnectionAccounts } from './server/connection-accounts.ts';
+import type { ConnectionMemoryPools } from './server/connection-accounts.ts';
 import { ConnectionServer } from './server/connection-server.ts';
-import type { ReusedMemory } from './log/reused-memory.ts';
+import type { BufferPool } from './log/reused-memory.ts';
 import { Dispatcher } from './server/dispatch.ts';
-import type { Door, DoorTls } from './server/door.ts';
+import type { ListenerContext, ListenerTlsContext } from './server/door.ts';
 import type { RequestInterceptor } from './server/request-interceptor.ts';
-import { Access } from './security/acls/access.ts';
-import { ClientQuotas, QUOTA_KINDS } from './security/quotas/client-quotas.ts';
+import { AccessControl } from './security/acls/access.ts';
+import { ClientQuotas, QUOTA_TYPE_COUNT } from './security/quotas/client-quotas.ts';
 import type { MutationQuotas } from './security/quotas/mutation-quotas.ts';
-import { loginRulesOf } from './security/sasl/login-rules.ts';
+import { createAuthenticationPolicy } from './security/sasl/login-rules.ts';
 import type { Membership } from './security/sasl/membership.ts';
-import type { BrokerSettings } from './settings/broker-settings.ts';
+import type { BrokerConfig } from './settings/broker-settings.ts';
 import { consumerGroupConfig } from './settings/consumer-group-config.ts';
-import { EffectiveSettings } from './settings/effective-settings.ts';
+import { DynamicBrokerConfig } from './settings/effective-settings.ts';
 import type { ClientTelemetry } from './telemetry/client-metrics/client-telemetry.ts';
-import { Audit } from './telemetry/audit.ts';
+import { AuditLog } from './telemetry/audit.ts';
 import type { Logger } from './telemetry/logger.ts';
-import type { Shares } from './share/shares.ts';
-import { sharesOfBroker } from './shares-of-broker.ts';
-import { partitionVerifierOfBroker, transactionsOfBroker } from './transactions-of-broker.ts';
+import type { ShareGroupServices } from './share/shares.ts';
+import { createShareServices } from './shares-of-broker.ts';
+import { createPartitionVerifier, createTransactionCoordinator } from './transactions-of-broker.ts';
 
 export interface BrokerOptions {
   readonly brokerId: number;
   readonly clock: Clock;
   readonly random: Random;
   readonly network: Network;
-  readonly settings: BrokerSettings;
+  readonly config: BrokerConfig;
   readonly metadata: MetadataStore;
-  readonly partitions: Partitions;
+  readonly partitions: PartitionManager;
   readonly logs: LogStore;
-  readonly dataFolder: string;
+  readonly dataDirectory: string;
   readonly holdsLease: Services['holdsLease'];
   /** The number of sockets that this broker may use. */
   readonly maxSockets: number;
   /** Shared by all brokers of the process. */
   readonly mutationQuotas: MutationQuotas;
   /** Shared by all brokers of the process. */
-  readonly accounts: ConnectionAccounts;
+  readonly memoryPools: ConnectionMemoryPools;
   /** This broker's part of the process's memory budget. */
-  readonly plan: MemoryPlan;
+  readonly memoryBudget: MemoryBudget;
   /** Buffers for Produce requests. Shared by all brokers of the process. */
-  readonly memory: ReusedMemory;
+  readonly bufferPool: BufferPool;
   /** Shared by all brokers of the process. */
-  readonly turns: Turns;
+  readonly scheduler: CooperativeScheduler;
   /** Shared by all brokers of the process. */
-  readonly decompression: Decompression;
+  readonly decompression: Decompressor;
   /** Shared by all brokers of the process. */
   readonly telemetry: ClientTelemetry;
   /** Opens connections to other brokers. */
@@ -82,16 +82,16 @@ export interface BrokerOptions {
   /** Fetches the text at a URL. */
   readonly readUrl: (url: string) => Promise<string>;
   /** See `Storage.membership`. */
-  readonly members: Membership | undefined;
-  isOfThisProcess(brokerId: number): boolean;
+  readonly membership: Membership | undefined;
+  isInThisProcess(brokerId: number): boolean;
   /** Returns a broker's inter-broker address, or undefined if the broker is unknown. */
-  addressOf(brokerId: number): Address | undefined;
+  findAddress(brokerId: number): Address | undefined;
   /** The connections between brokers of this process. */
-  readonly ownConnections: OwnConnections;
+  readonly ownConnections: InProcessConnections;
   /** Keyed by listener name. */
-  readonly tls: ReadonlyMap<string, DoorTls>;
+  readonly tls: ReadonlyMap<string, ListenerTlsContext>;
   /** If false, all work runs on the event loop. */
-  readonly threads: boolean;
+  readonly useThreads: boolean;
   readonly logger: Logger;
   /** For tests. */
   readonly interceptor?: RequestInterceptor | undefined;
@@ -103,15 +103,15 @@ export class Broker {
   readonly id: number;
   readonly groups: GroupCoordinator;
   readonly transactions: TransactionCoordinator;
-  readonly shares: Shares;
+  readonly shares: ShareGroupServices;
   readonly services: Services;
   readonly #peers: PeerConnections;
   readonly #unsubscribe: () => void;
   readonly #server: ConnectionServer;
-  readonly #doors: readonly Door[];
+  readonly #listenerContexts: readonly ListenerContext[];
 
   constructor(options: BrokerOptions) {
-    const { brokerId, clock, random, settings, plan, metadata, partitions, logs, dataFolder, logger } =
+    const { brokerId, clock, random, config, memoryBudget, metadata, partitions, logs, dataDirectory, logger } =
       options;
     this.id = brokerId;
     const apis = allApis();
@@ -120,65 +120,65 @@ export class Broker {
       network: options.peerDialer,
       clock,
       random,
-      ownConnections: options.ownConnections,
-      addressOf: (id) => options.addressOf(id),
-      members: (id) => (options.isOfThisProcess(id) ? undefined : options.members),
-      own: (apiKey, request) => ownRequest(this.services, apis, apiKey, request),
+      inProcessConnections: options.ownConnections,
+      findAddress: (id) => options.findAddress(id),
+      members: (id) => (options.isInThisProcess(id) ? undefined : options.membership),
+      handleLocally: (apiKey, request) => handleLocalRequest(this.services, apis, apiKey, request),
     });
     this.#unsubscribe = metadata.subscribe((now, before) => {
-      if (now.brokers !== before.brokers) this.#peers.brokersChanged();
+      if (now.brokers !== before.brokers) this.#peers.onBrokersChanged();
       if (
         now.scramCredentials !== before.scramCredentials ||
         now.delegationTokens !== before.delegationTokens
       )
         this.#server.checkCredentials();
     });
-    const partitionVerifier = partitionVerifierOfBroker({ ...options, peers: this.#peers });
-    const access = new Access(settings, () => metadata.image.acls);
-    const audit = new Audit(logger, clock);
-    this.shares = sharesOfBroker({
+    const partitionVerifier = createPartitionVerifier({ ...options, peers: this.#peers });
+    const access = new AccessControl(config, () => metadata.image.acls);
+    const audit = new AuditLog(logger, clock);
+    this.shares = createShareServices({
       ...options,
       access,
       audit,
       peers: this.#peers,
       ensureTopic: (name) => ensureInternalTopic(this.services, name),
       createDeadLetterTopic: (name) => createDeadLetterTopic(this.services, name),
-      currentSettings: () => this.services.settings,
+      currentConfig: () => this.services.config,
     });
     const image = () => metadata.image;
-    const consumerConfigs = new GroupConfigs(image, settings, brokerId, consumerGroupConfig);
-    const streamsConfigs = new GroupConfigs(image, settings, brokerId, streamsGroupConfig);
+    const consumerConfigs = new GroupConfigs(image, config, brokerId, consumerGroupConfig);
+    const streamsConfigs = new GroupConfigs(image, config, brokerId, streamsGroupConfig);
     this.groups = new GroupCoordinator({
       clock,
       random,
-      settings: {
-        ...groupSettingsOf(settings, plan, consumerConfigs, streamsConfigs),
-        share: { maxSize: settings.share.maxGroupSize, of: (groupId) => this.shares.configOf(groupId) },
+      config: {
+        ...createGroupCoordinatorConfig(config, memoryBudget, consumerConfigs, streamsConfigs),
+        share: { maxSize: config.share.maxGroupSize, forGroup: (groupId) => this.shares.getConfig(groupId) },
       },
-      shareStates: this.shares.states,
-      partitions: () => groupPartitions(metadata.image, settings),
-      topics: new TopicsOfImage(image),
+      persister: this.shares.persister,
+      partitions: () => offsetsPartitionCount(metadata.image, config),
+      topics: new ImageTopicCatalog(image),
       verifier: partitionVerifier,
       onError: (error) =>
         logger.error({ event: 'group.write_failed', err: error }, 'group coordinator failed to store its state'),
     });
-    this.transactions = transactionsOfBroker({
+    this.transactions = createTransactionCoordinator({
       ...options,
       peers: this.#peers,
       groupPartition: (groupId) => this.groups.partitionFor(groupId),
     });
-    const effective = new EffectiveSettings(settings, () => metadata.image, brokerId);
+    const effective = new DynamicBrokerConfig(config, () => metadata.image, brokerId);
     this.services = {
       brokerId,
       clock,
       random,
-      get settings() {
+      get config() {
         return effective.current;
       },
       metadata,
       partitions,
       logs,
-      dataFolder,
+      dataDirectory,
       holdsLease: options.holdsLease,
       groups: this.groups,
       transactions: this.transactions,
@@ -187,40 +187,40 @@ export class Broker {
       peers: this.#peers,
       fetchSessions: new FetchSessionCache(
         {
-          slots: settings.maxIncrementalFetchSessionCacheSlots,
-          maxPartitions: plan.fetches / 2 / TARGET_BYTES,
+          slots: config.maxIncrementalFetchSessionCacheSlots,
+          maxPartitions: memoryBudget.fetches / 2 / TARGET_BYTES,
         },
         random,
       ),
-      waitingFetches: new WaitingFetches(clock, {
-        waits: settings.maxWaitingFetches,
-        maxPartitions: plan.fetches / 2 / WAITING_PARTITION_BYTES,
+      delayedFetches: new DelayedFetches(clock, {
+        maxFetches: config.maxWaitingFetches,
+        maxPartitions: memoryBudget.fetches / 2 / DELAYED_FETCH_PARTITION_BYTES,
       }),
       access,
       audit,
       quotas: new ClientQuotas(
         () => metadata.image,
-        { number: settings.quotaWindowNum, sizeMs: settings.quotaWindowSizeSeconds * 1000 },
-        plan.rates / QUOTA_KINDS,
+        { count: config.quotaWindowNum, sizeMs: config.quotaWindowSizeSeconds * 1000 },
+        memoryBudget.rates / QUOTA_TYPE_COUNT,
       ),
       mutationQuotas: options.mutationQuotas,
       telemetry: options.telemetry,
-      turns: options.turns,
+      scheduler: options.scheduler,
       decompression: options.decompression,
       logger,
     };
-    this.#doors = doorsOf(options, () => effective.current);
-    const dispatcher = new Dispatcher(this.services, apis, options.accounts.long, options.interceptor);
+    this.#listenerContexts = createListenerContexts(options, () => effective.current);
+    const dispatcher = new Dispatcher(this.services, apis, options.memoryPools.largeRequests, options.interceptor);
     this.#server = new ConnectionServer({
       network: options.network,
       ownConnections: options.ownConnections,
       clock,
-      turns: options.turns,
-      settings: () => effective.current,
+      scheduler: options.scheduler,
+      config: () => effective.current,
       dispatcher,
       quotas: this.services.quotas,
-      accounts: options.accounts,
-      memory: options.memory,
+      memoryPools: options.memoryPools,
+      memory: options.bufferPool,
       maxSockets: options.maxSockets,
       logs,
       logger,
@@ -233,7 +233,7 @@ export class Broker {
    * the bound addresses.
    */
   listen(addresses: readonly Address[]): Promise<Address[]> {
-    return this.#server.listen(addresses.map((address, i) => ({ door: this.#doors[i] as Door, address })));
+    return this.#server.listen(addresses.map((address, i) => ({ listenerContext: this.#listenerContexts[i] as ListenerContext, address })));
   }
 
   /** Starts serving connections. */
@@ -247,23 +247,23 @@ export class Broker {
   }
 
   /** Resolves to true if another broker reports that this one is no longer in the cluster. */
-  isLeftOut(): Promise<boolean> {
+  isRemovedFromCluster(): Promise<boolean> {
     const { metadata, brokerId } = this.services;
     const others = [...metadata.image.brokers.keys()].filter((id) => id !== brokerId);
-    const answers = others.map((id) => this.#peers.ask(id, METADATA, newMetadataRequest({ topics: [] })));
+    const responses = others.map((id) => this.#peers.send(id, METADATA, newMetadataRequest({ topics: [] })));
     // The first such response decides, because other brokers may be unresponsive.
     return new Promise((resolve) => {
-      const heard = answers.map(async (answer) => {
-        if ((await answer).brokers.every(({ nodeId }) => nodeId !== brokerId)) resolve(true);
+      const checks = responses.map(async (response) => {
+        if ((await response).brokers.every(({ nodeId }) => nodeId !== brokerId)) resolve(true);
       });
-      void Promise.allSettled(heard).then(() => resolve(false));
+      void Promise.allSettled(checks).then(() => resolve(false));
     });
   }
 
   /** Stops serving and completes delayed requests. Records that were already appended are still committed. */
   async close(): Promise<void> {
     await this.#server.stopListening();
-    this.services.waitingFetches.close();
+    this.services.delayedFetches.close();
     this.groups.close();
     this.transactions.close();
     this.shares.partitions.close();
@@ -274,31 +274,31 @@ export class Broker {
   }
 }
 
-function doorsOf(
-  { settings, clock, random, metadata, members, threads, tls, readUrl, logger }: BrokerOptions,
-  current: () => BrokerSettings,
-): Door[] {
-  const surroundings = {
+function createListenerContexts(
+  { config, clock, random, metadata, membership, useThreads, tls, readUrl, logger }: BrokerOptions,
+  current: () => BrokerConfig,
+): ListenerContext[] {
+  const deps = {
     clock,
     random,
     image: () => metadata.image,
     failureDelayMs: () => current().connectionFailedAuthenticationDelayMs,
-    members,
-    threads,
+    membership,
+    useThreads,
     readUrl,
     logger,
-    tokenKey: settings.tokens.secretKey,
+    tokenKey: config.tokens.secretKey,
   };
   // As in Kafka, dynamic SASL configs take effect when a listener starts.
   const dynamic = new Map(current().listeners.map(({ name, sasl }) => [name, sasl]));
-  return settings.listeners.map(({ name, sasl }) => ({
+  return config.listeners.map(({ name, sasl }) => ({
     name,
-    login: loginRulesOf(sasl && (dynamic.get(name) ?? sasl), surroundings),
+    authentication: createAuthenticationPolicy(sasl && (dynamic.get(name) ?? sasl), deps),
     tls: tls.get(name),
   }));
 }
 
 /** Returns the partition count of `__consumer_offsets`, or the configured count if it does not exist yet. */
-function groupPartitions(image: MetadataImage, settings: BrokerSettings): number {
-  return image.topics.get(GROUP_METADATA_TOPIC)?.partitions.length ?? settings.offsetsTopicNumPartitions;
+function offsetsPartitionCount(image: MetadataImage, config: BrokerConfig): number {
+  return image.topics.get(GROUP_METADATA_TOPIC)?.partitions.length ?? config.offsetsTopicNumPartitions;
 }

@@ -4,22 +4,22 @@
 // This module is loaded only in cluster mode.
 import { openBucket } from '@moldau/runtime/node/open-bucket.ts';
 import { admitToBucket, isDataLoss } from './cluster-ownership.ts';
-import { openDataFolder } from './data-folder.ts';
+import { openDataDirectory } from './data-folder.ts';
 import { checkPostgresConnections, openPostgres } from './database/postgres-database.ts';
 import { migrate } from './database/migrate.ts';
-import { EffectiveSettings } from './settings/effective-settings.ts';
+import { DynamicBrokerConfig } from './settings/effective-settings.ts';
 import { readOnlyStore } from './log/cluster/ownership/read-only-store.ts';
-import { openSharedLogStore } from './log/cluster/shared-log-store.ts';
+import { openClusterLogStore } from './log/cluster/shared-log-store.ts';
 import { hasStore } from './log/cluster/store-identity.ts';
 import { serveHealthRequests } from './metadata/postgres/health-requests.ts';
 import { decryptionProblems, openConfigCipher } from './metadata/postgres/config-cipher.ts';
 import { openCluster } from './metadata/postgres/open-cluster.ts';
 import { startServerMonitor, warnOfConnectionLimit } from './metadata/postgres/server-monitor.ts';
 import type { OpenStorage, Storage, StorageOptions } from './storage.ts';
-import { Undo } from './undo.ts';
+import { CleanupStack } from './undo.ts';
 import { waitForService } from './wait-for-service.ts';
 
-export interface ClusterPlace {
+export interface ClusterStorageOptions {
   /** `postgres://user@host/database`. List several hosts to allow failover to a standby. */
   readonly postgres: string;
   /** `s3://name` or `s3://name/prefix`. */
@@ -38,35 +38,35 @@ export interface ClusterPlace {
  * @throws DataDirectoryError, DatabaseError, ObjectStoreError, MetadataError, LogError or OwnershipError when
  *   the storage is opened
  */
-export const clusterStorage =
-  (place: ClusterPlace): OpenStorage =>
+export const clusterStorageEngine =
+  (clusterOptions: ClusterStorageOptions): OpenStorage =>
   (options) =>
-    open(place, options);
+    openClusterStorage(clusterOptions, options);
 
-async function open(place: ClusterPlace, options: StorageOptions): Promise<Storage> {
-  const { random, disk, settings, logger } = options;
-  const undo = new Undo(logger);
-  return undo.ifFails(async () => {
-    const folder = await openDataFolder(disk, options.folder, true);
-    undo.push(() => folder.release());
-    const postgres = { url: place.postgres, clock: options.clock };
+async function openClusterStorage(clusterOptions: ClusterStorageOptions, options: StorageOptions): Promise<Storage> {
+  const { random, disk, config, logger } = options;
+  const cleanup = new CleanupStack(logger);
+  return cleanup.cleanUpOnError(async () => {
+    const directory = await openDataDirectory(disk, options.dir, true);
+    cleanup.push(() => directory.release());
+    const postgres = { url: clusterOptions.postgres, clock: options.clock };
     const connectionLimit = await waitForService(options, () => checkPostgresConnections(postgres));
     const database = await waitForService(options, () => openPostgres(postgres));
-    undo.push(() => database.close());
-    const monitor = await startServerMonitor({ ...options, database, limits: settings.clockJump });
-    undo.push(async () => monitor.close());
+    cleanup.push(() => database.close());
+    const monitor = await startServerMonitor({ ...options, database, limits: config.clockJump });
+    cleanup.push(async () => monitor.close());
     const { clock } = monitor;
     await migrate(database);
-    const { bucket, endpoint, leaseMs, readOnly = false } = place;
-    const isInUse = await hasStore(database);
+    const { bucket, endpoint, leaseMs, readOnly = false } = clusterOptions;
+    const mustExist = await hasStore(database);
     const opened = await waitForService(options, () =>
-      openBucket({ bucket, endpoint, clock, random, isInUse }),
+      openBucket({ bucket, endpoint, clock, random, mustExist }),
     );
-    undo.push(async () => opened.close());
+    cleanup.push(async () => opened.close());
     const objects = readOnly ? readOnlyStore(opened) : opened;
     const intervalMs = leaseMs;
     const ownership = await admitToBucket({ database, objects, clock, random, logger, intervalMs, readOnly });
-    undo.push(() => ownership.close());
+    cleanup.push(() => ownership.close());
     // The loss is recorded first, so that no broker starts on this database, whatever its data directory.
     const recordLoss = async (error: unknown): Promise<void> => {
       if (isDataLoss(error)) await ownership.reportLoss();
@@ -79,44 +79,44 @@ async function open(place: ClusterPlace, options: StorageOptions): Promise<Stora
       database,
       cipher,
       disk,
-      folder: folder.metadata,
+      directory: directory.metadata,
       clock,
       random,
       logger,
-      settings,
+      config,
       leaseMs,
       takeover: ownership.takeover,
       readOnly,
-      program: place.program,
+      program: clusterOptions.program,
       brokers: options.brokers,
-      brokerIds: settings.nodeIdIsSet ? settings.nodeId : undefined,
+      brokerIds: config.nodeIdIsSet ? config.nodeId : undefined,
       onFatal,
     }).catch(async (error: unknown) => {
       await recordLoss(error);
       throw error;
     });
-    undo.push(() => cluster.close());
+    cleanup.push(() => cluster.close());
     await warnOfConnectionLimit(database, connectionLimit, logger);
-    const now = new EffectiveSettings(settings, () => cluster.metadata.image, cluster.brokerIds[0]!);
-    const logs = await openSharedLogStore({
+    const effectiveConfig = new DynamicBrokerConfig(config, () => cluster.metadata.image, cluster.brokerIds[0]!);
+    const logs = await openClusterLogStore({
       database,
       objects,
       clock,
       random,
-      settings: {
-        retentionCheckIntervalMs: settings.logRetentionCheckIntervalMs,
-        sweepIntervalMs: settings.clusterGcIntervalMs,
+      config: {
+        retentionCheckIntervalMs: config.logRetentionCheckIntervalMs,
+        gcIntervalMs: config.clusterGcIntervalMs,
       },
-      cleaner: () => now.current.cleaner,
+      cleaner: () => effectiveConfig.current.cleaner,
       deletion: {
-        graceMs: () => now.current.clusterDeletionGraceMs,
+        graceMs: () => effectiveConfig.current.clusterDeletionGraceMs,
         authorize: (candidates) => ownership.authorizeDeletion(candidates),
       },
       readOnly,
       logger,
       onFatal,
     });
-    undo.push(() => logs.close());
+    cleanup.push(() => logs.close());
     const broker = {
       session: () => cluster.members.id,
       acknowledged: () => logs.acknowledged(),
@@ -133,22 +133,22 @@ async function open(place: ClusterPlace, options: StorageOptions): Promise<Stora
         ...decryptionProblems(cluster.metadata.image),
       ],
     });
-    undo.push(async () => stopHealthRequests());
+    cleanup.push(async () => stopHealthRequests());
     return {
       clock,
       metadata: cluster.metadata,
       logs,
       shared: logs,
-      members: cluster.members,
+      membership: cluster.members,
       brokerIds: cluster.brokerIds,
-      place: place.bucket,
+      logDir: clusterOptions.bucket,
       join: (brokers) => cluster.join(brokers),
       ready: () => cluster.ready(),
-      onSilence: (callback) => cluster.onSilence(callback),
+      onClusterUnreachable: (callback) => cluster.onClusterUnreachable(callback),
       holdsLease: () => cluster.holdsLease,
-      showUnopened: (partitions) => cluster.showUnopened(partitions),
+      reportUnopened: (partitions) => cluster.reportUnopened(partitions),
       leave: () => cluster.leave(),
-      close: () => undo.run(),
+      close: () => cleanup.run(),
     };
   });
 }

@@ -5,20 +5,20 @@ import type { Broker } from './broker.ts';
 import { CoordinatorPlacement } from './coordinator-placement.ts';
 import type { CoordinatorLog } from './coordinator/coordinator-log.ts';
 import type { MetadataStore } from './metadata/metadata-store.ts';
-import type { Partitions } from './partition/partitions.ts';
+import type { PartitionManager } from './partition/partitions.ts';
 import { GROUP_METADATA_TOPIC } from './settings/internal-topics.ts';
 import { silentLogger } from './telemetry/logger.ts';
 
 test('a broker becomes coordinator immediately and loads its state once the partition is open', async () => {
   const { clock } = SimulatedScheduler.fromSeed(1);
-  const told: string[] = [];
+  const events: string[] = [];
   const coordinator = {
-    async onLeader(partition: number, _epoch: number, log: CoordinatorLog): Promise<void> {
-      told.push(`leads ${partition}`);
+    async onElection(partition: number, _epoch: number, log: CoordinatorLog): Promise<void> {
+      events.push(`leads ${partition}`);
       await log.load({ record: () => {}, marker: () => {} });
-      told.push(`has loaded ${partition}`);
+      events.push(`has loaded ${partition}`);
     },
-    onResigned: () => {},
+    onResignation: () => {},
   };
   const broker = { id: 1, groups: coordinator, transactions: coordinator, shares: { coordinator } };
   const topic = {
@@ -31,19 +31,19 @@ test('a broker becomes coordinator immediately and loads its state once the part
   const image = { topics: new Map([[GROUP_METADATA_TOPIC, topic]]) };
   const opened = Promise.withResolvers<void>();
   const partitions = {
-    settled: () => opened.promise,
-    get: () => ({ settled: async () => {}, logStartOffset: 0, highWatermark: 0 }),
+    whenIdle: () => opened.promise,
+    get: () => ({ drain: async () => {}, logStartOffset: 0, highWatermark: 0 }),
   };
   const placement = new CoordinatorPlacement(
     [broker as unknown as Broker],
     { image, subscribe: () => () => {} } as unknown as MetadataStore,
-    partitions as unknown as Partitions,
+    partitions as unknown as PartitionManager,
     clock,
     silentLogger(),
   );
-  assert.deepEqual(told, ['leads 0']);
+  assert.deepEqual(events, ['leads 0']);
   opened.resolve();
   await new Promise(setImmediate);
-  assert.deepEqual(told, ['leads 0', 'has loaded 0']);
+  assert.deepEqual(events, ['leads 0', 'has loaded 0']);
   placement.close();
 });

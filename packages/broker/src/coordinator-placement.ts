@@ -12,7 +12,7 @@ import {
 } from './settings/internal-topics.ts';
 import type { MetadataImage } from './image/image.ts';
 import type { MetadataStore } from './metadata/metadata-store.ts';
-import type { Partitions } from './partition/partitions.ts';
+import type { PartitionManager } from './partition/partitions.ts';
 import type { Logger } from './telemetry/logger.ts';
 import type { Broker } from './broker.ts';
 
@@ -21,37 +21,37 @@ const RETRY_MS = 200;
 
 /** The notifications that a coordinator receives. */
 interface Coordinator {
-  onLeader(partition: number, epoch: number, log: CoordinatorLog): Promise<void>;
-  onResigned(partition: number): void;
+  onElection(partition: number, epoch: number, log: CoordinatorLog): Promise<void>;
+  onResignation(partition: number): void;
 }
 
-interface Kind {
+interface CoordinatorType {
   readonly topic: string;
-  of(broker: Broker): Coordinator;
+  getCoordinator(broker: Broker): Coordinator;
   /** Logged when a partition cannot be loaded. */
-  readonly failure: string;
+  readonly loadFailureMessage: string;
 }
 
-const KINDS: readonly Kind[] = [
+const COORDINATOR_TYPES: readonly CoordinatorType[] = [
   {
     topic: GROUP_METADATA_TOPIC,
-    of: (broker) => broker.groups,
-    failure: 'failed to load group state from __consumer_offsets',
+    getCoordinator: (broker) => broker.groups,
+    loadFailureMessage: 'failed to load group state from __consumer_offsets',
   },
   {
     topic: TRANSACTION_STATE_TOPIC,
-    of: (broker) => broker.transactions,
-    failure: 'failed to load transaction state from __transaction_state',
+    getCoordinator: (broker) => broker.transactions,
+    loadFailureMessage: 'failed to load transaction state from __transaction_state',
   },
   {
     topic: SHARE_STATE_TOPIC,
-    of: (broker) => broker.shares.coordinator,
-    failure: 'failed to load share group state from __share_group_state',
+    getCoordinator: (broker) => broker.shares.coordinator,
+    loadFailureMessage: 'failed to load share group state from __share_group_state',
   },
 ];
 
 /** The leadership of one coordinator partition. */
-interface Told {
+interface Leadership {
   readonly topicId: string;
   readonly leader: number;
   readonly leaderEpoch: number;
@@ -59,10 +59,10 @@ interface Told {
 
 export class CoordinatorPlacement {
   readonly #brokers: ReadonlyMap<number, Broker>;
-  readonly #partitions: Partitions;
+  readonly #partitions: PartitionManager;
   readonly #logger: Logger;
   /** The leadership that was last reported to the coordinators, by coordinator type and partition. */
-  readonly #told = new Map<Kind, Map<number, Told>>(KINDS.map((kind) => [kind, new Map<number, Told>()]));
+  readonly #reported = new Map<CoordinatorType, Map<number, Leadership>>(COORDINATOR_TYPES.map((type) => [type, new Map<number, Leadership>()]));
   readonly #clock: Clock;
   readonly #unsubscribe: () => void;
   #closed = false;
@@ -70,7 +70,7 @@ export class CoordinatorPlacement {
   constructor(
     brokers: readonly Broker[],
     metadata: MetadataStore,
-    partitions: Partitions,
+    partitions: PartitionManager,
     clock: Clock,
     logger: Logger,
   ) {
@@ -79,9 +79,9 @@ export class CoordinatorPlacement {
     this.#brokers = new Map(brokers.map((broker) => [broker.id, broker]));
     this.#partitions = partitions;
     this.#unsubscribe = metadata.subscribe((image, previous, topics) =>
-      this.#follow(image, previous, topics),
+      this.#onMetadataChange(image, previous, topics),
     );
-    for (const kind of KINDS) this.#place(kind, metadata.image);
+    for (const type of COORDINATOR_TYPES) this.#updateLeadership(type, metadata.image);
   }
 
   close(): void {
@@ -89,68 +89,68 @@ export class CoordinatorPlacement {
     this.#unsubscribe();
   }
 
-  #follow(image: MetadataImage, previous: MetadataImage, changed: ReadonlySet<string>): void {
-    for (const kind of KINDS)
-      if (image.topics.get(kind.topic) !== previous.topics.get(kind.topic)) this.#place(kind, image);
+  #onMetadataChange(image: MetadataImage, previous: MetadataImage, changed: ReadonlySet<string>): void {
+    for (const type of COORDINATOR_TYPES)
+      if (image.topics.get(type.topic) !== previous.topics.get(type.topic)) this.#updateLeadership(type, image);
     const deleted = [...changed].flatMap((name) => {
       const topic = previous.topics.get(name);
       return topic === undefined || image.topics.get(name)?.id === topic.id ? [] : [topic];
     });
     if (deleted.length === 0) return;
     for (const broker of this.#brokers.values())
-      void broker.groups.topicsDeleted(deleted.map(({ name, id }) => ({ name, id })));
+      void broker.groups.onTopicsDeleted(deleted.map(({ name, id }) => ({ name, id })));
   }
 
-  #place(kind: Kind, image: MetadataImage): void {
-    const topic = image.topics.get(kind.topic);
-    const told = this.#toldOf(kind);
-    for (const [index, { topicId, leader }] of told) {
+  #updateLeadership(type: CoordinatorType, image: MetadataImage): void {
+    const topic = image.topics.get(type.topic);
+    const reported = this.#reportedFor(type);
+    for (const [index, { topicId, leader }] of reported) {
       if (topic?.id === topicId) continue;
-      told.delete(index);
-      this.#resign(kind, index, leader);
+      reported.delete(index);
+      this.#resign(type, index, leader);
     }
     if (topic === undefined) return;
     for (const [index, partition] of topic.partitions.entries()) {
-      const before = told.get(index);
+      const before = reported.get(index);
       if (before?.leader === partition.leader && before.leaderEpoch === partition.leaderEpoch) continue;
       const { leader, leaderEpoch } = partition;
-      const now: Told = { topicId: topic.id, leader, leaderEpoch };
-      told.set(index, now);
-      if (before !== undefined) this.#resign(kind, index, before.leader);
-      this.#lead(kind, index, now);
+      const current: Leadership = { topicId: topic.id, leader, leaderEpoch };
+      reported.set(index, current);
+      if (before !== undefined) this.#resign(type, index, before.leader);
+      this.#becomeLeader(type, index, current);
     }
   }
 
-  #toldOf(kind: Kind): Map<number, Told> {
-    return this.#told.get(kind) as Map<number, Told>;
+  #reportedFor(type: CoordinatorType): Map<number, Leadership> {
+    return this.#reported.get(type) as Map<number, Leadership>;
   }
 
-  #resign(kind: Kind, index: number, leader: number): void {
+  #resign(type: CoordinatorType, index: number, leader: number): void {
     const broker = this.#brokers.get(leader);
-    if (broker !== undefined) kind.of(broker).onResigned(index);
+    if (broker !== undefined) type.getCoordinator(broker).onResignation(index);
   }
 
   /** Notifies the coordinator immediately. Its requests wait until the partition is open and loaded. */
-  #lead(kind: Kind, index: number, told: Told): void {
-    const broker = this.#brokers.get(told.leader);
+  #becomeLeader(type: CoordinatorType, index: number, reported: Leadership): void {
+    const broker = this.#brokers.get(reported.leader);
     if (broker === undefined) return;
-    kind
-      .of(broker)
-      .onLeader(index, told.leaderEpoch, new OpeningCoordinatorLog(this.#opened(kind, index, told)))
-      .catch((error: unknown) => this.#logger.error({ event: 'coordinator.load_failed', partition: index, err: error }, kind.failure));
+    type
+      .getCoordinator(broker)
+      .onElection(index, reported.leaderEpoch, new OpeningCoordinatorLog(this.#waitForLog(type, index, reported)))
+      .catch((error: unknown) => this.#logger.error({ event: 'coordinator.load_failed', partition: index, err: error }, type.loadFailureMessage));
   }
 
   /**
    * Waits for the partition to open. Never resolves if leadership moves first, because nothing waits for it
    * then.
    */
-  async #opened(kind: Kind, index: number, told: Told): Promise<CoordinatorLog> {
+  async #waitForLog(type: CoordinatorType, index: number, reported: Leadership): Promise<CoordinatorLog> {
     for (;;) {
-      await this.#partitions.settled(kind.topic);
-      if (this.#closed || this.#toldOf(kind).get(index) !== told) return new Promise(() => {});
-      const partition = this.#partitions.get(told.topicId, index);
+      await this.#partitions.whenIdle(type.topic);
+      if (this.#closed || this.#reportedFor(type).get(index) !== reported) return new Promise(() => {});
+      const partition = this.#partitions.get(reported.topicId, index);
       if (partition !== undefined)
-        return new PartitionCoordinatorLog(partition, told.leaderEpoch, this.#clock);
+        return new PartitionCoordinatorLog(partition, reported.leaderEpoch, this.#clock);
       await new Promise<void>((resolve) => this.#clock.setTimer(RETRY_MS, resolve));
     }
   }

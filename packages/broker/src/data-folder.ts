@@ -9,7 +9,7 @@
 //
 // Invariants: no data is read or written before the lock is held and the version has been checked.
 import { DiskError, type Disk, type DiskLock } from '@moldau/runtime';
-import { makeDurableDirectory, replaceWhole } from '@moldau/runtime/small-files.ts';
+import { makeDurableDirectory, replaceFileAtomically } from '@moldau/runtime/small-files.ts';
 
 /** The format version of the data directory. Increase it for changes that older releases cannot read. */
 export const DATA_FORMAT = 1;
@@ -21,8 +21,8 @@ const MAX_VERSION_FILE_BYTES = 4096;
  * - `FORMAT`: the format version is unsupported or unreadable.
  * - `ENGINE`: the directory belongs to the other storage engine.
  */
-export class DataFolderError extends Error {
-  override readonly name = 'DataFolderError';
+export class DataDirectoryError extends Error {
+  override readonly name = 'DataDirectoryError';
   readonly code: 'LOCKED' | 'FORMAT' | 'ENGINE';
   constructor(code: 'LOCKED' | 'FORMAT' | 'ENGINE', message: string, options?: { cause?: unknown }) {
     super(message, options);
@@ -30,7 +30,7 @@ export class DataFolderError extends Error {
   }
 }
 
-export interface DataFolder {
+export interface DataDirectory {
   readonly metadata: string;
   readonly logs: string;
   /** Releases the lock. */
@@ -43,54 +43,54 @@ export interface DataFolder {
  * @param isCluster true if the process uses the cluster engine
  * @throws DataDirectoryError, DiskError
  */
-export async function openDataFolder(disk: Disk, folder: string, ofCluster = false): Promise<DataFolder> {
+export async function openDataDirectory(disk: Disk, directory: string, isCluster = false): Promise<DataDirectory> {
   // Sync the parent directories too. If their entries were lost, all acknowledged data would be lost with
   // them.
-  await makeDurableDirectory(disk, folder);
-  const lock = await takeLock(disk, folder);
+  await makeDurableDirectory(disk, directory);
+  const lock = await acquireLock(disk, directory);
   try {
-    await checkVersion(disk, folder);
-    await checkEngine(disk, folder, ofCluster);
-    await disk.removeTree(`${folder}/adopting`);
-    return { metadata: `${folder}/metadata`, logs: `${folder}/logs`, release: () => lock.release() };
+    await checkVersion(disk, directory);
+    await checkEngine(disk, directory, isCluster);
+    await disk.removeTree(`${directory}/adopting`);
+    return { metadata: `${directory}/metadata`, logs: `${directory}/logs`, release: () => lock.release() };
   } catch (error) {
     await lock.release();
     throw error;
   }
 }
 
-async function takeLock(disk: Disk, folder: string): Promise<DiskLock> {
+async function acquireLock(disk: Disk, directory: string): Promise<DiskLock> {
   try {
-    return await disk.lock(`${folder}/.lock`);
+    return await disk.lock(`${directory}/.lock`);
   } catch (error) {
     if (!(error instanceof DiskError) || error.code !== 'LOCKED') throw error;
-    throw new DataFolderError(
+    throw new DataDirectoryError(
       'LOCKED',
-      `the data directory ${folder} belongs to another process (${error.message}). Stop that ` + 'process, or choose another directory with --data.',
+      `the data directory ${directory} belongs to another process (${error.message}). Stop that ` + 'process, or choose another directory with --data.',
       { cause: error },
     );
   }
 }
 
-async function checkVersion(disk: Disk, folder: string): Promise<void> {
-  const path = `${folder}/moldau.json`;
+async function checkVersion(disk: Disk, directory: string): Promise<void> {
+  const path = `${directory}/moldau.json`;
   if (!(await disk.exists(path))) {
-    if (await disk.exists(`${folder}/meta.properties`)) {
-      throw new DataFolderError(
+    if (await disk.exists(`${directory}/meta.properties`)) {
+      throw new DataDirectoryError(
         'FORMAT',
-        `the data directory ${folder} contains Apache Kafka data (meta.properties), which Moldau ` + 'cannot use directly. Nothing was changed. Stop Kafka and import its topics with "moldau adopt ' + `--from ${folder} --data <dir>", or use another directory.`,
+        `the data directory ${directory} contains Apache Kafka data (meta.properties), which Moldau ` + 'cannot use directly. Nothing was changed. Stop Kafka and import its topics with "moldau adopt ' + `--from ${directory} --data <dir>", or use another directory.`,
       );
     }
-    await writeVersion(disk, folder, path);
+    await writeVersion(disk, directory, path);
     return;
   }
   const found = await readVersion(disk, path);
   if (found === DATA_FORMAT) return;
-  const what =
+  const detail =
     found === undefined ? 'cannot be read' : `has format ${found}, but this release supports format ${DATA_FORMAT}`;
-  throw new DataFolderError(
+  throw new DataDirectoryError(
     'FORMAT',
-    `${path} ${what}. Nothing was changed. Use the Moldau release that wrote this directory, or ` + 'another directory.',
+    `${path} ${detail}. Nothing was changed. Use the Moldau release that wrote this directory, or ` + 'another directory.',
   );
 }
 
@@ -98,14 +98,14 @@ async function checkVersion(disk: Disk, folder: string): Promise<void> {
  * Without this check, a forgotten --cluster flag would start an empty broker, and clients would recreate
  * their topics in it.
  */
-async function checkEngine(disk: Disk, folder: string, ofCluster: boolean): Promise<void> {
-  const trace = ofCluster ? 'logs' : 'metadata/cluster.json';
-  if (!(await disk.exists(`${folder}/${trace}`))) return;
-  throw new DataFolderError(
+async function checkEngine(disk: Disk, directory: string, isCluster: boolean): Promise<void> {
+  const otherEnginePath = isCluster ? 'logs' : 'metadata/cluster.json';
+  if (!(await disk.exists(`${directory}/${otherEnginePath}`))) return;
+  throw new DataDirectoryError(
     'ENGINE',
-    ofCluster
-      ? `the data directory ${folder} contains topics of a standalone broker, which would not be ` + 'served in cluster mode. Nothing was changed. Choose another directory with --data, or copy ' + `the topics into a new cluster with "moldau migrate --from ${folder} --to <postgres://...> ` + '--bucket <s3://...>".'
-      : `the data directory ${folder} belongs to a cluster member, but no cluster was specified. ` + 'Nothing was changed. Start with --cluster and --bucket (or MOLDAU_CLUSTER and MOLDAU_BUCKET), ' + 'or use another directory.',
+    isCluster
+      ? `the data directory ${directory} contains topics of a standalone broker, which would not be ` + 'served in cluster mode. Nothing was changed. Choose another directory with --data, or copy ' + `the topics into a new cluster with "moldau migrate --from ${directory} --to <postgres://...> ` + '--bucket <s3://...>".'
+      : `the data directory ${directory} belongs to a cluster member, but no cluster was specified. ` + 'Nothing was changed. Start with --cluster and --bucket (or MOLDAU_CLUSTER and MOLDAU_BUCKET), ' + 'or use another directory.',
   );
 }
 
@@ -124,7 +124,7 @@ async function readVersion(disk: Disk, path: string): Promise<number | undefined
   }
 }
 
-async function writeVersion(disk: Disk, folder: string, path: string): Promise<void> {
-  await replaceWhole(disk, path, Buffer.from(`${JSON.stringify({ format: DATA_FORMAT })}\n`));
-  await disk.syncDirectory(folder);
+async function writeVersion(disk: Disk, directory: string, path: string): Promise<void> {
+  await replaceFileAtomically(disk, path, Buffer.from(`${JSON.stringify({ format: DATA_FORMAT })}\n`));
+  await disk.syncDirectory(directory);
 }

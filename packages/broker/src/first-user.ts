@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import type { Broker } from './broker.ts';
 import type { MetadataImage } from './image/image.ts';
 import { scramKey, ScramMechanism, type ScramCredential } from './image/scram-credential.ts';
-import { credentialOf } from './security/scram/alter-credentials.ts';
+import { toScramCredential } from './security/scram/alter-credentials.ts';
 import { saltedPassword } from './security/scram/salted-password.ts';
 
 const ITERATIONS = 8192;
@@ -19,28 +19,28 @@ export async function ensureUser(
   name: string,
   password: string,
 ): Promise<boolean> {
-  const isThere = ({ scramCredentials }: MetadataImage): boolean =>
+  const userExists = ({ scramCredentials }: MetadataImage): boolean =>
     MECHANISMS.some((mechanism) => scramCredentials.has(scramKey(name, mechanism)));
-  if (isThere(metadata.image)) return false;
+  if (userExists(metadata.image)) return false;
   const added: ScramCredential[] = [];
   for (const mechanism of MECHANISMS) {
     const salting = { mechanism, iterations: ITERATIONS, salt: randomBytes(SALT_BYTES) };
     const salted = await saltedPassword(password, salting, true);
-    added.push(credentialOf({ name, ...salting, saltedPassword: salted }));
+    added.push(toScramCredential({ name, ...salting, saltedPassword: salted }));
   }
   // Another process of the cluster may have created the user in the meantime.
   return await metadata.propose((image) =>
-    isThere(image)
-      ? { changes: [], answer: false }
+    userExists(image)
+      ? { changes: [], response: false }
       : {
           changes: [
             {
               kind: 'scram-credentials-changed',
-              added: added.map((each) => ({ ...each, createdVersion: image.version })),
+              added: added.map((credential) => ({ ...credential, createdVersion: image.version })),
               removed: [],
             },
           ],
-          answer: true,
+          response: true,
         },
   );
 }

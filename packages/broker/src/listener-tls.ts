@@ -1,15 +1,15 @@
 // Loads the certificates of each TLS listener. The brokers of a process share them.
 import assert from 'node:assert/strict';
 import type { ListenerTls, Network } from '@moldau/runtime';
-import { ListenerCertificates, type CertificateSurroundings } from './security/tls/listener-certificates.ts';
-import { userOfCertificate } from './security/tls/user-of-certificate.ts';
-import type { DoorTls } from './server/door.ts';
-import type { BrokerSettings } from './settings/broker-settings.ts';
-import type { TlsSettings } from './settings/tls-settings.ts';
+import { ListenerCertificates, type CertificateDeps } from './security/tls/listener-certificates.ts';
+import { createCertificateMapper } from './security/tls/user-of-certificate.ts';
+import type { ListenerTlsContext } from './server/door.ts';
+import type { BrokerConfig } from './settings/broker-settings.ts';
+import type { TlsConfig } from './settings/tls-settings.ts';
 
 export interface ListenersTls {
   /** Keyed by listener name. Contains only TLS listeners. */
-  readonly doors: ReadonlyMap<string, DoorTls>;
+  readonly byListener: ReadonlyMap<string, ListenerTlsContext>;
   close(): void;
 }
 
@@ -18,30 +18,30 @@ export interface ListenersTls {
  * @throws CertificateError
  */
 export async function openListenersTls(
-  { listeners }: BrokerSettings,
-  current: () => BrokerSettings,
-  surroundings: CertificateSurroundings & { readonly network: Network },
+  { listeners }: BrokerConfig,
+  current: () => BrokerConfig,
+  deps: CertificateDeps & { readonly network: Network },
 ): Promise<ListenersTls> {
   const opened: ListenerCertificates[] = [];
   const close = (): void => opened.forEach((certificates) => certificates.close());
-  const doors = new Map<string, DoorTls>();
+  const byListener = new Map<string, ListenerTlsContext>();
   try {
     for (const { name, tls } of listeners) {
       if (tls === undefined) continue;
-      assert(surroundings.network.secured !== undefined, 'this Network implementation does not support TLS');
-      const settings = (): TlsSettings =>
+      assert(deps.network.tlsDialer !== undefined, 'this Network implementation does not support TLS');
+      const config = (): TlsConfig =>
         current().listeners.find((listener) => listener.name === name)?.tls ?? tls;
-      const certificates = await ListenerCertificates.open(name, settings, surroundings);
+      const certificates = await ListenerCertificates.open(name, config, deps);
       opened.push(certificates);
       const listener: ListenerTls = {
         context: () => certificates.context,
-        clientAuth: settings().clientAuth,
+        clientAuth: config().clientAuth,
       };
-      doors.set(name, { listener, userOf: userOfCertificate(tls.principalMappingRules) });
+      byListener.set(name, { listener, toPrincipal: createCertificateMapper(tls.principalMappingRules) });
     }
   } catch (error) {
     close();
     throw error;
   }
-  return { doors, close };
+  return { byListener, close };
 }

@@ -9,15 +9,15 @@
  * The write-ahead log has up to 32 active files plus its free files, each opened twice. The other reserved
  * files are short-lived.
  */
-const RESERVE = 160;
+const RESERVED_DESCRIPTORS = 160;
 /** A segment that is written durably is opened twice. */
-const DESCRIPTORS_A_SEGMENT = 2;
+const DESCRIPTORS_PER_SEGMENT = 2;
 /** More open segments do not improve performance. */
-const MOST_SEGMENTS = 1000;
+const MAX_SEGMENTS = 1000;
 /** Connections get most of the limit, because reopening a segment is cheap and rejecting a client is not. */
-const PART_OF_SEGMENTS = 1 / 4;
+const MAX_SEGMENT_FRACTION = 1 / 4;
 
-export interface OpenFileShares {
+export interface FileDescriptorBudget {
   /** The maximum number of open segment files. */
   readonly segments: number;
   /** The maximum number of connections per broker. */
@@ -25,13 +25,13 @@ export interface OpenFileShares {
 }
 
 /** @param limit the process's limit on open files, or undefined if there is none */
-export function openFileShares(limit: number | undefined, brokers: number): OpenFileShares {
-  if (limit === undefined) return { segments: MOST_SEGMENTS, connections: Infinity };
-  const shared = Math.max(0, limit - RESERVE);
+export function allocateFileDescriptors(limit: number | undefined, brokers: number): FileDescriptorBudget {
+  if (limit === undefined) return { segments: MAX_SEGMENTS, connections: Infinity };
+  const available = Math.max(0, limit - RESERVED_DESCRIPTORS);
   const segments = Math.max(
     1,
-    Math.min(MOST_SEGMENTS, Math.floor((shared * PART_OF_SEGMENTS) / DESCRIPTORS_A_SEGMENT)),
+    Math.min(MAX_SEGMENTS, Math.floor((available * MAX_SEGMENT_FRACTION) / DESCRIPTORS_PER_SEGMENT)),
   );
-  const left = shared - segments * DESCRIPTORS_A_SEGMENT;
-  return { segments, connections: Math.max(1, Math.floor(left / brokers)) };
+  const remaining = available - segments * DESCRIPTORS_PER_SEGMENT;
+  return { segments, connections: Math.max(1, Math.floor(remaining / brokers)) };
 }

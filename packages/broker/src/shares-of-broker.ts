@@ -9,26 +9,26 @@ import {
 import type { Clock, Random } from '@moldau/runtime';
 import { coordinatorPartition } from './coordinator/coordinator-partition.ts';
 import { ShareCoordinator } from './coordinator/share/share-coordinator.ts';
-import { DEFAULT_SHARE_STATE_SETTINGS } from './coordinator/share/share-state-settings.ts';
+import { DEFAULT_SHARE_COORDINATOR_CONFIG } from './coordinator/share/share-state-settings.ts';
 import type { SharePartitionId } from './coordinator/share/share-records.ts';
-import { deadLettersOfBroker } from './dead-letters-of-broker.ts';
-import type { Decompression } from './fairness/decompression.ts';
-import { storedStateBytes, type MemoryPlan } from './fairness/memory-plan.ts';
-import type { Turns } from './fairness/turns.ts';
+import { createDeadLetters } from './dead-letters-of-broker.ts';
+import type { Decompressor } from './fairness/decompression.ts';
+import { coordinatorStateLimits, type MemoryBudget } from './fairness/memory-plan.ts';
+import type { CooperativeScheduler } from './fairness/turns.ts';
 import { TARGET_BYTES } from './handlers/fetch/fetch-targets.ts';
 import type { MetadataStore } from './metadata/metadata-store.ts';
 import { LATEST_TIMESTAMP } from './partition/find-offset.ts';
 import { PeerError, type Peers } from './peers/peers.ts';
-import type { Access } from './security/acls/access.ts';
-import type { BrokerSettings } from './settings/broker-settings.ts';
+import type { AccessControl } from './security/acls/access.ts';
+import type { BrokerConfig } from './settings/broker-settings.ts';
 import { SHARE_STATE_TOPIC } from './settings/internal-topics.ts';
 import { ShareGroupConfigs } from './settings/share-group-config.ts';
 import type { OffsetRange } from './share/delivery.ts';
-import { SharePartitions } from './share/share-partitions.ts';
-import { ShareSessions, type ShareSession } from './share/share-sessions.ts';
-import { PeerStateStore } from './share/share-state-store.ts';
-import type { Shares } from './share/shares.ts';
-import type { Audit } from './telemetry/audit.ts';
+import { SharePartitionManager } from './share/share-partitions.ts';
+import { ShareSessionCache, type ShareSession } from './share/share-sessions.ts';
+import { RemoteShareStateStore } from './share/share-state-store.ts';
+import type { ShareGroupServices } from './share/shares.ts';
+import type { AuditLog } from './telemetry/audit.ts';
 import type { Logger } from './telemetry/logger.ts';
 
 const LIST_OFFSETS = { request: listOffsetsRequest, response: listOffsetsResponse };
@@ -37,53 +37,53 @@ export interface SharesOptions {
   readonly brokerId: number;
   readonly clock: Clock;
   readonly random: Random;
-  readonly settings: BrokerSettings;
+  readonly config: BrokerConfig;
   readonly metadata: MetadataStore;
-  readonly plan: MemoryPlan;
+  readonly memoryBudget: MemoryBudget;
   readonly peers: Peers;
-  readonly access: Access;
-  readonly audit: Audit;
-  readonly turns: Turns;
-  readonly decompression: Decompression;
+  readonly access: AccessControl;
+  readonly audit: AuditLog;
+  readonly scheduler: CooperativeScheduler;
+  readonly decompression: Decompressor;
   readonly logger: Logger;
   /** Creates an internal topic if it does not exist. */
   ensureTopic(name: string): Promise<ErrorCode>;
   createDeadLetterTopic(name: string): Promise<ErrorCode>;
   /** Returns the current broker config. `config` is the one from startup. */
-  currentSettings(): BrokerSettings;
+  currentConfig(): BrokerConfig;
 }
 
-export function sharesOfBroker(options: SharesOptions): Shares {
-  const { brokerId, clock, random, settings, metadata, plan, peers, logger } = options;
-  const statePartitions = (): number =>
-    metadata.image.topics.get(SHARE_STATE_TOPIC)?.partitions.length ?? settings.share.topicNumPartitions;
-  const configs = new ShareGroupConfigs(() => metadata.image, settings, brokerId);
-  const configOf: Shares['configOf'] = (groupId) => configs.of(groupId);
-  const store = new PeerStateStore({
+export function createShareServices(options: SharesOptions): ShareGroupServices {
+  const { brokerId, clock, random, config, metadata, memoryBudget, peers, logger } = options;
+  const statePartitionCount = (): number =>
+    metadata.image.topics.get(SHARE_STATE_TOPIC)?.partitions.length ?? config.share.topicNumPartitions;
+  const configs = new ShareGroupConfigs(() => metadata.image, config, brokerId);
+  const getGroupConfig: ShareGroupServices['getConfig'] = (groupId) => configs.get(groupId);
+  const store = new RemoteShareStateStore({
     clock,
     peers,
-    coordinatorOf: async (key) => {
+    findCoordinator: async (key) => {
       if ((await options.ensureTopic(SHARE_STATE_TOPIC)) !== ErrorCode.NONE) return undefined;
       const { topics, brokers } = metadata.image;
-      const index = coordinatorPartition(key, statePartitions());
+      const index = coordinatorPartition(key, statePartitionCount());
       const leader = topics.get(SHARE_STATE_TOPIC)?.partitions[index]?.leader;
       return leader === undefined || !brokers.has(leader) ? undefined : leader;
     },
   });
-  const partitions = sharePartitions(options, configOf, store);
+  const partitions = createSharePartitions(options, getGroupConfig, store);
   // An administrator may request thousands of partitions in one call.
-  const inTurn = async <Answer>(ask: () => Promise<Answer>): Promise<Answer> => {
-    await options.turns.pause(store);
-    return ask();
+  const afterYield = async <Result>(call: () => Promise<Result>): Promise<Result> => {
+    await options.scheduler.yieldIfNeeded(store);
+    return call();
   };
-  const sessions: ShareSessions = new ShareSessions(
-    { maxSessions: settings.share.maxSessions, maxPartitions: plan.fetches / 4 / TARGET_BYTES },
+  const sessions: ShareSessionCache = new ShareSessionCache(
+    { maxSessions: config.share.maxSessions, maxPartitions: memoryBudget.fetches / 4 / TARGET_BYTES },
     (session) => void (session.released = release(session)),
   );
   const release = async (session: ShareSession): Promise<void> => {
     const { groupId, memberId } = session;
     const released: Promise<void>[] = [];
-    await options.turns.each(session, session.partitions.values(), (id) => {
+    await options.scheduler.forEach(session, session.partitions.values(), (id) => {
       const share = partitions.find({ groupId, ...id });
       if (share !== undefined) released.push(share.release(memberId));
     });
@@ -91,25 +91,25 @@ export function sharesOfBroker(options: SharesOptions): Shares {
     if (!sessions.hasGroup(groupId)) partitions.closeGroup(groupId);
   };
   return {
-    configOf,
+    getConfig: getGroupConfig,
     partitions,
     sessions,
-    states: {
-      begin: (beginning) => inTurn(() => store.begin(beginning)),
-      forget: (id) => inTurn(() => store.forget(id)),
-      summarize: (id) => inTurn(() => store.summarize(id)),
-      endOffsetOf: (topicId, partition) => fetchEndOffset(options, topicId, partition),
+    persister: {
+      initializeState: (beginning) => afterYield(() => store.initializeState(beginning)),
+      deleteState: (id) => afterYield(() => store.deleteState(id)),
+      readSummary: (id) => afterYield(() => store.readSummary(id)),
+      getEndOffset: (topicId, partition) => fetchEndOffset(options, topicId, partition),
     },
     coordinator: new ShareCoordinator({
       clock,
       random,
-      settings: {
-        ...DEFAULT_SHARE_STATE_SETTINGS,
-        updatesPerSnapshot: settings.share.updatesPerSnapshot,
-        pruneIntervalMs: settings.share.pruneIntervalMs,
-        maxStoredBytes: storedStateBytes().transactions,
+      config: {
+        ...DEFAULT_SHARE_COORDINATOR_CONFIG,
+        updatesPerSnapshot: config.share.updatesPerSnapshot,
+        pruneIntervalMs: config.share.pruneIntervalMs,
+        maxStoredBytes: coordinatorStateLimits().transactions,
       },
-      partitions: statePartitions,
+      partitions: statePartitionCount,
       hasPartition: (topicId, partition) => {
         const name = metadata.image.topicNamesById.get(topicId);
         return name !== undefined && metadata.image.topics.get(name)?.partitions[partition] !== undefined;
@@ -120,36 +120,36 @@ export function sharesOfBroker(options: SharesOptions): Shares {
   };
 }
 
-function sharePartitions(
+function createSharePartitions(
   options: SharesOptions,
-  configOf: Shares['configOf'],
-  store: PeerStateStore,
-): SharePartitions {
+  getGroupConfig: ShareGroupServices['getConfig'],
+  store: RemoteShareStateStore,
+): SharePartitionManager {
   const { metadata, logger } = options;
-  const described = ({ groupId, topicId, partition }: SharePartitionId, ranges: readonly OffsetRange[]) => ({
+  const logFields = ({ groupId, topicId, partition }: SharePartitionId, ranges: readonly OffsetRange[]) => ({
     group: groupId,
     topic: metadata.image.topicNamesById.get(topicId),
     partition,
-    offsets: textOf(ranges),
+    offsets: formatRanges(ranges),
   });
-  return new SharePartitions({
+  return new SharePartitionManager({
     ...options,
-    configOf,
+    getConfig: getGroupConfig,
     store,
-    deadLetters: deadLettersOfBroker({
+    deadLetters: createDeadLetters({
       ...options,
-      settings: () => options.currentSettings(),
-      configOf,
+      config: () => options.currentConfig(),
+      getGroupConfig,
       createTopic: (name) => options.createDeadLetterTopic(name),
-      onLost: (id, givenUp, reason) =>
+      onLost: (id, archived, reason) =>
         logger.error(
-          { event: 'share.dead_letter_failed', ...described(id, givenUp), reason },
+          { event: 'share.dead_letter_failed', ...logFields(id, archived), reason },
           'failed to write archived records to the dead-letter topic',
         ),
     }),
     onExhausted: (id, ranges) =>
       logger.warn(
-        { event: 'share.delivery_limit_reached', ...described(id, ranges) },
+        { event: 'share.delivery_limit_reached', ...logFields(id, ranges) },
         'delivery limit reached, share group records archived',
       ),
   });
@@ -168,8 +168,8 @@ async function fetchEndOffset(
   const partitions = [newListOffsetsPartition({ partitionIndex, timestamp: LATEST_TIMESTAMP })];
   const request = newListOffsetsRequest({ replicaId: -1, topics: [{ name, partitions }] });
   try {
-    const answer = await peers.ask(leader, LIST_OFFSETS, request);
-    const found = answer.topics[0]?.partitions[0];
+    const response = await peers.send(leader, LIST_OFFSETS, request);
+    const found = response.topics[0]?.partitions[0];
     return found?.errorCode === ErrorCode.NONE ? found.offset : undefined;
   } catch (error) {
     if (error instanceof PeerError) return undefined;
@@ -178,12 +178,12 @@ async function fetchEndOffset(
 }
 
 /** The maximum number of offset ranges in a log line. */
-const RANGES_TOLD = 10;
+const MAX_LOGGED_RANGES = 10;
 
-const textOf = (ranges: readonly OffsetRange[]): string =>
+const formatRanges = (ranges: readonly OffsetRange[]): string =>
   ranges
-    .slice(0, RANGES_TOLD)
+    .slice(0, MAX_LOGGED_RANGES)
     .map(({ firstOffset, lastOffset }) =>
       firstOffset === lastOffset ? `${firstOffset}` : `${firstOffset}-${lastOffset}`,
     )
-    .join(', ') + (ranges.length > RANGES_TOLD ? ', ...' : '');
+    .join(', ') + (ranges.length > MAX_LOGGED_RANGES ? ', ...' : '');

@@ -8,41 +8,41 @@
 // - No request is served before recovery is complete.
 // - A failed startup releases everything that it had acquired.
 import type { Address, Clock, Disk, Network, Random } from '@moldau/runtime';
-import { addressOfPeer, boundTo, fromInside, ofBroker, registeredBrokers } from './broker-addresses.ts';
+import { findPeerAddress, toBindAddress, toLocalAddress, addressForBroker, buildBrokerRegistrations } from './broker-addresses.ts';
 import { Broker } from './broker.ts';
 import { CoordinatorPlacement } from './coordinator-placement.ts';
 import { logLeaderChanges } from './metadata/leader-change-log.ts';
 import type { MetadataStore } from './metadata/metadata-store.ts';
 import { ReplicaHealer } from './metadata/replica-healer.ts';
 import { watchDynamicConfigs } from './dynamic-config-check.ts';
-import { embeddedStorage } from './embedded-storage.ts';
+import { localStorageEngine } from './embedded-storage.ts';
 import type { openListenersTls } from './listener-tls.ts';
 import type { OpenStorage, Storage } from './storage.ts';
 import { StepDown } from './step-down.ts';
-import { Undo } from './undo.ts';
-import { openFileShares } from './open-file-shares.ts';
+import { CleanupStack } from './undo.ts';
+import { allocateFileDescriptors } from './open-file-shares.ts';
 import { BatchPreparer } from './partition/batch-preparer.ts';
-import { Partitions } from './partition/partitions.ts';
+import { PartitionManager } from './partition/partitions.ts';
 import { ProducerMemory } from './partition/producer-memory.ts';
-import { OwnConnections } from './peers/own-connections.ts';
-import { QUOTA_KINDS } from './security/quotas/client-quotas.ts';
+import { InProcessConnections } from './peers/own-connections.ts';
+import { QUOTA_TYPE_COUNT } from './security/quotas/client-quotas.ts';
 import { MutationQuotas } from './security/quotas/mutation-quotas.ts';
-import { ConnectionAccounts } from './server/connection-accounts.ts';
-import type { DoorTls } from './server/door.ts';
+import { ConnectionMemoryPools } from './server/connection-accounts.ts';
+import type { ListenerTlsContext } from './server/door.ts';
 import type { RequestInterceptor } from './server/request-interceptor.ts';
-import { Decompression } from './fairness/decompression.ts';
-import { memoryPlan, shareOfBroker } from './fairness/memory-plan.ts';
-import { Turns } from './fairness/turns.ts';
-import { ReusedMemory } from './log/reused-memory.ts';
+import { Decompressor } from './fairness/decompression.ts';
+import { createMemoryBudget, perBrokerBudget } from './fairness/memory-plan.ts';
+import { CooperativeScheduler } from './fairness/turns.ts';
+import { BufferPool } from './log/reused-memory.ts';
 import { ClientMetricsSubscriptions, defaultPushIntervalMs } from './settings/client-metrics-config.ts';
-import type { BrokerSettings } from './settings/broker-settings.ts';
-import { EffectiveSettings } from './settings/effective-settings.ts';
+import type { BrokerConfig } from './settings/broker-settings.ts';
+import { DynamicBrokerConfig } from './settings/effective-settings.ts';
 import type { ClientMetrics } from './telemetry/client-metrics/client-metrics.ts';
 import { ClientTelemetry } from './telemetry/client-metrics/client-telemetry.ts';
 import type { Logger } from './telemetry/logger.ts';
 
 /** The idle memory that the Produce buffer pool keeps. */
-const IDLE_FRAME_BYTES = 16 * 1024 * 1024;
+const MAX_IDLE_BUFFER_BYTES = 16 * 1024 * 1024;
 
 export interface StartOptions {
   readonly runtime: {
@@ -58,7 +58,7 @@ export interface StartOptions {
     readonly openFiles?: number | undefined;
   };
   /** The data directory, which is created if it is missing. It holds all data unless `storage` is set. */
-  readonly folder: string;
+  readonly dir: string;
   /** The storage engine. Default: the local engine. */
   readonly storage?: OpenStorage | undefined;
   /**
@@ -72,7 +72,7 @@ export interface StartOptions {
    * only written to the page cache.
    */
   readonly durability: 'fsync' | 'os';
-  readonly settings: BrokerSettings;
+  readonly config: BrokerConfig;
   readonly logger: Logger;
   /** Called on a fatal storage error. The process must exit, and recovers at its next startup. */
   readonly onFatal: (reason: Error) => void;
@@ -99,78 +99,78 @@ export interface RunningBrokers {
  * @throws DataDirectoryError, MetadataError, LogError, DiskError, or an error from binding a port. Nothing is
  *   left running.
  */
-export async function startBrokers(given: StartOptions): Promise<RunningBrokers> {
-  const { settings, logger } = given;
-  const undo = new Undo(logger);
-  const shares = openFileShares(given.runtime.openFiles, given.brokers);
-  return undo.ifFails(async () => {
-    const open = given.storage ?? embeddedStorage(given.durability);
-    const storage = await open({ ...given.runtime, ...given, maxOpenFiles: shares.segments });
-    undo.push(() => storage.close());
+export async function startBrokers(startOptions: StartOptions): Promise<RunningBrokers> {
+  const { config, logger } = startOptions;
+  const cleanup = new CleanupStack(logger);
+  const fileBudget = allocateFileDescriptors(startOptions.runtime.openFiles, startOptions.brokers);
+  return cleanup.cleanUpOnError(async () => {
+    const open = startOptions.storage ?? localStorageEngine(startOptions.durability);
+    const storage = await open({ ...startOptions.runtime, ...startOptions, maxOpenFiles: fileBudget.segments });
+    cleanup.push(() => storage.close());
     const { metadata, logs } = storage;
-    const runtime = { ...given.runtime, clock: storage.clock };
-    const options = { ...given, runtime };
-    undo.push(watchDynamicConfigs(storage, settings, logger));
-    const turns = new Turns(runtime.clock);
-    const atOnceBytes = runtime.threads === false ? Infinity : undefined;
-    const decompression = new Decompression(atOnceBytes);
-    const partitions = new Partitions({
+    const runtime = { ...startOptions.runtime, clock: storage.clock };
+    const options = { ...startOptions, runtime };
+    cleanup.push(watchDynamicConfigs(storage, config, logger));
+    const scheduler = new CooperativeScheduler(runtime.clock);
+    const maxInlineBytes = runtime.threads === false ? Infinity : undefined;
+    const decompression = new Decompressor(maxInlineBytes);
+    const partitions = new PartitionManager({
       metadata,
       logs,
       shared: storage.shared && { logs: storage.shared, brokerIds: new Set(storage.brokerIds) },
-      settings,
+      config,
       clock: runtime.clock,
-      preparer: new BatchPreparer(turns, atOnceBytes, decompression),
-      producerMemory: new ProducerMemory(runtime.clock, memoryPlan(settings).producers),
+      preparer: new BatchPreparer(scheduler, maxInlineBytes, decompression),
+      producerMemory: new ProducerMemory(runtime.clock, createMemoryBudget(config).producers),
       logger,
     });
-    undo.push(async () => partitions.close());
-    storage.showUnopened?.(() => partitions.unopened());
-    const effective = new EffectiveSettings(settings, () => metadata.image, storage.brokerIds[0] as number);
-    const tls = settings.listeners.some((listener) => listener.tls !== undefined)
-      ? await openTls(settings, () => effective.current, { ...runtime, logger })
+    cleanup.push(async () => partitions.close());
+    storage.reportUnopened?.(() => partitions.unopened());
+    const effective = new DynamicBrokerConfig(config, () => metadata.image, storage.brokerIds[0] as number);
+    const tls = config.listeners.some((listener) => listener.tls !== undefined)
+      ? await openTls(config, () => effective.current, { ...runtime, logger })
       : undefined;
-    undo.push(async () => tls?.close());
-    const telemetry = clientTelemetry(options, metadata, decompression);
-    const reached = new Map<number, Address>();
+    cleanup.push(async () => tls?.close());
+    const telemetry = createClientTelemetry(options, metadata, decompression);
+    const localAddresses = new Map<number, Address>();
     const brokers = createBrokers(
       options,
-      shares.connections,
+      fileBudget.connections,
       storage,
       partitions,
-      turns,
+      scheduler,
       decompression,
       telemetry,
-      reached,
-      tls?.doors ?? new Map<string, DoorTls>(),
+      localAddresses,
+      tls?.byListener ?? new Map<string, ListenerTlsContext>(),
     );
-    const listeners = await listen(brokers, options, undo);
+    const listeners = await listen(brokers, options, cleanup);
     const addresses = listeners.map(([first]) => first as Address);
-    const inside = settings.listeners.indexOf(settings.peerListener);
+    const peerListenerIndex = config.listeners.indexOf(config.peerListener);
     for (const [i, broker] of brokers.entries())
-      reached.set(broker.id, fromInside(listeners[i]![inside] as Address));
+      localAddresses.set(broker.id, toLocalAddress(listeners[i]![peerListenerIndex] as Address));
     const stopLeaderLog = logLeaderChanges(metadata, storage.brokerIds, logger);
-    undo.push(async () => stopLeaderLog());
-    await storage.join(registeredBrokers(settings, brokers, listeners));
+    cleanup.push(async () => stopLeaderLog());
+    await storage.join(buildBrokerRegistrations(config, brokers, listeners));
     await partitions.start();
     const placement = new CoordinatorPlacement(brokers, metadata, partitions, runtime.clock, logger);
-    undo.push(async () => placement.close());
+    cleanup.push(async () => placement.close());
     for (const broker of brokers) broker.open();
     const stepDown = new StepDown(brokers, runtime.clock, logger);
-    undo.push(async () => stepDown.close());
-    storage.onSilence((silent) => stepDown.silence(silent));
+    cleanup.push(async () => stepDown.close());
+    storage.onClusterUnreachable((unreachable) => stepDown.setUnreachable(unreachable));
     // This runs first at shutdown, so that clients are redirected to the new leaders.
-    undo.push(() => storage.leave().then(() => partitions.settled()));
+    cleanup.push(() => storage.leave().then(() => partitions.whenIdle()));
     await storage.ready();
     const healer = new ReplicaHealer({
       metadata,
       clock: runtime.clock,
       logger,
-      delayMs: settings.replicaReplaceDelayMs,
+      delayMs: config.replicaReplaceDelayMs,
     });
-    undo.push(async () => healer.close());
-    await partitions.settled();
-    return { addresses, brokers, clientMetrics: telemetry.metrics, stop: () => undo.run() };
+    cleanup.push(async () => healer.close());
+    await partitions.whenIdle();
+    return { addresses, brokers, clientMetrics: telemetry.metrics, stop: () => cleanup.run() };
   });
 }
 
@@ -183,31 +183,31 @@ async function openTls(...options: Parameters<typeof openListenersTls>): ReturnT
 function createBrokers(
   options: StartOptions,
   maxSockets: number,
-  { metadata, logs, brokerIds, place, members, holdsLease }: Storage,
-  partitions: Partitions,
-  turns: Turns,
-  decompression: Decompression,
+  { metadata, logs, brokerIds, logDir, membership, holdsLease }: Storage,
+  partitions: PartitionManager,
+  scheduler: CooperativeScheduler,
+  decompression: Decompressor,
   telemetry: ClientTelemetry,
-  reached: ReadonlyMap<number, Address>,
-  tls: ReadonlyMap<string, DoorTls>,
+  localAddresses: ReadonlyMap<number, Address>,
+  tls: ReadonlyMap<string, ListenerTlsContext>,
 ): Broker[] {
   const { clock, random, network } = options.runtime;
-  const { settings, logger } = options;
-  const inside = tls.get(settings.peerListener.name)?.listener;
-  const peerDialer = inside === undefined ? network : (network.secured?.(inside.context) ?? network);
-  const plan = memoryPlan(settings);
-  const accounts = new ConnectionAccounts(clock, plan);
-  const memory = new ReusedMemory(IDLE_FRAME_BYTES);
+  const { config, logger } = options;
+  const peerTls = tls.get(config.peerListener.name)?.listener;
+  const peerDialer = peerTls === undefined ? network : (network.tlsDialer?.(peerTls.context) ?? network);
+  const memoryBudget = createMemoryBudget(config);
+  const memoryPools = new ConnectionMemoryPools(clock, memoryBudget);
+  const bufferPool = new BufferPool(MAX_IDLE_BUFFER_BYTES);
   const mutationWindows = {
-    number: settings.controllerQuotaWindowNum,
-    sizeMs: settings.controllerQuotaWindowSizeSeconds * 1000,
+    count: config.controllerQuotaWindowNum,
+    sizeMs: config.controllerQuotaWindowSizeSeconds * 1000,
   };
-  const ownConnections = new OwnConnections();
+  const ownConnections = new InProcessConnections();
   const mutationQuotas = new MutationQuotas(
     () => metadata.image,
     mutationWindows,
     clock,
-    plan.rates / QUOTA_KINDS,
+    memoryBudget.rates / QUOTA_TYPE_COUNT,
   );
   return brokerIds.map(
     (brokerId) =>
@@ -216,38 +216,38 @@ function createBrokers(
         clock,
         random,
         network,
-        settings,
+        config,
         metadata,
         partitions,
         logs,
-        dataFolder: place,
+        dataDirectory: logDir,
         maxSockets,
         mutationQuotas,
         ownConnections,
-        accounts,
-        plan: shareOfBroker(plan, options.brokers),
-        memory,
-        turns,
+        memoryPools,
+        memoryBudget: perBrokerBudget(memoryBudget, options.brokers),
+        bufferPool,
+        scheduler,
         decompression,
         telemetry,
         peerDialer,
-        readUrl: options.runtime.readUrl ?? noWeb,
-        members,
+        readUrl: options.runtime.readUrl ?? rejectUrlRead,
+        membership,
         holdsLease,
-        isOfThisProcess: (id) => reached.has(id),
-        addressOf: (id) => reached.get(id) ?? addressOfPeer(metadata.image, id, settings),
+        isInThisProcess: (id) => localAddresses.has(id),
+        findAddress: (id) => localAddresses.get(id) ?? findPeerAddress(metadata.image, id, config),
         tls,
-        threads: options.runtime.threads !== false,
+        useThreads: options.runtime.threads !== false,
         logger,
         interceptor: options.interceptor,
       }),
   );
 }
 
-function clientTelemetry(
-  { runtime, settings, logger }: StartOptions,
+function createClientTelemetry(
+  { runtime, config, logger }: StartOptions,
   metadata: MetadataStore,
-  decompression: Decompression,
+  decompression: Decompressor,
 ): ClientTelemetry {
   const subscriptions = new ClientMetricsSubscriptions(() => metadata.image);
   return new ClientTelemetry({
@@ -256,26 +256,26 @@ function clientTelemetry(
     subscriptions: () => subscriptions.current,
     defaultIntervalMs: defaultPushIntervalMs(),
     decompression,
-    maxBytes: memoryPlan(settings).metrics,
+    maxBytes: createMemoryBudget(config).metrics,
   });
 }
 
-const noWeb = (url: string): Promise<never> =>
+const rejectUrlRead = (url: string): Promise<never> =>
   Promise.reject(new Error(`cannot fetch ${url}: the runtime has no readUrl function`));
 
 /** Binds all listeners. Returns each broker's addresses, in the order of `listeners`. */
 async function listen(
   brokers: readonly Broker[],
-  { listen: first, settings: { listeners } }: StartOptions,
-  undo: Undo,
+  { listen: first, config: { listeners } }: StartOptions,
+  cleanup: CleanupStack,
 ): Promise<Address[][]> {
-  const places = listeners.map(({ address }, i) =>
-    i === 0 || address === undefined ? first : boundTo(address),
+  const bindAddresses = listeners.map(({ address }, i) =>
+    i === 0 || address === undefined ? first : toBindAddress(address),
   );
   const listening: Address[][] = [];
   for (const [i, broker] of brokers.entries()) {
-    undo.push(() => broker.close());
-    listening.push(await broker.listen(places.map((place) => ofBroker(place, i, listeners.length))));
+    cleanup.push(() => broker.close());
+    listening.push(await broker.listen(bindAddresses.map((address) => addressForBroker(address, i, listeners.length))));
   }
   return listening;
 }

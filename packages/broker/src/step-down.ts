@@ -10,13 +10,13 @@ import type { Clock, Timer } from '@moldau/runtime';
 import type { Broker } from './broker.ts';
 import type { Logger } from './telemetry/logger.ts';
 
-const ASK_AGAIN_MS = 1_000;
+const POLL_INTERVAL_MS = 1_000;
 
 export class StepDown {
   readonly #brokers: readonly Broker[];
   readonly #clock: Clock;
   readonly #logger: Logger;
-  #silent = false;
+  #unreachable = false;
   #suspended = false;
   #timer: Timer | undefined;
 
@@ -26,11 +26,11 @@ export class StepDown {
     this.#logger = logger;
   }
 
-  silence(silent: boolean): void {
-    if (silent === this.#silent) return;
-    this.#silent = silent;
+  setUnreachable(unreachable: boolean): void {
+    if (unreachable === this.#unreachable) return;
+    this.#unreachable = unreachable;
     this.#timer?.cancel();
-    if (silent) void this.#ask();
+    if (unreachable) void this.#pollPeers();
     else if (this.#suspended) {
       this.#suspended = false;
       for (const broker of this.#brokers) broker.open();
@@ -39,16 +39,16 @@ export class StepDown {
   }
 
   close(): void {
-    this.#silent = false;
+    this.#unreachable = false;
     this.#timer?.cancel();
   }
 
-  async #ask(): Promise<void> {
+  async #pollPeers(): Promise<void> {
     const [first] = this.#brokers;
-    const isLeftOut = await first!.isLeftOut();
-    if (!this.#silent) return;
-    if (!isLeftOut) {
-      this.#timer = this.#clock.setTimer(ASK_AGAIN_MS, () => void this.#ask());
+    const isRemoved = await first!.isRemovedFromCluster();
+    if (!this.#unreachable) return;
+    if (!isRemoved) {
+      this.#timer = this.#clock.setTimer(POLL_INTERVAL_MS, () => void this.#pollPeers());
       return;
     }
     this.#suspended = true;

@@ -5,7 +5,7 @@ import type { BrokerImage } from './image/image.ts';
 import type { LogStore, SharedLogStore } from './log/partition-log.ts';
 import type { MetadataStore } from './metadata/metadata-store.ts';
 import type { Membership } from './security/sasl/membership.ts';
-import type { BrokerSettings } from './settings/broker-settings.ts';
+import type { BrokerConfig } from './settings/broker-settings.ts';
 import type { Logger } from './telemetry/logger.ts';
 
 export interface Storage {
@@ -19,11 +19,11 @@ export interface Storage {
   /** The same log store with its cluster-only operations. Undefined for the local engine. */
   readonly shared: SharedLogStore | undefined;
   /** Authenticates the processes of a cluster to each other. Undefined for the local engine. */
-  readonly members: Membership | undefined;
+  readonly membership: Membership | undefined;
   /** The IDs of this process's brokers. */
   readonly brokerIds: readonly number[];
   /** The log directory that DescribeLogDirs reports. */
-  readonly place: string;
+  readonly logDir: string;
   /**
    * Registers the brokers in the metadata once they are listening. They take over any leaderless partitions.
    */
@@ -34,14 +34,14 @@ export interface Storage {
    * Calls back with true when the process may have been replaced without noticing, and with false once its
    * metadata is current again. The local engine never calls back.
    */
-  onSilence(callback: (silent: boolean) => void): void;
+  onClusterUnreachable(callback: (unreachable: boolean) => void): void;
   /** Returns true if the process's lease is valid now, so it cannot have been replaced. */
   readonly holdsLease: () => boolean;
   /**
    * Registers a function that is polled for the partitions which this process leads but has not opened. They
    * appear in the cluster status.
    */
-  showUnopened?(partitions: () => readonly string[]): void;
+  reportUnopened?(partitions: () => readonly string[]): void;
   /**
    * Hands leadership to other brokers, if any, during a graceful shutdown. Requests are still served
    * meanwhile.
@@ -56,12 +56,12 @@ export interface StorageOptions {
   readonly random: Random;
   readonly disk: Disk;
   /** The data directory. In a cluster, it holds only the process's identity. */
-  readonly folder: string;
+  readonly dir: string;
   /** The number of brokers in the process. */
   readonly brokers: number;
   /** The maximum number of open segment files. */
   readonly maxOpenFiles: number;
-  readonly settings: BrokerSettings;
+  readonly config: BrokerConfig;
   readonly logger: Logger;
   /** Called on a fatal storage error. The process must exit, and recovers at its next startup. */
   readonly onFatal: (reason: Error) => void;

@@ -10,17 +10,17 @@ import {
 import type { Clock, Random } from '@moldau/runtime';
 import { coordinatorPartition } from './coordinator/coordinator-partition.ts';
 import type { MarkerLeader } from './coordinator/transaction/marker-sender.ts';
-import { CoordinatorPartitionVerifier } from './coordinator/transaction/coordinator-partition-verifier.ts';
+import { AddPartitionsToTxnManager } from './coordinator/transaction/coordinator-partition-verifier.ts';
 import type { PartitionVerifier } from './coordinator/transaction/partition-verifier.ts';
 import { TransactionCoordinator } from './coordinator/transaction/transaction-coordinator.ts';
-import { transactionSettingsOf } from './coordinator/transaction/transaction-settings-of.ts';
+import { createTransactionCoordinatorConfig } from './coordinator/transaction/transaction-settings-of.ts';
 import { TRANSACTION_VERSION } from './image/features.ts';
 import type { MetadataImage } from './image/image.ts';
 import { GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC } from './settings/internal-topics.ts';
 import type { MetadataStore } from './metadata/metadata-store.ts';
-import { ProducerIds } from './metadata/producer-ids.ts';
+import { ProducerIdManager } from './metadata/producer-ids.ts';
 import type { Peers } from './peers/peers.ts';
-import type { BrokerSettings } from './settings/broker-settings.ts';
+import type { BrokerConfig } from './settings/broker-settings.ts';
 import type { Logger } from './telemetry/logger.ts';
 
 const WRITE_MARKERS = { request: writeTxnMarkersRequest, response: writeTxnMarkersResponse };
@@ -30,7 +30,7 @@ export interface TransactionsOptions {
   readonly brokerId: number;
   readonly clock: Clock;
   readonly random: Random;
-  readonly settings: BrokerSettings;
+  readonly config: BrokerConfig;
   readonly metadata: MetadataStore;
   readonly peers: Peers;
   /** Returns the group's partition of `__consumer_offsets`. */
@@ -38,13 +38,13 @@ export interface TransactionsOptions {
   readonly logger: Logger;
 }
 
-export function transactionsOfBroker(options: TransactionsOptions): TransactionCoordinator {
-  const { clock, random, settings, metadata, peers, logger } = options;
+export function createTransactionCoordinator(options: TransactionsOptions): TransactionCoordinator {
+  const { clock, random, config, metadata, peers, logger } = options;
   return new TransactionCoordinator({
     clock,
     random,
-    settings: transactionSettingsOf(settings),
-    partitions: () => transactionPartitions(metadata.image, settings),
+    config: createTransactionCoordinatorConfig(config),
+    partitions: () => transactionPartitionCount(metadata.image, config),
     transactionVersion: () => metadata.image.features.get(TRANSACTION_VERSION) ?? 0,
     catalog: {
       hasPartition: (topic, partition) =>
@@ -54,36 +54,36 @@ export function transactionsOfBroker(options: TransactionsOptions): TransactionC
         partitions: [options.groupPartition(groupId)],
       }),
     },
-    producerIds: new ProducerIds(metadata),
-    leaderOf: (topic, partition) => findMarkerLeader(metadata.image, topic, partition),
-    writeTxnMarkers: (brokerId, request) => peers.ask(brokerId, WRITE_MARKERS, request),
+    producerIds: new ProducerIdManager(metadata),
+    findLeader: (topic, partition) => findMarkerLeader(metadata.image, topic, partition),
+    writeTxnMarkers: (brokerId, request) => peers.send(brokerId, WRITE_MARKERS, request),
     onMarkerDelay: (delay) => logger.warn({ event: 'transaction.marker_delayed', ...delay }, 'transaction marker cannot be written yet, will retry'),
     onError: (error) =>
       logger.error({ event: 'transaction.write_failed', err: error }, 'transaction coordinator failed to store its state'),
   });
 }
 
-export function partitionVerifierOfBroker(
-  options: Pick<TransactionsOptions, 'brokerId' | 'clock' | 'settings' | 'metadata' | 'peers'>,
+export function createPartitionVerifier(
+  options: Pick<TransactionsOptions, 'brokerId' | 'clock' | 'config' | 'metadata' | 'peers'>,
 ): PartitionVerifier {
-  const { clock, brokerId, settings, metadata, peers } = options;
-  return new CoordinatorPartitionVerifier({
+  const { clock, brokerId, config, metadata, peers } = options;
+  return new AddPartitionsToTxnManager({
     clock,
     brokerId,
-    coordinatorOf: (transactionalId) => {
+    findCoordinator: (transactionalId) => {
       const { image } = metadata;
-      const index = coordinatorPartition(transactionalId, transactionPartitions(image, settings));
+      const index = coordinatorPartition(transactionalId, transactionPartitionCount(image, config));
       const leader = image.topics.get(TRANSACTION_STATE_TOPIC)?.partitions[index]?.leader;
       return leader === undefined || !image.brokers.has(leader) ? undefined : leader;
     },
-    addPartitionsToTxn: (id, request) => peers.ask(id, ADD_PARTITIONS, request),
+    addPartitionsToTxn: (id, request) => peers.send(id, ADD_PARTITIONS, request),
   });
 }
 
 /** Returns the partition count of `__transaction_state`, or the configured count if it does not exist yet. */
-function transactionPartitions(image: MetadataImage, settings: BrokerSettings): number {
+function transactionPartitionCount(image: MetadataImage, config: BrokerConfig): number {
   return (
-    image.topics.get(TRANSACTION_STATE_TOPIC)?.partitions.length ?? settings.transactionTopicNumPartitions
+    image.topics.get(TRANSACTION_STATE_TOPIC)?.partitions.length ?? config.transactionTopicNumPartitions
   );
 }
 

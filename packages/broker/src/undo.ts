@@ -1,7 +1,7 @@
 // Collects cleanup steps during startup, and runs them in reverse order at shutdown or if startup fails.
 import type { Logger } from './telemetry/logger.ts';
 
-export class Undo {
+export class CleanupStack {
   readonly #logger: Logger;
   readonly #steps: (() => Promise<void>)[] = [];
 
@@ -14,12 +14,12 @@ export class Undo {
   }
 
   /** Runs `work`. If it throws, runs the cleanup steps collected so far and rethrows. */
-  async ifFails<Result>(work: () => Promise<Result>): Promise<Result> {
+  async cleanUpOnError<Result>(work: () => Promise<Result>): Promise<Result> {
     try {
       return await work();
     } catch (error) {
-      await this.run().catch((also: unknown) =>
-        this.#logger.error({ event: 'process.cleanup_failed', err: also }, 'cleanup after a failed startup also failed'),
+      await this.run().catch((cleanupError: unknown) =>
+        this.#logger.error({ event: 'process.cleanup_failed', err: cleanupError }, 'cleanup after a failed startup also failed'),
       );
       throw error;
     }

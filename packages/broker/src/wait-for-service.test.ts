@@ -14,11 +14,11 @@ describe('waitForService', () => {
     const logger = silentLogger();
     let [attempts, lines] = [0, 0];
     logger.warn = () => (lines += 1);
-    const began = clock.monotonic();
+    const startMs = clock.monotonic();
     const result = await scheduler.run(
       waitForService({ clock, logger }, () => work(++attempts)).catch((error: Error) => error.message),
     );
-    return { result, seconds: Math.round((clock.monotonic() - began) / 1000), lines };
+    return { result, seconds: Math.round((clock.monotonic() - startMs) / 1000), lines };
   };
 
   it('waits for PostgreSQL to become available and logs once', async () => {

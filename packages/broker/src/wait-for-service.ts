@@ -3,8 +3,8 @@
 import type { Clock } from '@moldau/runtime';
 import type { Logger } from './telemetry/logger.ts';
 
-const PATIENCE_MS = 60_000;
-const PAUSE_MS = 1000;
+const STARTUP_TIMEOUT_MS = 60_000;
+const RETRY_INTERVAL_MS = 1000;
 
 /**
  * Retries `work` while it fails with the code UNAVAILABLE.
@@ -15,14 +15,14 @@ export async function waitForService<Result>(
   { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
   work: () => Promise<Result>,
 ): Promise<Result> {
-  const end = clock.monotonic() + PATIENCE_MS;
-  for (let told = false; ; told = true) {
+  const deadlineMs = clock.monotonic() + STARTUP_TIMEOUT_MS;
+  for (let logged = false; ; logged = true) {
     try {
       return await work();
     } catch (error) {
-      if ((error as { code?: unknown }).code !== 'UNAVAILABLE' || clock.monotonic() >= end) throw error;
-      if (!told) logger.warn({ event: 'process.waiting_for_service', err: error }, 'startup is waiting for an unavailable service');
+      if ((error as { code?: unknown }).code !== 'UNAVAILABLE' || clock.monotonic() >= deadlineMs) throw error;
+      if (!logged) logger.warn({ event: 'process.waiting_for_service', err: error }, 'startup is waiting for an unavailable service');
     }
-    await new Promise<void>((resolve) => clock.setTimer(PAUSE_MS, resolve));
+    await new Promise<void>((resolve) => clock.setTimer(RETRY_INTERVAL_MS, resolve));
   }
 }

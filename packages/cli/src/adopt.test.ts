@@ -17,20 +17,20 @@ function moldau(...args: string[]): { status: number | null; out: string; err: s
 }
 
 describe('adopt and dump-log on a Kafka log directory', () => {
-  let folder = '';
+  let directory = '';
   before(() => {
-    folder = mkdtempSync(join(tmpdir(), 'moldau-cli-'));
-    const partition = join(folder, 'kafka', 'orders-0');
+    directory = mkdtempSync(join(tmpdir(), 'moldau-cli-'));
+    const partition = join(directory, 'kafka', 'orders-0');
     mkdirSync(partition, { recursive: true });
-    writeFileSync(join(folder, 'kafka', 'meta.properties'), 'version=0\nbroker.id=1\n');
-    writeFileSync(join(folder, 'kafka', '.kafka_cleanshutdown'), '');
+    writeFileSync(join(directory, 'kafka', 'meta.properties'), 'version=0\nbroker.id=1\n');
+    writeFileSync(join(directory, 'kafka', '.kafka_cleanshutdown'), '');
     const records = [{ timestamp: 5, key: Buffer.from('k'), value: Buffer.from('v') }];
     writeFileSync(join(partition, SEGMENT), buildBatch({ records, leaderEpoch: 0 }));
   });
-  after(() => rmSync(folder, { recursive: true, force: true }));
+  after(() => rmSync(directory, { recursive: true, force: true }));
 
   it('adopt copies a topic and fails if it already exists', () => {
-    const command = ['adopt', '--from', join(folder, 'kafka'), '--data', join(folder, 'data')];
+    const command = ['adopt', '--from', join(directory, 'kafka'), '--data', join(directory, 'data')];
     const first = moldau(...command);
     assert.equal(first.status, 0, first.err);
     assert.match(first.out, /^orders +1 +1 +7\d B$/m);
@@ -48,28 +48,28 @@ describe('adopt and dump-log on a Kafka log directory', () => {
   });
 
   it('dump-log prints readable batches and exits with 1 on corruption', () => {
-    const path = join(folder, 'kafka', 'orders-0', SEGMENT);
-    const whole = moldau('dump-log', '--print-data-log', path);
-    assert.equal(whole.status, 0, whole.err);
-    assert.match(whole.out, /^record offset=0 timestamp=5 key="k" value="v"$/m);
+    const path = join(directory, 'kafka', 'orders-0', SEGMENT);
+    const intact = moldau('dump-log', '--print-data-log', path);
+    assert.equal(intact.status, 0, intact.err);
+    assert.match(intact.out, /^record offset=0 timestamp=5 key="k" value="v"$/m);
     const json = moldau('dump-log', '--print-data-log', '--json', path);
     const last = JSON.parse(json.out.trimEnd().split('\n').at(-1)!) as object;
     assert.deepEqual(last, { row: 'record', offset: 0, timestamp: 5, key: 'k', value: 'v' });
 
-    const torn = join(folder, SEGMENT);
+    const torn = join(directory, SEGMENT);
     writeFileSync(
       torn,
       Buffer.concat([buildBatch({ records: [{ timestamp: 1, value: null }] }), Buffer.alloc(30, 1)]),
     );
-    const damaged = moldau(
+    const corrupt = moldau(
       'dump-log',
       torn,
-      join(folder, 'none.log'),
-      join(folder, 'kafka', 'meta.properties'),
+      join(directory, 'none.log'),
+      join(directory, 'kafka', 'meta.properties'),
     );
-    assert.equal(damaged.status, 1);
-    assert.match(damaged.out, /^corruption position=\d+ .* next=null advice="All earlier batches are intact/m);
-    assert.match(damaged.err, /1 corrupt region/);
-    assert.match(damaged.err, /unrecognized file name/);
+    assert.equal(corrupt.status, 1);
+    assert.match(corrupt.out, /^corruption position=\d+ .* next=null advice="All earlier batches are intact/m);
+    assert.match(corrupt.err, /1 corrupt region/);
+    assert.match(corrupt.err, /unrecognized file name/);
   });
 });

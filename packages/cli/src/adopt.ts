@@ -9,7 +9,7 @@ import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { NodeDisk } from '@moldau/runtime/node/node-disk.ts';
 import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
 import { Option, type Command } from 'commander';
-import { bytesText } from './output/number-text.ts';
+import { formatByteSize } from './output/number-text.ts';
 import { renderTable } from './output/table.ts';
 
 const DEFAULT_DATA = './data';
@@ -27,7 +27,7 @@ interface AdoptCommandOptions {
   readonly allowGaps?: boolean;
 }
 
-const gather = (value: string, all: readonly string[] = []): string[] => [...all, value];
+const collect = (value: string, all: readonly string[] = []): string[] => [...all, value];
 
 export function addAdopt(program: Command): void {
   program
@@ -38,7 +38,7 @@ export function addAdopt(program: Command): void {
     .requiredOption(
       '--from <dir>',
       'an entry of the node\'s log.dirs; may be repeated. The directory is only read, and Kafka ' + 'cannot start on it during the copy',
-      gather,
+      collect,
     )
     .option('--data <dir>', 'Moldau\'s data directory (created if missing)', DEFAULT_DATA)
     .addOption(
@@ -53,7 +53,7 @@ export function addAdopt(program: Command): void {
     .option(
       '--topic <name>',
       'adopt only these topics (* is a wildcard); may be repeated. The internal group and ' + 'transaction topics are always included',
-      gather,
+      collect,
     )
     .option('--without-groups', 'skip committed offsets and transaction state')
     .option('--allow-missing', 'create empty partitions for those that are in none of the log directories')
@@ -71,7 +71,7 @@ async function run(options: AdoptCommandOptions): Promise<void> {
       disk: new NodeDisk(),
       clock: new NodeClock(),
       random: new NodeRandom(),
-      from: options.from.map((folder) => resolve(folder)),
+      from: options.from.map((directory) => resolve(directory)),
       data,
       link: options.link === true,
       dryRun: options.dryRun === true,
@@ -86,8 +86,8 @@ async function run(options: AdoptCommandOptions): Promise<void> {
   } catch (error) {
     progress.clear();
     const reason = error instanceof Error ? error.message : String(error);
-    const stays = error instanceof AdoptError ? '' : ' Nothing was adopted.';
-    process.stderr.write(`moldau: ${reason}${stays}\n`);
+    const suffix = error instanceof AdoptError ? '' : ' Nothing was adopted.';
+    process.stderr.write(`moldau: ${reason}${suffix}\n`);
     process.exitCode = 1;
   }
 }
@@ -97,15 +97,15 @@ function reportText(report: AdoptReport, data: string, dryRun: boolean): string 
     name,
     String(partitions),
     String(offsets),
-    bytesText(bytes),
+    formatByteSize(bytes),
   ]);
-  const sum = (of: (topic: AdoptReport['topics'][number]) => number): number =>
-    report.topics.reduce((total, topic) => total + of(topic), 0);
+  const sum = (selector: (topic: AdoptReport['topics'][number]) => number): number =>
+    report.topics.reduce((total, topic) => total + selector(topic), 0);
   rows.push([
     `${report.topics.length} topics`,
     String(sum((topic) => topic.partitions)),
     String(sum((topic) => topic.offsets)),
-    bytesText(sum((topic) => topic.bytes)),
+    formatByteSize(sum((topic) => topic.bytes)),
   ]);
   const right = { align: 'right' } as const;
   const columns = ['topic', ...['partitions', 'offsets', 'size'].map((head) => ({ head, ...right }))];
@@ -131,7 +131,7 @@ class ProgressLine {
     this.#shown = true;
     const percent = totalBytes === 0 ? 100 : Math.floor((100 * bytes) / totalBytes);
     process.stderr.write(
-      `\r\u001b[K${percent}% (${bytesText(bytes)} of ${bytesText(totalBytes)}) ${partition}`,
+      `\r\u001b[K${percent}% (${formatByteSize(bytes)} of ${formatByteSize(totalBytes)}) ${partition}`,
     );
   }
 

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { isArea } from './command/command-entry.ts';
+import { isCommandGroup } from './command/command-entry.ts';
 import { EXIT } from './command/exit-code.ts';
-import { programFor, wholeProgram } from './command/program.ts';
+import { createProgram, createFullProgram } from './command/program.ts';
 import { COMMANDS } from './commands.ts';
 
 const PAGE = readFileSync(new URL('../../../docs/reference/cli.md', import.meta.url), 'utf8');
 
 test('every command loads and has a summary or description', async () => {
-  const program = await wholeProgram(COMMANDS);
+  const program = await createFullProgram(COMMANDS);
   const all = program.commands.flatMap((command) => [command, ...command.commands]);
   assert.deepEqual(
     all.filter((command) => command.summary() === '' && command.description() === ''),
@@ -20,7 +20,7 @@ test('every command loads and has a summary or description', async () => {
 test('the CLI reference lists every command and exit code', () => {
   for (const [name, entry] of Object.entries(COMMANDS)) {
     assert.ok(PAGE.includes(`\`${name}\``), name);
-    for (const sub of isArea(entry) ? Object.keys(entry.commands) : []) {
+    for (const sub of isCommandGroup(entry) ? Object.keys(entry.commands) : []) {
       assert.ok(PAGE.includes(`\`${sub}\``) || /^(?:list|set|add|remove)$/.test(sub), `${name} ${sub}`);
     }
   }
@@ -28,7 +28,7 @@ test('the CLI reference lists every command and exit code', () => {
 });
 
 test('the help of every command has an example', async () => {
-  const program = await wholeProgram(COMMANDS);
+  const program = await createFullProgram(COMMANDS);
   for (const command of program.commands.flatMap((each) =>
     each.commands.length > 0 ? each.commands : [each],
   )) {
@@ -42,7 +42,7 @@ test('the help of every command has an example', async () => {
 });
 
 test('loads only the requested command', async () => {
-  const program = await programFor(COMMANDS, ['topics', 'list'], '0');
+  const program = await createProgram(COMMANDS, ['topics', 'list'], '0');
   const topics = program.commands.find((command) => command.name() === 'topics')!;
   const options = (name: string): number =>
     topics.commands.find((command) => command.name() === name)!.options.length;

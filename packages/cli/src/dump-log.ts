@@ -2,7 +2,7 @@
 //
 // Exit codes: 0 all files are readable, 1 a file is corrupt or unreadable, 2 invalid arguments.
 import { resolve } from 'node:path';
-import { DUMPED_NAMES } from '@moldau/broker/dump/dumped-names.ts';
+import { SUPPORTED_FILE_NAMES } from '@moldau/broker/dump/dumped-names.ts';
 import type { DumpRow } from '@moldau/broker/dump/dump-row.ts';
 import type { RecordDecoder } from '@moldau/broker/dump/record-decoders.ts';
 import { DiskError } from '@moldau/runtime';
@@ -26,7 +26,7 @@ export function addDumpLog(program: Command): void {
   const others = ['transactionLogDecoder', 'clusterMetadataDecoder', 'shareGroupStateDecoder', 'plain'];
   program
     .command('dump-log')
-    .description(`print Kafka or Moldau log files and report corruption: ${DUMPED_NAMES}`)
+    .description(`print Kafka or Moldau log files and report corruption: ${SUPPORTED_FILE_NAMES}`)
     .argument('<files...>', 'files to print; they must keep the names that the broker gave them')
     .option('--print-data-log', 'print records as well as batch headers')
     .option('--json', 'print one JSON object per line')
@@ -55,10 +55,10 @@ export function addDumpLog(program: Command): void {
 async function run(files: readonly string[], options: DumpLogOptions): Promise<void> {
   const { dumpFile } = await import('@moldau/broker/dump/dump-file.ts');
   const { rowAsJson, rowAsText } = await import('@moldau/broker/dump/dump-row.ts');
-  const output = new Output(options.json === true ? rowAsJson : rowAsText);
+  const output = new RowWriter(options.json === true ? rowAsJson : rowAsText);
   const disk = new NodeDisk();
-  const decoder = decoderOf(options);
-  let damages = 0;
+  const decoder = selectDecoder(options);
+  let errorCount = 0;
   for (const file of files) {
     try {
       const found = await dumpFile(resolve(file), {
@@ -70,25 +70,25 @@ async function run(files: readonly string[], options: DumpLogOptions): Promise<v
       await output.flush();
       if (found === undefined) {
         process.stderr.write(
-          `moldau: ${file}: unrecognized file name. Supported files: ${DUMPED_NAMES}.\n`,
+          `moldau: ${file}: unrecognized file name. Supported files: ${SUPPORTED_FILE_NAMES}.\n`,
         );
       } else if (found > 0) {
         process.stderr.write(
           `moldau: ${file}: ${found} corrupt region(s); see the lines that start with "corruption".\n`,
         );
       }
-      damages += found ?? 1;
+      errorCount += found ?? 1;
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
       await output.flush();
       process.stderr.write(`moldau: ${error.message}\n`);
-      damages += 1;
+      errorCount += 1;
     }
   }
-  if (damages > 0) process.exitCode = 1;
+  if (errorCount > 0) process.exitCode = 1;
 }
 
-function decoderOf(options: DumpLogOptions): RecordDecoder | undefined {
+function selectDecoder(options: DumpLogOptions): RecordDecoder | undefined {
   if (options.offsetsDecoder === true) return 'offsets';
   if (options.transactionLogDecoder === true) return 'transactions';
   if (options.clusterMetadataDecoder === true) return 'metadata';
@@ -97,7 +97,7 @@ function decoderOf(options: DumpLogOptions): RecordDecoder | undefined {
 }
 
 /** Writes rows to stdout with backpressure. */
-class Output {
+class RowWriter {
   readonly #format: (row: DumpRow) => string;
   #text = '';
 

@@ -4,11 +4,11 @@
 // error.
 import * as nodeModule from 'node:module';
 
-const NODE_NEEDED = 24;
+const MIN_NODE_VERSION = 24;
 
-if (Number.parseInt(process.versions.node, 10) < NODE_NEEDED) {
+if (Number.parseInt(process.versions.node, 10) < MIN_NODE_VERSION) {
   process.stderr.write(
-    `moldau: Node.js ${NODE_NEEDED} or newer is required, but ${process.execPath} is version ` + `${process.versions.node}.\n`,
+    `moldau: Node.js ${MIN_NODE_VERSION} or newer is required, but ${process.execPath} is version ` + `${process.versions.node}.\n`,
   );
   process.exit(2);
 }
@@ -18,11 +18,11 @@ nodeModule.enableCompileCache();
 
 // The installed CLI's modules are in the same directory as this file. Resolving them directly avoids several
 // file system calls per module, which is about 10% of the startup time.
-const folder = new URL('.', import.meta.url).href;
+const directory = new URL('.', import.meta.url).href;
 nodeModule.registerHooks({
   resolve: (specifier, context, next) =>
-    specifier.startsWith('./') && specifier.endsWith('.js') && context.parentURL?.startsWith(folder) === true
-      ? { url: new URL(specifier, folder).href, format: 'module', shortCircuit: true }
+    specifier.startsWith('./') && specifier.endsWith('.js') && context.parentURL?.startsWith(directory) === true
+      ? { url: new URL(specifier, directory).href, format: 'module', shortCircuit: true }
       : next(specifier, context),
 });
 

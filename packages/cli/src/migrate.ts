@@ -2,13 +2,13 @@
 // options, the progress display and the summary; the storage tools do the copying.
 import { resolve } from 'node:path';
 import { Option, type Command } from 'commander';
-import type { MigrateProgress, MigrateReport, Place } from '@moldau/broker/migrate/migrate.ts';
+import type { MigrateProgress, MigrateReport, MigrationEndpoint } from '@moldau/broker/migrate/migrate.ts';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { NodeDisk } from '@moldau/runtime/node/node-disk.ts';
 import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
-import { localCommand, runs } from './command/client-command.ts';
+import { localCommand, commandAction } from './command/client-command.ts';
 import { usageFailure } from './command/command-failure.ts';
-import { bytesText, countOf, countText } from './output/number-text.ts';
+import { formatByteSize, pluralize, formatCount } from './output/number-text.ts';
 import type { View } from './output/output.ts';
 import { Progress } from './output/progress.ts';
 import type { Terminal } from './output/terminal.ts';
@@ -43,19 +43,19 @@ export function addMigrate(program: Command): void {
     )
     .option('--s3-endpoint <url>', 'the endpoint of an S3-compatible object store')
     .action(
-      runs<MigrateCommandOptions>(async ({ output, terminal }, options) => {
-        const [from, to] = [await placeOf(options.from, options), await placeOf(options.to, options)];
-        await output.show(shown(await run(from, to, terminal), options));
+      commandAction<MigrateCommandOptions>(async ({ output, terminal }, options) => {
+        const [from, to] = [await resolveLocation(options.from, options), await resolveLocation(options.to, options)];
+        await output.show(toView(await run(from, to, terminal), options));
       }),
     );
 }
 
-async function placeOf(
-  place: string,
+async function resolveLocation(
+  location: string,
   { bucket, s3Endpoint }: MigrateCommandOptions,
-): Promise<() => Promise<Place>> {
+): Promise<() => Promise<MigrationEndpoint>> {
   const { createLogger } = await import('@moldau/broker/telemetry/logger.ts');
-  const clock = new NodeClock({ holdsProcess: true });
+  const clock = new NodeClock({ keepAlive: true });
   const common = {
     clock,
     random: new NodeRandom(),
@@ -65,47 +65,47 @@ async function placeOf(
       process.exit(1);
     },
   };
-  if (POSTGRES.test(place)) {
+  if (POSTGRES.test(location)) {
     if (bucket === undefined)
       throw usageFailure('A cluster requires a bucket.', 'Specify it, for example --bucket s3://name');
-    const { openClusterPlace } = await import('@moldau/broker/migrate/cluster-place.ts');
-    return () => openClusterPlace({ ...common, postgres: place, bucket, endpoint: s3Endpoint });
+    const { openClusterEndpoint } = await import('@moldau/broker/migrate/cluster-place.ts');
+    return () => openClusterEndpoint({ ...common, postgres: location, bucket, endpoint: s3Endpoint });
   }
   // Otherwise the URL would become a directory name, password included.
-  if (ANY_URL.test(place))
+  if (ANY_URL.test(location))
     throw usageFailure(
       '--from or --to is a URL, but neither a directory nor a PostgreSQL URL.',
       'A cluster is specified as postgres://user@host/database.',
     );
-  const { embeddedStorage } = await import('@moldau/broker/embedded-storage.ts');
-  const { brokerSettingsFrom } = await import('@moldau/broker/settings/broker-settings.ts');
-  const { settings } = brokerSettingsFrom('', []);
-  const folder = { disk: new NodeDisk(), folder: resolve(place), brokers: 1, maxOpenFiles: MAX_OPEN_FILES };
-  return () => embeddedStorage('fsync')({ ...common, ...folder, settings });
+  const { localStorageEngine } = await import('@moldau/broker/embedded-storage.ts');
+  const { parseBrokerConfig } = await import('@moldau/broker/settings/broker-settings.ts');
+  const { config } = parseBrokerConfig('', []);
+  const directory = { disk: new NodeDisk(), dir: resolve(location), brokers: 1, maxOpenFiles: MAX_OPEN_FILES };
+  return () => localStorageEngine('fsync')({ ...common, ...directory, config });
 }
 
 async function run(
-  from: () => Promise<Place>,
-  to: () => Promise<Place>,
+  from: () => Promise<MigrationEndpoint>,
+  to: () => Promise<MigrationEndpoint>,
   terminal: Terminal,
 ): Promise<MigrateReport> {
   const { migrate } = await import('@moldau/broker/migrate/migrate.ts');
-  const { brokerSettingsFrom } = await import('@moldau/broker/settings/broker-settings.ts');
-  const { settings } = brokerSettingsFrom('', []);
+  const { parseBrokerConfig } = await import('@moldau/broker/settings/broker-settings.ts');
+  const { config } = parseBrokerConfig('', []);
   const steps = { copied: new Progress(terminal, 'copy'), compared: new Progress(terminal, 'compare') };
   const onProgress = ({ step, partition, bytes, totalBytes }: MigrateProgress): void =>
     steps[step].update(bytes, () => ({
-      text: `${bytesText(bytes)} of ${bytesText(totalBytes)}, ${partition}`,
-      part: totalBytes === 0 ? undefined : bytes / totalBytes,
+      text: `${formatByteSize(bytes)} of ${formatByteSize(totalBytes)}, ${partition}`,
+      fraction: totalBytes === 0 ? undefined : bytes / totalBytes,
     }));
   try {
-    return await migrate({ from, to, settings, clock: new NodeClock({ holdsProcess: true }), onProgress });
+    return await migrate({ from, to, config, clock: new NodeClock({ keepAlive: true }), onProgress });
   } finally {
     for (const step of Object.values(steps)) step.clear();
   }
 }
 
-function shown(report: MigrateReport, { to }: MigrateCommandOptions): View {
+function toView(report: MigrateReport, { to }: MigrateCommandOptions): View {
   const right = { align: 'right' } as const;
   const topics = [...Map.groupBy(report.partitions, ({ topic }) => topic)];
   return {
@@ -121,11 +121,11 @@ function shown(report: MigrateReport, { to }: MigrateCommandOptions): View {
         rows: topics.map(([topic, partitions]) => [
           topic,
           partitions.length,
-          countText(partitions.reduce((sum, each) => sum + each.endOffset - each.startOffset, 0)),
-          bytesText(partitions.reduce((sum, each) => sum + each.bytes, 0)),
+          formatCount(partitions.reduce((sum, each) => sum + each.endOffset - each.startOffset, 0)),
+          formatByteSize(partitions.reduce((sum, each) => sum + each.bytes, 0)),
         ]),
       },
-      `${countOf(report.groups, 'group')} with committed offsets. All ${countOf(report.partitions.length, 'partition')} were verified on both sides and have the same ` +
+      `${pluralize(report.groups, 'group')} with committed offsets. All ${pluralize(report.partitions.length, 'partition')} were verified on both sides and have the same ` +
         `SHA-256 (shown by -o json). You can now start brokers on ${POSTGRES.test(to) ? 'the cluster' : to}. The source is unchanged.`,
     ],
   };

@@ -7,9 +7,9 @@ import { parseDuration } from './values/duration.ts';
 import { VERSION } from './version.ts';
 
 const DEFAULT_LEASE = '6s';
-const SHORTEST_LEASE_MS = 1000;
+const MIN_LEASE_MS = 1000;
 
-export interface PlaceOptions {
+export interface DeploymentOptions {
   readonly advertise?: Address;
   readonly secure?: boolean;
   readonly rack?: string;
@@ -20,7 +20,7 @@ export interface PlaceOptions {
   readonly readOnly?: boolean;
 }
 
-export function addPlaceOptions(command: Command): void {
+export function addDeploymentOptions(command: Command): void {
   command
     .option(
       '--advertise <host:port>',
@@ -52,12 +52,12 @@ export function addPlaceOptions(command: Command): void {
 
 function parseLease(text: string): number {
   const lease = parseDuration(text);
-  if (lease < SHORTEST_LEASE_MS) throw new InvalidArgumentError('The lease must be at least 1 second.');
+  if (lease < MIN_LEASE_MS) throw new InvalidArgumentError('The lease must be at least 1 second.');
   return lease;
 }
 
 /** Converts --advertise and --rack to `key=value` broker configs. */
-export function settingsOfPlace({ advertise, rack, secure }: PlaceOptions): string[] {
+export function toDeploymentConfigs({ advertise, rack, secure }: DeploymentOptions): string[] {
   const host = advertise?.host.includes(':') ? `[${advertise.host}]` : advertise?.host;
   return [
     // A secured listener has a different name, so secure-serving.ts advertises it.
@@ -69,7 +69,7 @@ export function settingsOfPlace({ advertise, rack, secure }: PlaceOptions): stri
 }
 
 /** Returns the cluster storage engine if --cluster is set, or undefined for the local engine. */
-export async function openStorageOf(options: PlaceOptions): Promise<OpenStorage | undefined> {
+export async function selectStorage(options: DeploymentOptions): Promise<OpenStorage | undefined> {
   const { cluster, bucket, s3Endpoint, lease, readOnly } = options;
   if (cluster === undefined) {
     if (readOnly === true) throw new Error('--read-only requires --cluster');
@@ -78,8 +78,8 @@ export async function openStorageOf(options: PlaceOptions): Promise<OpenStorage 
   }
   if (bucket === undefined)
     throw new Error('--cluster requires --bucket, for example --bucket s3://name');
-  const { clusterStorage } = await import('@moldau/broker/cluster-storage.ts');
-  return clusterStorage({
+  const { clusterStorageEngine } = await import('@moldau/broker/cluster-storage.ts');
+  return clusterStorageEngine({
     postgres: cluster,
     bucket,
     endpoint: s3Endpoint,

@@ -17,13 +17,13 @@ test('keeps retrying at startup while PostgreSQL is unavailable', async () => {
   const data = mkdtempSync(join(tmpdir(), 'moldau-serve-'));
   const flags = ['--cluster', url, '--bucket', 's3://records', '--data', data];
   const child = spawn(process.execPath, [MAIN, 'serve', ...flags], { stdio: 'ignore' });
-  const ended = once(child, 'exit').then(([code]) => `exited with ${String(code)}`);
-  const triedAgain = new Promise<string>((resolve) => {
+  const exited = once(child, 'exit').then(([code]) => `exited with ${String(code)}`);
+  const retried = new Promise<string>((resolve) => {
     server.once('connection', () => server.once('connection', () => resolve('retried')));
   });
-  const outcome = await Promise.race([ended, triedAgain]);
+  const outcome = await Promise.race([exited, retried]);
   child.kill('SIGKILL');
-  await ended;
+  await exited;
   server.close();
   rmSync(data, { recursive: true, force: true });
   assert.equal(outcome, 'retried');

@@ -6,7 +6,7 @@ import { resolve } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { startBrokers, type RunningBrokers } from '@moldau/broker';
-import { brokerSettingsFrom, type BrokerSettings } from '@moldau/broker/settings/broker-settings.ts';
+import { parseBrokerConfig, type BrokerConfig } from '@moldau/broker/settings/broker-settings.ts';
 import { LOG_LEVELS, type LogLevel } from '@moldau/broker/telemetry/log-level.ts';
 import { createLogger, type Logger } from '@moldau/broker/telemetry/logger.ts';
 import type { OpenStorage } from '@moldau/broker/storage.ts';
@@ -18,26 +18,26 @@ import { openFileLimit } from '@moldau/runtime/node/open-file-limit.ts';
 import { readUrl } from '@moldau/runtime/node/read-url.ts';
 import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
 import { InvalidArgumentError, Option, type Command } from 'commander';
-import type { SecureServing } from './secure/secure-serving.ts';
-import { addPlaceOptions, openStorageOf, settingsOfPlace, type PlaceOptions } from './serve-place.ts';
+import type { SecureMode } from './secure/secure-serving.ts';
+import { addDeploymentOptions, selectStorage, toDeploymentConfigs, type DeploymentOptions } from './serve-place.ts';
 import { parseAddress } from './values/address.ts';
-import { gather } from './values/count.ts';
+import { collect } from './values/count.ts';
 
 /**
  * The process exits after this many ms even if shutdown has not finished. Acknowledged data is already
  * durable.
  */
-const STOP_LIMIT_MS = 5000;
+const SHUTDOWN_TIMEOUT_MS = 5000;
 /** By this many ms after startup, an idle broker has finished its deferred startup work. */
-const SETTLED_AFTER_MS = 10_000;
+const STARTUP_GC_DELAY_MS = 10_000;
 /** The broker is idle if its event loop utilization is below this fraction. */
-const IDLE_BELOW = 0.05;
+const IDLE_UTILIZATION = 0.05;
 const MAX_BROKERS = 100;
 const DEFAULT_ADDRESS: Address = { host: '127.0.0.1', port: 9092 };
-const EVERY_ADDRESS = '0.0.0.0';
+const WILDCARD_ADDRESS = '0.0.0.0';
 const DEFAULT_DATA = './data';
 
-interface ServeOptions extends PlaceOptions {
+interface ServeOptions extends DeploymentOptions {
   readonly listen?: { host: string; port: number };
   readonly data?: string;
   readonly brokers: number;
@@ -64,7 +64,7 @@ export function addServe(program: Command): void {
       'enable TLS, SASL authentication and ACLs; creates certificates and an admin user, and prints ' + 'how to connect',
     )
     .option('--config <file>', 'a config file in the format of Kafka\'s server.properties')
-    .option('--set <key=value>', 'set one config, overriding the file; may be repeated', gather)
+    .option('--set <key=value>', 'set one config, overriding the file; may be repeated', collect)
     .addOption(
       new Option(
         '--durability <mode>',
@@ -77,7 +77,7 @@ export function addServe(program: Command): void {
       new Option('--log-level <level>', 'minimum level of the log on stderr').choices([...LOG_LEVELS]).default('info'),
     )
     .action((options: ServeOptions) => serve(options));
-  addPlaceOptions(command);
+  addDeploymentOptions(command);
 }
 
 function parseBrokers(text: string): number {
@@ -90,19 +90,19 @@ function parseBrokers(text: string): number {
 async function serve(options: ServeOptions): Promise<void> {
   // While startup waits for PostgreSQL or object storage, only a timer keeps the process alive. Every
   // shutdown path exits the process explicitly.
-  const clock = new NodeClock({ holdsProcess: true });
+  const clock = new NodeClock({ keepAlive: true });
   const logger = createLogger(options.logLevel, process.stderr.isTTY, clock);
-  const given = readSettings(options, logger);
-  const place = given && placeOf(options, given);
-  const secured = options.secure === true && place && (await secure(options, place, given, clock, logger));
-  const settings = secured ? readSettings(options, logger, secured.settings) : given;
-  if (settings === undefined || place === undefined || (options.secure === true && !secured)) {
+  const userConfig = readConfig(options, logger);
+  const location = userConfig && resolveLocation(options, userConfig);
+  const secured = options.secure === true && location && (await secure(options, location, userConfig, clock, logger));
+  const config = secured ? readConfig(options, logger, secured.config) : userConfig;
+  if (config === undefined || location === undefined || (options.secure === true && !secured)) {
     process.exitCode = 2;
     return;
   }
   let storage: OpenStorage | undefined;
   try {
-    storage = await openStorageOf(options);
+    storage = await selectStorage(options);
   } catch (error) {
     process.stderr.write(`moldau: ${(error as Error).message}\n`);
     process.exitCode = 2;
@@ -119,40 +119,40 @@ async function serve(options: ServeOptions): Promise<void> {
         readUrl,
         openFiles: openFileLimit(),
       },
-      folder: place.data,
+      dir: location.data,
       storage,
-      listen: place.listen,
+      listen: location.listen,
       brokers: options.brokers,
       durability: options.durability,
-      settings,
+      config,
       logger,
       onFatal: (reason) => {
         logger.fatal({ event: 'broker.fatal_error', err: reason }, 'broker cannot store data durably, exiting');
         process.exit(1);
       },
     });
-    if (secured) await secured.started(running);
+    if (secured) await secured.onStarted(running);
   } catch (error) {
     logger.debug({ event: 'broker.startup_failed', err: error }, 'broker startup failed');
-    process.stderr.write(`moldau: the broker could not start: ${reasonOf(error as NodeJS.ErrnoException)}\n`);
+    process.stderr.write(`moldau: the broker could not start: ${describeStartupError(error as NodeJS.ErrnoException)}\n`);
     process.exit(1);
   }
-  collectAfterStart();
+  scheduleStartupGc();
   stopOnSignal(running, logger);
-  announce(running, options, place, logger);
+  announce(running, options, location, logger);
 }
 
 /** Prepares --secure mode. Prints the reason and returns undefined if the configs conflict with it. */
 async function secure(
   options: ServeOptions,
-  place: Place,
-  given: BrokerSettings,
+  location: BrokerLocation,
+  userConfig: BrokerConfig,
   clock: Clock,
   logger: Logger,
-): Promise<SecureServing | undefined> {
-  const { secureProblem, secureServing } = await import('./secure/secure-serving.ts');
-  const problem = secureProblem(given);
-  if (problem === undefined) return secureServing({ ...place, advertise: options.advertise, clock, logger });
+): Promise<SecureMode | undefined> {
+  const { findSecureModeConflict, createSecureMode } = await import('./secure/secure-serving.ts');
+  const problem = findSecureModeConflict(userConfig);
+  if (problem === undefined) return createSecureMode({ ...location, advertise: options.advertise, clock, logger });
   process.stderr.write(`moldau: ${problem}\n`);
   return undefined;
 }
@@ -162,11 +162,11 @@ async function secure(
  * if there are any.
  * @param defaults `key=value` entries that the file and the command line override
  */
-function readSettings(
+function readConfig(
   options: ServeOptions,
   logger: Logger,
-  weaker: readonly string[] = [],
-): BrokerSettings | undefined {
+  defaults: readonly string[] = [],
+): BrokerConfig | undefined {
   let file = '';
   try {
     if (options.config !== undefined) file = readFileSync(options.config, 'utf8');
@@ -174,49 +174,49 @@ function readSettings(
     process.stderr.write(`moldau: cannot read the config file: ${(error as Error).message}\n`);
     return undefined;
   }
-  const { settings, problems, warnings } = brokerSettingsFrom(
-    `${weaker.join('\n').replaceAll('\\', '\\\\')}\n${file}`,
-    [...(options.set ?? []), ...settingsOfPlace(options)],
+  const { config, errors, warnings } = parseBrokerConfig(
+    `${defaults.join('\n').replaceAll('\\', '\\\\')}\n${file}`,
+    [...(options.set ?? []), ...toDeploymentConfigs(options)],
     process.env,
   );
   for (const warning of warnings) logger.warn(warning);
-  for (const problem of problems) process.stderr.write(`moldau: ${problem}\n`);
-  return problems.length > 0 ? undefined : settings;
+  for (const problem of errors) process.stderr.write(`moldau: ${problem}\n`);
+  return errors.length > 0 ? undefined : config;
 }
 
-interface Place {
+interface BrokerLocation {
   readonly listen: Address;
   readonly data: string;
 }
 
 /** Flags override configs, and configs override defaults. */
-function placeOf(options: ServeOptions, settings: BrokerSettings): Place {
-  const address = settings.listeners[0]?.address;
+function resolveLocation(options: ServeOptions, config: BrokerConfig): BrokerLocation {
+  const address = config.listeners[0]?.address;
   const configured =
     address === undefined
       ? DEFAULT_ADDRESS
-      : { ...address, host: address.host === '' ? EVERY_ADDRESS : address.host };
+      : { ...address, host: address.host === '' ? WILDCARD_ADDRESS : address.host };
   return {
     listen: options.listen ?? configured,
-    data: resolve(options.data ?? settings.logDir ?? DEFAULT_DATA),
+    data: resolve(options.data ?? config.logDir ?? DEFAULT_DATA),
   };
 }
 
-function reasonOf(error: NodeJS.ErrnoException): string {
+function describeStartupError(error: NodeJS.ErrnoException): string {
   if (error.code === 'EADDRINUSE')
     return `${error.message}. Another process is using this port. Stop it, or choose another port with --listen.`;
   return error.message;
 }
 
 /** Logs the addresses and the data directory, and prints the READY line for scripts. */
-function announce(running: RunningBrokers, options: ServeOptions, place: Place, logger: Logger): void {
+function announce(running: RunningBrokers, options: ServeOptions, location: BrokerLocation, logger: Logger): void {
   const addresses = running.addresses
     .map(({ host, port }) => (host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`))
     .join(',');
   logger.info(
     { event: 'broker.ready',
       bootstrapServers: addresses,
-      data: place.data,
+      data: location.data,
       durability: options.durability,
       readyMs: Math.round(performance.now()),
     },
@@ -231,15 +231,15 @@ function announce(running: RunningBrokers, options: ServeOptions, place: Place, 
  * Runs one garbage collection if the broker is idle after startup. V8 releases memory only when it collects,
  * so an idle broker would otherwise keep the garbage from loading. A busy broker collects on its own.
  */
-function collectAfterStart(): void {
+function scheduleStartupGc(): void {
   const start = performance.eventLoopUtilization();
   setTimeout(() => {
-    if (performance.eventLoopUtilization(start).utilization > IDLE_BELOW) return;
+    if (performance.eventLoopUtilization(start).utilization > IDLE_UTILIZATION) return;
     setFlagsFromString('--expose-gc');
-    const collect = runInNewContext('gc') as (how: object) => Promise<void>;
+    const collect = runInNewContext('gc') as (options: object) => Promise<void>;
     // Only a last-resort collection also shrinks the young generation and drops code that ran once.
     void collect({ type: 'major', execution: 'async', flavor: 'last-resort' });
-  }, SETTLED_AFTER_MS).unref();
+  }, STARTUP_GC_DELAY_MS).unref();
 }
 
 function stopOnSignal(running: RunningBrokers, logger: Logger): void {
@@ -250,7 +250,7 @@ function stopOnSignal(running: RunningBrokers, logger: Logger): void {
     setTimeout(() => {
       logger.error({ event: 'broker.shutdown_timed_out' }, 'shutdown timed out, no acknowledged data is lost');
       process.exit(1);
-    }, STOP_LIMIT_MS).unref();
+    }, SHUTDOWN_TIMEOUT_MS).unref();
     running.stop().then(
       () => {
         logger.info({ event: 'broker.stopped', signal }, 'stopped');

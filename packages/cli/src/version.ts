@@ -2,8 +2,8 @@
 
 import { readFileSync } from 'node:fs';
 
-const description = JSON.parse(readFileSync(new URL('../package.json', import.meta.url), 'utf8')) as {
+const manifest = JSON.parse(readFileSync(new URL('../package.json', import.meta.url), 'utf8')) as {
   readonly version: string;
 };
 
-export const VERSION: string = description.version;
+export const VERSION: string = manifest.version;

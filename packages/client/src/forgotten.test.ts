@@ -10,58 +10,58 @@ import { runInNewContext } from 'node:vm';
 import { endTxnRequest, endTxnResponse, newEndTxnResponse } from '@moldau/protocol/generated/end-txn.ts';
 
 import { Kafka } from './kafka.ts';
-import { AT, story } from './testing/consumer-story.ts';
-import type { World } from './testing/scripted-broker.ts';
+import { PARTITION_0, scenario } from './testing/consumer-story.ts';
+import type { Simulation } from './testing/scripted-broker.ts';
 
 setFlagsFromString('--expose-gc');
 const collect = runInNewContext('gc') as () => void;
 
 /** Waits first, because a WeakRef target cannot be collected in the tick that created it. */
-async function collectLater(world: World): Promise<void> {
-  await world.sleep(10);
+async function collectLater(simulation: Simulation): Promise<void> {
+  await simulation.sleep(10);
   collect();
 }
 
 void describe('closing the client', () => {
-  story('commits the offsets of an unreferenced consumer', async ({ world, client, partition, commits }) => {
+  scenario('commits the offsets of an unreferenced consumer', async ({ simulation, client, partition, commits }) => {
     partition.write('a', 'b');
     const kafka = new Kafka(client);
     const readFirst = async (): Promise<void> => {
       const read: string[] = [];
-      for await (const { value } of kafka.consumer({ group: 'g', assign: [AT], from: 'earliest' })) {
+      for await (const { value } of kafka.consumer({ group: 'g', assign: [PARTITION_0], from: 'earliest' })) {
         read.push(String(value));
         if (read.length === 2) break;
       }
     };
     await readFirst();
-    await collectLater(world);
+    await collectLater(simulation);
     assert.deepEqual(commits, []);
     await kafka.close();
     assert.deepEqual(commits, [1]);
   });
 
-  story('aborts the transaction of an unreferenced producer', async ({ world, client, cluster }) => {
-    const ends: boolean[] = [];
+  scenario('aborts the transaction of an unreferenced producer', async ({ simulation, client, cluster }) => {
+    const commitFlags: boolean[] = [];
     cluster.features = { 'transaction.version': 2 };
     cluster
       .broker(1)
       .on(
         { request: endTxnRequest, response: endTxnResponse },
         ({ committed, producerId, producerEpoch }) => {
-          ends.push(committed);
+          commitFlags.push(committed);
           return newEndTxnResponse({ producerId, producerEpoch });
         },
       );
     const kafka = new Kafka(client);
-    const begun = kafka.producer({ transactionalId: 'x' }).transaction(async (tx) => {
+    const transaction = kafka.producer({ transactionalId: 'x' }).transaction(async (tx) => {
       await tx.send('t', { value: 'a' });
-      await world.sleep(60_000);
+      await simulation.sleep(60_000);
     });
-    const ended = assert.rejects(begun, { code: 'CLOSED' });
-    await world.sleep(1_000);
-    await collectLater(world);
+    const rejected = assert.rejects(transaction, { code: 'CLOSED' });
+    await simulation.sleep(1_000);
+    await collectLater(simulation);
     await kafka.close();
-    assert.deepEqual(ends, [false]);
-    await ended;
+    assert.deepEqual(commitFlags, [false]);
+    await rejected;
   });
 });

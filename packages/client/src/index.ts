@@ -8,17 +8,17 @@
  */
 
 export { connect } from './connect.ts';
-export type { ConnectOptions, ExactlyOnceRun, Kafka } from './kafka.ts';
+export type { ConnectOptions, ExactlyOnceRunOptions, Kafka } from './kafka.ts';
 export type { CloseOptions } from './cluster/close-options.ts';
 export type { ClusterHealth } from './cluster/cluster-health.ts';
 export type { BrokerStatus, ClusterStatus } from './cluster/cluster-status.ts';
 export type { SaslExchange } from './connection/sasl/sasl-exchange.ts';
 export type {
-  CustomLogin,
+  SaslCustomOptions,
   OauthToken,
-  PasswordLogin,
+  SaslPasswordOptions,
   SaslOptions,
-  TokenLogin,
+  SaslOAuthBearerOptions,
 } from './connection/sasl/sasl-options.ts';
 export { KafkaError, type ClientCode } from './errors/kafka-error.ts';
 
@@ -34,7 +34,7 @@ export type {
   StoredRecord,
   TopicPartition,
 } from './record.ts';
-export type { Carried, Serde } from './serde/serde.ts';
+export type { InferSerde, Serde } from './serde/serde.ts';
 export { boolean } from './serde/boolean.ts';
 export { bytes } from './serde/bytes.ts';
 export { custom, type CustomSerde } from './serde/custom.ts';
@@ -73,16 +73,16 @@ export type {
 export type {
   Assignment,
   ConsumerOptions,
-  From,
+  StartPosition,
   RebalanceListener,
   RecordsOf,
-  Subscribed,
+  Subscribable,
 } from './consumer/consumer-options.ts';
 export type { ConsumerStatus } from './consumer/consumer-status.ts';
-export type { OwnAssignor, SubscribedMember } from './consumer/group/assignor/own-assignor.ts';
+export type { CustomAssignor, SubscribedMember } from './consumer/group/assignor/own-assignor.ts';
 export { DeserializationError } from './consumer/deserialization-error.ts';
 export type { RecordBatch } from './consumer/delivery/batch-loop.ts';
-export type { OwnedPartition, RecordSource, TakenRecords } from './consumer/record-source.ts';
+export type { OwnedPartition, RecordSource, FetchedRecords } from './consumer/record-source.ts';
 export { deadLetter, type DeadLetter, type DeadLetterOptions } from './consumer/run/dead-letter.ts';
 export type { RetryOptions } from './consumer/run/retry-policy.ts';
 export type { ProcessingContext, RunOptions, WatchdogOptions } from './consumer/run/run-options.ts';

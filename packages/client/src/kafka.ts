@@ -14,9 +14,9 @@ import type { ClusterOptions } from './cluster/cluster-options.ts';
 import type { ClusterStatus } from './cluster/cluster-status.ts';
 import type { OpenCluster } from './cluster/open-cluster.ts';
 import type { Consumer } from './consumer/consumer-api.ts';
-import type { ConsumerOptions, RecordsOf, Subscribed } from './consumer/consumer-options.ts';
+import type { ConsumerOptions, RecordsOf, Subscribable } from './consumer/consumer-options.ts';
 import { createConsumer } from './consumer/consumer.ts';
-import { isProcessing, outsideOfHandlers } from './consumer/processing-flow.ts';
+import { isInHandler, runOutsideHandlers } from './consumer/processing-flow.ts';
 import { createMembership } from './consumer/group/create-membership.ts';
 import {
   exactlyOnce,
@@ -44,7 +44,7 @@ export type ConnectOptions = ClusterOptions;
  * Options for `kafka.exactlyOnce()`. Pass either a transactional `producer` or a `transactionalId`. With an
  * id, the call creates its own producer and closes it at the end.
  */
-export type ExactlyOnceRun = Omit<ExactlyOnceOptions, 'producer'> &
+export type ExactlyOnceRunOptions = Omit<ExactlyOnceOptions, 'producer'> &
   (
     | { readonly producer: ExactlyOnceOptions['producer']; readonly transactionalId?: undefined }
     | { readonly transactionalId: string; readonly producer?: undefined }
@@ -55,7 +55,7 @@ interface Closable {
 }
 
 /** Fraction of the close timeout that consumers may use. The rest is reserved for flushing producers. */
-const OF_CONSUMERS = 7 / 8;
+const CONSUMER_TIMEOUT_FRACTION = 7 / 8;
 
 export class Kafka {
   readonly #cluster: OpenCluster;
@@ -63,13 +63,13 @@ export class Kafka {
    * Producers and consumers created by this client. References are weak, so unused ones can be collected.
    * Active ones stay reachable through their listener on `cluster.closed`.
    */
-  readonly #made = new Map<WeakRef<Closable>, 'reads' | 'sends'>();
-  readonly #gone = new FinalizationRegistry<WeakRef<Closable>>((reference) => this.#made.delete(reference));
+  readonly #children = new Map<WeakRef<Closable>, 'consumer' | 'producer'>();
+  readonly #finalizer = new FinalizationRegistry<WeakRef<Closable>>((reference) => this.#children.delete(reference));
   #deadLetters: Producer | undefined;
   #admin: Admin | undefined;
   #closing: Promise<void> | undefined;
   /** True once a `close()` caller has received the close result. */
-  #told = false;
+  #closeReported = false;
 
   /** Use `connect()` instead of calling this constructor. */
   constructor(cluster: OpenCluster) {
@@ -118,8 +118,8 @@ export class Kafka {
    */
   producer(options?: ProducerOptions & { readonly transactionalId?: undefined }): Producer;
   producer(options: ProducerOptions | TransactionalProducerOptions = {}): Producer | TransactionalProducer {
-    return this.#keep<Producer | TransactionalProducer>(
-      'sends',
+    return this.#track<Producer | TransactionalProducer>(
+      'producer',
       'transactionalId' in options && options.transactionalId !== undefined
         ? createTransactionalProducer(this.#cluster, options)
         : createProducer(this.#cluster, options),
@@ -134,9 +134,9 @@ export class Kafka {
    *
    * @throws KafkaError INVALID_ARGUMENT if an option is invalid
    */
-  consumer<const T extends Subscribed>(options: ConsumerOptions<T>): Consumer<RecordsOf<T>> {
-    return this.#keep(
-      'reads',
+  consumer<const T extends Subscribable>(options: ConsumerOptions<T>): Consumer<RecordsOf<T>> {
+    return this.#track(
+      'consumer',
       createConsumer(this.#cluster, options, {
         createMembership,
         deadLetters: () => (this.#deadLetters ??= this.producer()),
@@ -152,7 +152,7 @@ export class Kafka {
    *   cluster has no share groups.
    */
   shareConsumer<const T extends AnyTopic | string>(options: ShareConsumerOptions<T>): ShareConsumer<T> {
-    return this.#keep('reads', createShareConsumer(this.#cluster, options));
+    return this.#track('consumer', createShareConsumer(this.#cluster, options));
   }
 
   /**
@@ -164,14 +164,14 @@ export class Kafka {
    */
   async exactlyOnce<R extends ConsumerRecord>(
     consumer: ExactlyOnceConsumer<R>,
-    options: ExactlyOnceRun,
+    options: ExactlyOnceRunOptions,
     handler: ExactlyOnceHandler<R>,
   ): Promise<void> {
     const { transactionalId, producer, ...rest } = options;
     if (producer !== undefined)
       return await exactlyOnce(consumer, { ...rest, producer }, handler, this.#cluster);
-    await using own = this.producer({ transactionalId });
-    await exactlyOnce(consumer, { ...rest, producer: own }, handler, this.#cluster);
+    await using ownedProducer = this.producer({ transactionalId });
+    await exactlyOnce(consumer, { ...rest, producer: ownedProducer }, handler, this.#cluster);
   }
 
   /**
@@ -187,12 +187,12 @@ export class Kafka {
    */
   close(options: CloseOptions = {}): Promise<void> {
     const closing = this.#beginClose(options.timeout);
-    if (isProcessing(this.#cluster)) {
+    if (isInHandler(this.#cluster)) {
       closing.catch(() => {});
       return Promise.resolve();
     }
-    if (this.#told) return closing.catch(() => {});
-    this.#told = true;
+    if (this.#closeReported) return closing.catch(() => {});
+    this.#closeReported = true;
     return closing;
   }
 
@@ -214,26 +214,26 @@ export class Kafka {
   }
 
   #beginClose(timeout = this.#cluster.closeTimeout): Promise<void> {
-    return (this.#closing ??= outsideOfHandlers(() => this.#close(timeout)));
+    return (this.#closing ??= runOutsideHandlers(() => this.#close(timeout)));
   }
 
   async #close(timeout: number): Promise<void> {
     const { clock } = this.#cluster;
-    const end = clock.monotonic() + timeout;
+    const deadline = clock.monotonic() + timeout;
     const failures: unknown[] = [];
     // Close consumers first. A handler would fail its record if its producer were already closed.
-    await this.#closeAll('reads', timeout * OF_CONSUMERS, failures);
-    await this.#closeAll('sends', end - clock.monotonic(), failures);
+    await this.#closeAll('consumer', timeout * CONSUMER_TIMEOUT_FRACTION, failures);
+    await this.#closeAll('producer', deadline - clock.monotonic(), failures);
     await this.#cluster.close();
     if (failures.length > 0)
       throw failures.find((error) => error instanceof UnacknowledgedRecords) ?? failures[0];
   }
 
   /** Closes all clients of one kind concurrently. A failure or a slow close does not block the others. */
-  #closeAll(kind: 'reads' | 'sends', timeout: number, failures: unknown[]): Promise<void> {
-    const ofKind = [...this.#made].filter(([, each]) => each === kind);
-    const closed = ofKind.map(async ([one]) => {
-      await one
+  #closeAll(kind: 'consumer' | 'producer', timeout: number, failures: unknown[]): Promise<void> {
+    const matching = [...this.#children].filter(([, childKind]) => childKind === kind);
+    const closed = matching.map(async ([child]) => {
+      await child
         .deref()
         ?.close({ timeout })
         .catch((error: unknown) => failures.push(error));
@@ -241,10 +241,10 @@ export class Kafka {
     return waitAtMost(this.#cluster.clock, timeout, Promise.all(closed));
   }
 
-  #keep<One extends Closable>(kind: 'reads' | 'sends', one: One): One {
-    const reference = new WeakRef<Closable>(one);
-    this.#made.set(reference, kind);
-    this.#gone.register(one, reference);
-    return one;
+  #track<Child extends Closable>(kind: 'consumer' | 'producer', child: Child): Child {
+    const reference = new WeakRef<Closable>(child);
+    this.#children.set(reference, kind);
+    this.#finalizer.register(child, reference);
+    return child;
   }
 }

@@ -88,24 +88,24 @@ import {
 } from '@moldau/protocol/generated/sync-group.ts';
 
 import { Kafka } from './kafka.ts';
-import { inEachWorld, type SeenRequest } from './testing/scripted-broker.ts';
+import { forEachSeed, type ReceivedRequest } from './testing/scripted-broker.ts';
 import { KAFKA_2_1, KAFKA_2_8, KAFKA_3_9, type Release } from './testing/kafka-releases.ts';
 import { ScriptedCluster, type ScriptedPartition } from './testing/scripted-cluster.ts';
 
 /** First JoinGroup version that returns MEMBER_ID_REQUIRED (KIP-394). */
-const ID_FIRST = 4;
+const MEMBER_ID_REQUIRED_VERSION = 4;
 /** First OffsetFetch version that accepts multiple groups (KIP-709). */
-const GROUPS_TOGETHER = 8;
+const BATCHED_OFFSET_FETCH_VERSION = 8;
 /** First Fetch version that identifies topics by id (KIP-516). */
-const FETCH_BY_ID = 13;
+const FETCH_TOPIC_ID_VERSION = 13;
 /** First LeaveGroup version that accepts multiple members (KIP-345). */
-const MANY_LEAVE = 3;
+const BATCHED_LEAVE_VERSION = 3;
 /** First InitProducerId version that can bump the epoch (KIP-360). */
-const NEXT_EPOCH = 3;
+const EPOCH_BUMP_VERSION = 3;
 /** First CreateTopics version that applies broker defaults (KIP-464). */
-const BROKER_DEFAULTS = 4;
+const BROKER_DEFAULTS_VERSION = 4;
 
-class Story {
+class ReleaseFixture {
   readonly cluster: ScriptedCluster;
   readonly release: Release;
   readonly partition: ScriptedPartition;
@@ -128,7 +128,7 @@ class Story {
     this.cluster
       .broker(1)
       .on({ request: joinGroupRequest, response: joinGroupResponse }, ({ memberId, protocols }, version) => {
-        if (version >= ID_FIRST && memberId === '')
+        if (version >= MEMBER_ID_REQUIRED_VERSION && memberId === '')
           return newJoinGroupResponse({
             errorCode: ErrorCode.MEMBER_ID_REQUIRED,
             memberId: 'm',
@@ -153,7 +153,7 @@ class Story {
       )
       .on({ request: offsetFetchRequest, response: offsetFetchResponse }, ({ topics, groups }, version) => {
         const committedOffset = this.commits.at(-1) ?? -1;
-        if (version < GROUPS_TOGETHER)
+        if (version < BATCHED_OFFSET_FETCH_VERSION)
           return newOffsetFetchResponse({
             topics: (topics ?? []).map(({ name, partitionIndexes }) =>
               newOffsetFetchResponseTopic({
@@ -165,10 +165,10 @@ class Story {
             ),
           });
         return newOffsetFetchResponse({
-          groups: groups.map(({ groupId, topics: of }) =>
+          groups: groups.map(({ groupId, topics: groupTopics }) =>
             newOffsetFetchResponseGroup({
               groupId,
-              topics: (of ?? []).map(({ name, partitionIndexes }) =>
+              topics: (groupTopics ?? []).map(({ name, partitionIndexes }) =>
                 newOffsetFetchResponseTopics({
                   name,
                   partitions: partitionIndexes.map((partitionIndex) =>
@@ -253,17 +253,17 @@ class Story {
   }
 
   /** Asserts that every request used a version that this release supports. */
-  check(): void {
-    for (const { seen } of this.cluster.brokers)
-      for (const { api, version } of seen) {
-        const key = KEYS[api];
+  assertSupportedVersions(): void {
+    for (const { received } of this.cluster.brokers)
+      for (const { api, version } of received) {
+        const key = API_KEYS[api];
         if (key !== undefined && api !== 'ApiVersions')
           assert.ok(version <= this.release[key]!, `${api} ${version}`);
       }
   }
 }
 
-const KEYS: Readonly<Record<string, number>> = {
+const API_KEYS: Readonly<Record<string, number>> = {
   Produce: 0,
   Fetch: 1,
   ListOffsets: 2,
@@ -289,23 +289,23 @@ for (const [name, release] of [
   ['3.9', KAFKA_3_9],
 ] as const) {
   void describe(`Kafka ${name}`, () => {
-    const story = (what: string, tell: (story: Story) => Promise<void>): void => {
-      void it(what, () =>
-        inEachWorld(
-          async (world) => {
-            const cluster = new ScriptedCluster(world, { release });
-            const told = new Story(cluster, release);
+    const scenario = (title: string, run: (scenario: ReleaseFixture) => Promise<void>): void => {
+      void it(title, () =>
+        forEachSeed(
+          async (simulation) => {
+            const cluster = new ScriptedCluster(simulation, { release });
+            const context = new ReleaseFixture(cluster, release);
             await cluster.listen();
-            await tell(told);
-            await told.kafka.close();
-            told.check();
+            await run(context);
+            await context.kafka.close();
+            context.assertSupportedVersions();
           },
           [1, 2],
         ),
       );
     };
 
-    story('produces idempotent and transactional records without duplicates', async ({ cluster, kafka, partition }) => {
+    scenario('produces idempotent and transactional records without duplicates', async ({ cluster, kafka, partition }) => {
       const producer = kafka.producer();
       let losses = 1;
       await producer.send('t', { value: 'a', headers: { h: 'x' } });
@@ -316,10 +316,10 @@ for (const [name, release] of [
         await tx.send('t', { value: 'd' });
       });
       assert.deepEqual(partition.values, ['a', 'b', 'c', 'd']);
-      assert.ok(cluster.asked('EndTxn').length === 1 && cluster.asked('AddPartitionsToTxn').length === 1);
+      assert.ok(cluster.requests('EndTxn').length === 1 && cluster.requests('AddPartitionsToTxn').length === 1);
     });
 
-    story('commits a transaction after an aborted one', async ({ cluster, kafka, partition }) => {
+    scenario('commits a transaction after an aborted one', async ({ cluster, kafka, partition }) => {
       const producer = kafka.producer({ transactionalId: 'x' });
       const stop = new AbortController();
       const stopped = producer.transaction(
@@ -333,47 +333,47 @@ for (const [name, release] of [
       await producer.transaction((tx) => tx.send('t', { value: 'kept' }));
       assert.deepEqual(partition.values, ['aborted', 'kept']);
       const [first, second] = cluster
-        .asked('InitProducerId')
+        .requests('InitProducerId')
         .map(({ message }) => (message as InitProducerIdRequest).producerId);
       assert.equal(first, -1);
       // Brokers without KIP-360 cannot bump the epoch, so the producer initializes from scratch.
-      assert.equal(second === -1, release[22]! < NEXT_EPOCH);
+      assert.equal(second === -1, release[22]! < EPOCH_BUMP_VERSION);
     });
 
-    story('consumes in a group and resumes from the committed offset', async ({ cluster, kafka, partition, commits }) => {
+    scenario('consumes in a group and resumes from the committed offset', async ({ cluster, kafka, partition, commits }) => {
       partition.write('a', 'b', 'c');
-      for (const seen of ['a b', 'b c']) {
+      for (const observed of ['a b', 'b c']) {
         const consumer = kafka.consumer({ group: 'g', topics: ['t'], from: 'earliest' });
         const values: string[] = [];
         for await (const { value } of consumer) {
           values.push(Buffer.from(value as Uint8Array).toString());
           if (values.length === 2) break;
         }
-        assert.equal(values.join(' '), seen);
+        assert.equal(values.join(' '), observed);
         await consumer.close();
       }
       assert.deepEqual(commits, [1, 2]);
-      assert.ok(cluster.asked('LeaveGroup').length === 2);
-      for (const { message } of cluster.asked('Fetch'))
+      assert.ok(cluster.requests('LeaveGroup').length === 2);
+      for (const { message } of cluster.requests('Fetch'))
         for (const { topic, topicId } of (message as { topics: { topic: string; topicId: Uint8Array }[] })
           .topics)
-          assert.equal(isZeroUuid(topicId) && topic === 't', release[1]! < FETCH_BY_ID);
+          assert.equal(isZeroUuid(topicId) && topic === 't', release[1]! < FETCH_TOPIC_ID_VERSION);
     });
 
-    story('creates topics, describes the cluster and alters configs', async ({ cluster, kafka, configs }) => {
+    scenario('creates topics, describes the cluster and alters configs', async ({ cluster, kafka, configs }) => {
       await kafka.admin.topics.create({ topic: 'new', partitions: 1, replicationFactor: 1 });
       configs.set('num.partitions', '4').set('default.replication.factor', '1');
-      const made = await kafka.admin.topics.create('with-defaults');
-      const [, { message }] = cluster.asked('CreateTopics') as [SeenRequest, SeenRequest];
+      const created = await kafka.admin.topics.create('with-defaults');
+      const [, { message }] = cluster.requests('CreateTopics') as [ReceivedRequest, ReceivedRequest];
       const [{ numPartitions, replicationFactor }] = (message as CreateTopicsRequest).topics as [
         CreatableTopic,
       ];
-      const filled = release[19]! < BROKER_DEFAULTS;
-      assert.deepEqual([numPartitions, replicationFactor], filled ? [4, 1] : [-1, -1]);
-      assert.deepEqual([made.partitions, made.replicationFactor], [numPartitions, replicationFactor]);
+      const clientFillsDefaults = release[19]! < BROKER_DEFAULTS_VERSION;
+      assert.deepEqual([numPartitions, replicationFactor], clientFillsDefaults ? [4, 1] : [-1, -1]);
+      assert.deepEqual([created.partitions, created.replicationFactor], [numPartitions, replicationFactor]);
       configs.delete('num.partitions');
       configs.delete('default.replication.factor');
-      if (filled)
+      if (clientFillsDefaults)
         await assert.rejects(kafka.admin.topics.create({ topic: 'unsaid', partitions: 1 }), {
           code: 'UNSUPPORTED_BY_BROKER',
           hint: /replicationFactor/,
@@ -389,30 +389,30 @@ for (const [name, release] of [
       // values.
       configs.set('cleanup.policy', 'compact');
       await kafka.admin.configs.alter([{ type: 'topic', name: 't', set: { 'retention.ms': '5' } }]);
-      const [asked] = cluster.asked('AlterConfigs');
+      const [requested] = cluster.requests('AlterConfigs');
       assert.deepEqual(
-        (asked!.message as AlterConfigsRequest).resources[0]!.configs.map(
+        (requested!.message as AlterConfigsRequest).resources[0]!.configs.map(
           ({ name: key, value }) => `${key}=${value}`,
         ),
         ['retention.ms=5', 'cleanup.policy=compact'],
       );
     });
 
-    story('removes group members', async ({ cluster, kafka }) => {
+    scenario('removes group members', async ({ cluster, kafka }) => {
       const removed = await kafka.admin.groups.removeMembers('g', [{ memberId: 'm1' }, { memberId: 'm2' }]);
       assert.equal(removed.errors.length, 0);
-      const requests = cluster.asked('LeaveGroup').map(({ message }) => message as LeaveGroupRequest);
+      const requests = cluster.requests('LeaveGroup').map(({ message }) => message as LeaveGroupRequest);
       const named = requests.map(({ memberId, members }) => [
         memberId,
-        ...members.map((one) => one.memberId),
+        ...members.map((item) => item.memberId),
       ]);
-      assert.deepEqual(named, release[13]! < MANY_LEAVE ? [['m1'], ['m2']] : [['', 'm1', 'm2']]);
-      if (release[13]! >= MANY_LEAVE) return;
-      const [refused] = (await kafka.admin.groups.removeMembers('g', [{ instanceId: 'i' }])).errors;
-      assert.equal(refused?.code, 'UNSUPPORTED_VERSION');
+      assert.deepEqual(named, release[13]! < BATCHED_LEAVE_VERSION ? [['m1'], ['m2']] : [['', 'm1', 'm2']]);
+      if (release[13]! >= BATCHED_LEAVE_VERSION) return;
+      const [rejected] = (await kafka.admin.groups.removeMembers('g', [{ instanceId: 'i' }])).errors;
+      assert.equal(rejected?.code, 'UNSUPPORTED_VERSION');
     });
 
-    story('names the required Kafka version for an unsupported feature', async ({ kafka }) => {
+    scenario('names the required Kafka version for an unsupported feature', async ({ kafka }) => {
       if (release[50] === undefined)
         await assert.rejects(kafka.admin.users.list(), {
           code: 'UNSUPPORTED_BY_BROKER',
@@ -421,14 +421,14 @@ for (const [name, release] of [
       if (release[28]! < 3) {
         const producer = kafka.producer({ transactionalId: 'x' });
         const member = { groupId: 'g', generationId: 1, memberId: 'm', groupInstanceId: null };
-        const refused = producer.transaction((tx) =>
+        const rejected = producer.transaction((tx) =>
           tx.sendOffsets(member, [{ topic: 't', partition: 0, offset: 1 }]),
         );
-        await assert.rejects(refused, { code: 'UNSUPPORTED_BY_BROKER', message: /Kafka 2\.5 or later/ });
+        await assert.rejects(rejected, { code: 'UNSUPPORTED_BY_BROKER', message: /Kafka 2\.5 or later/ });
       }
     });
 
-    story('rejects share consumers with UNSUPPORTED_BY_BROKER', async ({ kafka }) => {
+    scenario('rejects share consumers with UNSUPPORTED_BY_BROKER', async ({ kafka }) => {
       const consumer = kafka.shareConsumer({ group: 's', topics: ['t'] });
       await assert.rejects(
         async () => {

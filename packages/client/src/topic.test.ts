@@ -9,7 +9,7 @@ import { custom } from './serde/custom.ts';
 import { json } from './serde/json.ts';
 import { nullable } from './serde/nullable.ts';
 import { int } from './serde/numbers.ts';
-import type { Carried } from './serde/serde.ts';
+import type { InferSerde } from './serde/serde.ts';
 import type { StandardSchema } from './serde/standard-schema.ts';
 import { string } from './serde/string.ts';
 import { topic } from './topic.ts';
@@ -19,7 +19,7 @@ interface Order {
 }
 
 /** Compiles only if A and B are the same type. */
-function same<A, B>(..._proof: Same<A, B> extends true ? [] : [never]): void {}
+function assertSameType<A, B>(..._proof: Same<A, B> extends true ? [] : [never]): void {}
 /* oxlint-disable typescript/no-unnecessary-type-parameters -- the one way to compare types exactly */
 type Same<A, B> = (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 1 : 2 ? true : false;
 /* oxlint-enable typescript/no-unnecessary-type-parameters */
@@ -29,10 +29,10 @@ const prices = topic('prices', { key: int(), value: json<number>(), tombstones: 
 const raw = topic('raw');
 
 test('infers the name, key type and value type of a topic', () => {
-  same<typeof orders.name, 'orders'>();
-  same<Carried<typeof orders.key>, string>();
-  same<Carried<typeof orders.value>, Order>();
-  same<Carried<typeof raw.key>, Uint8Array | null>();
+  assertSameType<typeof orders.name, 'orders'>();
+  assertSameType<InferSerde<typeof orders.key>, string>();
+  assertSameType<InferSerde<typeof orders.value>, Order>();
+  assertSameType<InferSerde<typeof raw.key>, Uint8Array | null>();
   assert.equal(orders.name, 'orders');
   assert.equal(orders.value.name, 'json');
 });
@@ -41,10 +41,10 @@ test('types records of several topics as a union discriminated by topic', () => 
   type Read = RecordOf<typeof orders | typeof prices>;
   const total = (record: Read): number | null => {
     if (record.topic === 'orders') {
-      same<typeof record.key, string>();
+      assertSameType<typeof record.key, string>();
       return record.value.total;
     }
-    same<typeof record.key, number>();
+    assertSameType<typeof record.key, number>();
     return record.value;
   };
   assert.equal(total({ topic: 'prices', key: 1, value: null } as Read), null);
@@ -55,21 +55,21 @@ test('discriminates batches and partition streams by topic', () => {
   const first = (from: RecordBatch<Read>): number | null =>
     from.topic === 'orders' ? from.records[0]!.value.total : from.records[0]!.value;
   const read = async (from: PartitionStream<Read>): Promise<void> => {
-    if (from.topic === 'orders') for await (const { value } of from) same<typeof value, Order>();
+    if (from.topic === 'orders') for await (const { value } of from) assertSameType<typeof value, Order>();
   };
   assert.equal(first({ topic: 'prices', records: [{ value: 3 }] } as unknown as RecordBatch<Read>), 3);
   assert.equal(typeof read, 'function');
 });
 
 test('allows null values only with tombstones: true', () => {
-  same<RecordOf<typeof prices>['value'], number | null>();
-  same<RecordOf<typeof orders>['value'], Order>();
+  assertSameType<RecordOf<typeof prices>['value'], number | null>();
+  assertSameType<RecordOf<typeof orders>['value'], Order>();
   const tombstone: RecordFor<typeof prices> = { key: 1, value: null };
   assert.equal(prices.value.serialize(tombstone.value), null);
   assert.equal(prices.value.deserialize(null), null);
   // @ts-expect-error -- orders has no tombstones
-  const refused: RecordFor<typeof orders> = { key: 'o', value: null };
-  assert.equal(refused.value, null);
+  const rejected: RecordFor<typeof orders> = { key: 'o', value: null };
+  assert.equal(rejected.value, null);
   assert.throws(() => orders.value.deserialize(null), /tombstones: true/);
 });
 
@@ -78,8 +78,8 @@ test('makes the key optional only if it is nullable', () => {
   const maybe = topic('maybe', { key: nullable(string()), value: string() });
   const alsoWithout: RecordFor<typeof maybe> = { value: 'x' };
   // @ts-expect-error -- orders have a key
-  const refused: RecordFor<typeof orders> = { value: { total: 1 } };
-  assert.deepEqual([withoutKey.key, alsoWithout.key, refused.key], [undefined, undefined, undefined]);
+  const rejected: RecordFor<typeof orders> = { value: { total: 1 } };
+  assert.deepEqual([withoutKey.key, alsoWithout.key, rejected.key], [undefined, undefined, undefined]);
 });
 
 test('infers the value type from a schema or custom serde', () => {
@@ -88,8 +88,8 @@ test('infers the value type from a schema or custom serde', () => {
     '~standard': { version: 1, vendor: 'none', validate: (value) => ({ value: value as { at: Date } }) },
   } satisfies Schema;
   const events = topic('events', { value: json(schema as Schema) });
-  same<RecordOf<typeof events>['value'], { at: Date }>();
+  assertSameType<RecordOf<typeof events>['value'], { at: Date }>();
   const money = custom<bigint>({ name: 'money', serialize: () => new Uint8Array(8), deserialize: () => 0n });
   const payments = topic('payments', { value: money });
-  same<RecordOf<typeof payments>['value'], bigint>();
+  assertSameType<RecordOf<typeof payments>['value'], bigint>();
 });

@@ -20,8 +20,8 @@ import {
   fileProvider,
   namePattern,
 } from '@moldau/primitives/config-providers.ts';
-import { type GivenSettings, SettingsError } from './settings/check-settings.ts';
-import type { Settings, SettingsOf } from './settings/setting.ts';
+import { type RawConfig, ConfigError } from './settings/check-settings.ts';
+import type { ConfigDef, ParsedConfig } from './settings/setting.ts';
 
 /** The resources that the connectors of a worker may use. Each list is empty by default. */
 export interface Allowlists {
@@ -66,7 +66,7 @@ export function workerAccess(
   { paths = [], env = [], secretPaths = [] }: Allowlists,
   protectedPaths: readonly string[],
 ): ConnectorAccess {
-  const problems = paths.flatMap((path) =>
+  const errors = paths.flatMap((path) =>
     [
       ...[...protectedPaths, ...secretPaths].filter((other) => isAllowedPath(other, [path])),
       ...secretPaths.filter((other) => isAllowedPath(path, [other])),
@@ -75,22 +75,22 @@ export function workerAccess(
         `The allowed path ${path} overlaps ${other}, which holds code or secrets. Allow a separate directory.`,
     ),
   );
-  if (problems.length > 0) throw new SettingsError([...new Set(problems)]);
+  if (errors.length > 0) throw new ConfigError([...new Set(errors)]);
   let names: RegExp;
   try {
     names = namePattern(env.join('|') || '(?!)');
   } catch (error) {
-    throw new SettingsError([(error as Error).message]);
+    throw new ConfigError([(error as Error).message]);
   }
   const providers = new Map([
-    ['env', namingFlag('--allow-env', envProvider(environment, names))],
-    ['file', namingFlag('--allow-secret-path', fileProvider(secretPaths))],
-    ['directory', namingFlag('--allow-secret-path', directoryProvider(secretPaths))],
+    ['env', withFlagHint('--allow-env', envProvider(environment, names))],
+    ['file', withFlagHint('--allow-secret-path', fileProvider(secretPaths))],
+    ['directory', withFlagHint('--allow-secret-path', directoryProvider(secretPaths))],
   ]);
   return { providers, allowedPaths: paths, protectedPaths, hidesResolvedValues: true };
 }
 
-function namingFlag(flag: string, provider: ConfigProvider): ConfigProvider {
+function withFlagHint(flag: string, provider: ConfigProvider): ConfigProvider {
   return (reference) => {
     try {
       return provider(reference);
@@ -102,22 +102,22 @@ function namingFlag(flag: string, provider: ConfigProvider): ConfigProvider {
 }
 
 /** Checks the local paths in a parsed config. Default values are exempt, because the config did not choose them. */
-export function pathProblems(
-  definition: { readonly settings: Settings },
-  settings: SettingsOf<Settings>,
-  given: GivenSettings,
+export function validatePaths(
+  definition: { readonly config: ConfigDef },
+  config: ParsedConfig<ConfigDef>,
+  raw: RawConfig,
   { allowedPaths, protectedPaths }: ConnectorAccess,
 ): readonly string[] {
-  return Object.entries(definition.settings).flatMap(([name, { localPaths }]) => {
-    if (localPaths === undefined || given[name] === undefined || settings[name] === undefined) return [];
-    return localPaths.of(settings[name]).flatMap((path) => {
+  return Object.entries(definition.config).flatMap(([name, { localPaths }]) => {
+    if (localPaths === undefined || raw[name] === undefined || config[name] === undefined) return [];
+    return localPaths.extract(config[name]).flatMap((path) => {
       if (path.includes('\0')) return `"${name}" contains a NUL character.`;
       // `link/..` differs between the kernel and path.resolve(), and a connector may use either.
       const forms = [path, resolve(path)];
       if (allowedPaths !== undefined && !forms.every((form) => isAllowedPath(form, allowedPaths)))
         return `"${name}" uses ${path}, which this worker does not allow. Start the worker with --allow-path.`;
       const plugin = localPaths.writes
-        ? protectedPaths.find((each) => isAllowedPath(each, forms))
+        ? protectedPaths.find((item) => isAllowedPath(item, forms))
         : undefined;
       return plugin === undefined
         ? []

@@ -23,8 +23,8 @@
 import type { Headers, HeadersToSend, StoredRecord, TopicPartition } from '@moldau/client';
 import type { Clock, Random } from '@moldau/runtime';
 import type { DataSchema } from './data/schema.ts';
-import type { GivenSettings } from './settings/check-settings.ts';
-import type { Settings, SettingsOf } from './settings/setting.ts';
+import type { RawConfig } from './settings/check-settings.ts';
+import type { ConfigDef, ParsedConfig } from './settings/setting.ts';
 import type { SourceOffsets } from './source/source-offsets.ts';
 
 /** A record that a sink writes to its destination. */
@@ -44,16 +44,16 @@ export interface SinkRecord extends TopicPartition {
 }
 
 /** Marks a record as permanently unwritable. The record then follows errors.tolerance. */
-export type Refuse = (record: SinkRecord, why: unknown) => void;
+export type RejectRecord = (record: SinkRecord, reason: unknown) => void;
 
 export interface WriteContext {
-  readonly refuse: Refuse;
+  readonly reject: RejectRecord;
   /** Aborted when the partition is reassigned to another worker. The write may then be abandoned. */
   readonly signal: AbortSignal;
 }
 
 /** A sink whose records are durable in the destination as soon as `write` resolves. */
-export interface RecordTarget {
+export interface SinkWriter {
   /**
    * Writes records of one partition, in offset order. Calls for different partitions may run concurrently.
    */
@@ -62,7 +62,7 @@ export interface RecordTarget {
 }
 
 /** A sink that buffers records before they become durable, for example in a file. */
-export interface GatheringTarget {
+export interface BufferingSinkWriter {
   /** Called when a partition is assigned to this worker, and again after a failure. */
   openPartition(partition: TopicPartition, signal: AbortSignal): Promise<PartitionWriter>;
   close?(): Promise<void> | void;
@@ -85,11 +85,11 @@ export interface PartitionWriter {
    *   offset moves past them. It stores their dead letters, and throws if the task must fail at a rejected
    *   record.
    */
-  take(
+  put(
     records: readonly SinkRecord[],
-    next: number,
-    refuse: Refuse,
-    letGo: () => Promise<void>,
+    nextOffset: number,
+    reject: RejectRecord,
+    flushDeadLetters: () => Promise<void>,
   ): Promise<void>;
   /**
    * Flushes the records that are due, or all records if `force` is true. Called after each put() and every
@@ -98,22 +98,22 @@ export interface PartitionWriter {
    *
    * @returns the offset before which the destination has every record
    */
-  settle(all: boolean): Promise<number>;
+  flush(force: boolean): Promise<number>;
   /** Drops the buffered records that have not been flushed. */
   discard(): Promise<void>;
 }
 
-export interface Opened<S extends Settings> {
+export interface ConnectorContext<S extends ConfigDef> {
   /** The connector's name in the configuration. */
   readonly name: string;
-  readonly settings: SettingsOf<S>;
+  readonly config: ParsedConfig<S>;
   readonly clock: Clock;
   readonly random: Random;
   /** Writes to the log. The default level is `info`. */
-  readonly tell: (message: string, level?: 'info' | 'warn') => void;
+  readonly log: (message: string, level?: 'info' | 'warn') => void;
 }
 
-export interface OpenedSink<S extends Settings> extends Opened<S> {
+export interface SinkContext<S extends ConfigDef> extends ConnectorContext<S> {
   /**
    * Produces a record to the cluster that the sink reads, such as a delivery report.
    *
@@ -130,51 +130,51 @@ export interface RetryPolicy {
   readonly initialBackoffMs?: number | undefined;
 }
 
-export interface SinkDefinition<S extends Settings = Settings> {
+export interface SinkDefinition<S extends ConfigDef = ConfigDef> {
   readonly kind: 'sink';
   readonly name: string;
   readonly doc: string;
-  readonly settings: S;
+  readonly config: S;
   /** Other values of `connector.class` that select this connector, such as Java class names. */
-  readonly otherNames?: readonly string[];
+  readonly aliases?: readonly string[];
   /**
    * Configs of the aliased connectors that are accepted with a warning, each with the reason why it has no
    * effect. A name that ends with a dot is a prefix.
    */
-  readonly withoutEffect?: Readonly<Record<string, string>>;
+  readonly ignoredConfigs?: Readonly<Record<string, string>>;
   /** Like `ignoredConfigs`, for configs that are rejected because ignoring them would change the result. */
   readonly unsupported?: Readonly<Record<string, string>>;
   /** Like `unsupported`, for features that a config may turn off with `false` or `none`. */
   readonly mustBeOff?: Readonly<Record<string, string>>;
   /** Rewrites another vendor's config to this sink's keys, and appends validation errors to `errors`. */
-  translate?(given: GivenSettings, problems: string[]): GivenSettings;
+  translate?(raw: RawConfig, errors: string[]): RawConfig;
   /** Returns the defaults that depend on the class name or on other configs, as raw config values. */
-  defaults?(given: GivenSettings): GivenSettings;
+  defaults?(raw: RawConfig): RawConfig;
   /** Returns warnings about valid configs that have no effect in this combination. */
-  warnings?(settings: SettingsOf<S>): readonly string[];
-  retryPolicy?(settings: SettingsOf<S>): RetryPolicy;
+  warnings?(configDef: ParsedConfig<S>): readonly string[];
+  retryPolicy?(configDef: ParsedConfig<S>): RetryPolicy;
   /**
    * True if the destination stores the offsets. The consumer group's committed offsets are then
    * informational.
    */
-  readonly knowsOffsets?: boolean;
+  readonly storesOffsets?: boolean;
   /**
    * Deletes the offsets stored in the destination, so that the consumer group's offsets apply again. Called
    * while the connector is stopped.
    *
    * @param partitions the partitions to reset, or undefined for all
    */
-  forgetOffsets?(opened: Opened<S>, partitions: readonly TopicPartition[] | undefined): Promise<void>;
+  resetOffsets?(context: ConnectorContext<S>, partitions: readonly TopicPartition[] | undefined): Promise<void>;
   /** Returns the maximum number of records per call of `write`. Default: 1000. */
-  batchSize?(settings: SettingsOf<S>): number;
+  batchSize?(configDef: ParsedConfig<S>): number;
   /**
    * Validates combinations of configs, and returns one message per error.
    *
    * @param raw the unparsed config, including the keys of converters and transforms
    */
-  check?(settings: SettingsOf<S>, given: GivenSettings): readonly string[];
+  check?(configDef: ParsedConfig<S>, raw: RawConfig): readonly string[];
   /** Connects to the destination and verifies that it is usable. */
-  open(opened: OpenedSink<S>): RecordTarget | GatheringTarget | Promise<RecordTarget | GatheringTarget>;
+  open(context: SinkContext<S>): SinkWriter | BufferingSinkWriter | Promise<SinkWriter | BufferingSinkWriter>;
 }
 
 /**
@@ -196,7 +196,7 @@ export interface SourceRecord {
   readonly timestamp?: number;
 }
 
-export interface OpenedSource<S extends Settings> extends Opened<S> {
+export interface SourceContext<S extends ConfigDef> extends ConnectorContext<S> {
   /** The local paths that a worker lets its connectors use. Undefined allows every path. */
   readonly allowedPaths: readonly string[] | undefined;
   /** Aborted when the connector is stopping. */
@@ -213,16 +213,16 @@ export interface OpenedSource<S extends Settings> extends Opened<S> {
   readonly send: (record: SourceRecord) => Promise<StoredRecord | undefined>;
 }
 
-export interface SourceDefinition<S extends Settings = Settings> {
+export interface SourceDefinition<S extends ConfigDef = ConfigDef> {
   readonly kind: 'source';
   readonly name: string;
   readonly doc: string;
-  readonly settings: S;
-  readonly otherNames?: readonly string[];
-  readonly withoutEffect?: Readonly<Record<string, string>>;
-  check?(settings: SettingsOf<S>): readonly string[];
+  readonly config: S;
+  readonly aliases?: readonly string[];
+  readonly ignoredConfigs?: Readonly<Record<string, string>>;
+  check?(configDef: ParsedConfig<S>): readonly string[];
   /** Starts the source, and returns a handle that stops it. */
-  open(opened: OpenedSource<S>): Promise<RunningSource>;
+  open(context: SourceContext<S>): Promise<RunningSource>;
 }
 
 export interface RunningSource {
@@ -239,15 +239,15 @@ export interface RunningSource {
 export type ConnectorDefinition = SinkDefinition | SourceDefinition;
 
 /** Defines a sink connector, which writes records from Kafka topics to an external system. */
-export function defineSink<const S extends Settings>(
-  definition: { readonly settings: S } & Omit<SinkDefinition<NoInfer<S>>, 'kind' | 'settings'>,
+export function defineSink<const S extends ConfigDef>(
+  definition: { readonly config: S } & Omit<SinkDefinition<NoInfer<S>>, 'kind' | 'config'>,
 ): SinkDefinition<S> {
   return { ...definition, kind: 'sink' };
 }
 
 /** Defines a source connector, which produces records from an external system to Kafka topics. */
-export function defineSource<const S extends Settings>(
-  definition: { readonly settings: S } & Omit<SourceDefinition<NoInfer<S>>, 'kind' | 'settings'>,
+export function defineSource<const S extends ConfigDef>(
+  definition: { readonly config: S } & Omit<SourceDefinition<NoInfer<S>>, 'kind' | 'config'>,
 ): SourceDefinition<S> {
   return { ...definition, kind: 'source' };
 }
@@ -278,6 +278,6 @@ export class ConnectorFailure extends Error {
  * a new one, and reads the partition again from the last durable offset. It backs off first if the `cause` is a
  * RetriableError, or if the partition has made no progress since the previous rewind.
  */
-export class ReadAgain extends Error {
-  override readonly name = 'ReadAgain';
+export class RewindError extends Error {
+  override readonly name = 'RewindError';
 }

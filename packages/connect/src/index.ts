@@ -11,7 +11,7 @@
 export {
   checkConnectors,
   runConnectors,
-  type ConnectorNews,
+  type ConnectorLogEvent,
   type RunningConnectors,
   type RunOptions,
 } from './run-connectors.ts';
@@ -20,18 +20,18 @@ export {
   ConnectorFailure,
   defineSink,
   defineSource,
-  ReadAgain,
+  RewindError,
   RecordError,
   RetriableError,
   type ConnectorDefinition,
-  type GatheringTarget,
-  type Opened,
-  type OpenedSource,
+  type BufferingSinkWriter,
+  type ConnectorContext,
+  type SourceContext,
   type PartitionWriter,
-  type OpenedSink,
-  type RecordTarget,
+  type SinkContext,
+  type SinkWriter,
   type RetryPolicy,
-  type Refuse,
+  type RejectRecord,
   type RunningSource,
   type SinkDefinition,
   type SinkRecord,
@@ -46,7 +46,7 @@ export { inferSchema } from './data/infer-schema.ts';
 export { parseJson } from './data/json.ts';
 export {
   decimalValue,
-  logicalTypeOf,
+  getLogicalType,
   temporalCount,
   temporalText,
   type LogicalType,
@@ -67,22 +67,22 @@ export { valueKey } from './data/value-key.ts';
 export type { Allowlists } from './connector-access.ts';
 export { loadConnector } from './known-connectors.ts';
 export { serveConnectors, type ServedConnectors, type ServeOptions } from './serve-connectors.ts';
-export type { SourceOffsets, SourcePartition, SourcePlace } from './source/source-offsets.ts';
-export { SettingsError, type GivenSettings } from './settings/check-settings.ts';
+export type { SourceOffsets, SourcePartition, SourceOffset } from './source/source-offsets.ts';
+export { ConfigError, type RawConfig } from './settings/check-settings.ts';
 export {
-  anyText,
-  choice,
-  flag,
+  string,
+  oneOf,
+  boolean,
   list,
   optional,
   readablePath,
   secret,
-  text,
+  nonEmptyString,
   url,
   urls,
-  whole,
+  integer,
   writablePath,
-  type Setting,
-  type Settings,
-  type SettingsOf,
+  type ConfigKey,
+  type ConfigDef,
+  type ParsedConfig,
 } from './settings/setting.ts';

@@ -5,6 +5,6 @@ export function isObject(value: unknown): value is Readonly<Record<string, unkno
 }
 
 /** Formats a value for a message. Strings are returned unchanged, and other values as JSON. */
-export function textOf(value: unknown): string {
+export function toDisplayText(value: unknown): string {
   return typeof value === 'string' ? value : (JSON.stringify(value) ?? '');
 }

@@ -34,36 +34,36 @@ export const CONNECTORS: readonly ConnectorDefinition[] = [
  */
 export async function findConnector(
   name: unknown,
-  folder: string | undefined,
-  own?: readonly ConnectorDefinition[],
+  directory: string | undefined,
+  plugins?: readonly ConnectorDefinition[],
 ): Promise<ConnectorDefinition | string> {
-  const isLoaded = typeof name === 'string' && folder !== undefined && isPath(name);
-  return isLoaded ? await loadConnector(name, folder) : knownConnector(name, own);
+  const isPlugin = typeof name === 'string' && directory !== undefined && isPath(name);
+  return isPlugin ? await loadConnector(name, directory) : findRegisteredConnector(name, plugins);
 }
 
 /** Returns a built-in or already loaded connector, or an error message if there is none with that name. */
-export function knownConnector(
+export function findRegisteredConnector(
   name: unknown,
-  own: readonly ConnectorDefinition[] = [],
+  plugins: readonly ConnectorDefinition[] = [],
 ): ConnectorDefinition | string {
   if (typeof name !== 'string')
     return '"connector.class" is missing. Set it to the name of a connector, such as "files".';
   if (isPath(name))
     return `"connector.class" is "${name}", but a worker does not load modules named in a config. Start ` + `the worker with --plugin ${name}, and use the connector's name here.`;
-  const all = [...own, ...CONNECTORS];
-  const found = all.find((each) => each.name === name || hasOtherName(each, name));
+  const all = [...plugins, ...CONNECTORS];
+  const found = all.find((item) => item.name === name || hasAlias(item, name));
   if (found !== undefined) return found;
-  const names = all.map((each) => each.name);
-  const meant = closestName(name, names);
-  return `"connector.class" is "${name}", which is not a known connector. ` + `${meant === undefined ? `Use one of ${names.join(', ')}, or the path of a plugin, such as ./my-sink.ts.` : `Did you mean "${meant}"?`}`;
+  const names = all.map((item) => item.name);
+  const suggestion = closestName(name, names);
+  return `"connector.class" is "${name}", which is not a known connector. ` + `${suggestion === undefined ? `Use one of ${names.join(', ')}, or the path of a plugin, such as ./my-sink.ts.` : `Did you mean "${suggestion}"?`}`;
 }
 
 /**
  * Returns true if `name` is an alias of the connector, which means that the config was written for Kafka
  * Connect.
  */
-export function hasOtherName({ otherNames = [] }: ConnectorDefinition, name: unknown): boolean {
-  return typeof name === 'string' && otherNames.some((other) => isAlias(name, other));
+export function hasAlias({ aliases = [] }: ConnectorDefinition, name: unknown): boolean {
+  return typeof name === 'string' && aliases.some((other) => isAlias(name, other));
 }
 
 /** Returns the file of the plugin that `connector.class` names, or undefined if the class is not a path. */
@@ -83,9 +83,9 @@ function isAlias(name: string, className: string): boolean {
   return [className, simple, simple.replace(/Connector$/, '')].includes(name);
 }
 
-export async function loadConnector(path: string, folder: string): Promise<ConnectorDefinition | string> {
+export async function loadConnector(path: string, directory: string): Promise<ConnectorDefinition | string> {
   try {
-    const module = (await import(new URL(path, pathToFileURL(`${folder}/`)).href)) as { default?: unknown };
+    const module = (await import(new URL(path, pathToFileURL(`${directory}/`)).href)) as { default?: unknown };
     const found = module.default;
     if (typeof found === 'object' && found !== null && 'kind' in found && 'open' in found)
       return found as ConnectorDefinition;

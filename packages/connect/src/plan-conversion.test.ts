@@ -30,17 +30,17 @@ async function until(done: () => boolean): Promise<void> {
   while (!done()) await new Promise((resolve) => setTimeout(resolve, 5));
 }
 
-async function runSink(broker: TestBroker, settings: object, count: number): Promise<readonly SinkRecord[]> {
+async function runSink(broker: TestBroker, config: object, count: number): Promise<readonly SinkRecord[]> {
   const records: SinkRecord[] = [];
   const write = (all: readonly SinkRecord[]): Promise<void> => Promise.resolve(void records.push(...all));
   await using running = await runConnectors({
     kafka: { brokers: broker.brokers },
-    own: [defineSink({ name: 'own', doc: 'for the test', settings: {}, open: () => ({ write }) })],
-    connectors: { shop: { 'connector.class': 'own', topics: 'web-paid', ...settings } },
+    plugins: [defineSink({ name: 'own', doc: 'for the test', config: {}, open: () => ({ write }) })],
+    connectors: { shop: { 'connector.class': 'own', topics: 'web-paid', ...config } },
   });
   await until(
     () =>
-      running.status[0]!.records + running.status[0]!.passedOver >= count ||
+      running.status[0]!.records + running.status[0]!.skipped >= count ||
       running.status[0]!.state === 'failed',
   );
   return records;
@@ -64,11 +64,11 @@ void test('a sink receives transformed records, and dead letters name the stage 
       ['paid', 3, { card: '', sum: 6 }, 'ann'],
     ],
   );
-  for await (const letter of kafka.consumer({
+  for await (const deadLetter of kafka.consumer({
     assign: [{ topic: 'letters', partition: 0 }],
     from: 'earliest',
   })) {
-    assert.equal(letter.headers.text('__connect.errors.stage'), 'TRANSFORMATION');
+    assert.equal(deadLetter.headers.text('__connect.errors.stage'), 'TRANSFORMATION');
     break;
   }
 });
@@ -91,7 +91,7 @@ void test('a source\'s records pass through the transforms and get the JsonConve
   const source = defineSource({
     name: 'own',
     doc: 'for the test',
-    settings: {},
+    config: {},
     async open({ send }) {
       for (const record of records) sent.push((await send(record)) !== undefined);
       return { close: () => Promise.resolve() };
@@ -100,7 +100,7 @@ void test('a source\'s records pass through the transforms and get the JsonConve
   const converter = { 'value.converter': 'org.apache.kafka.connect.json.JsonConverter' };
   await using running = await runConnectors({
     kafka: { brokers: broker.brokers },
-    own: [source],
+    plugins: [source],
     connectors: { shop: { 'connector.class': 'own', topic: 'web-paid', ...TRANSFORMS, ...converter } },
   });
   assert.deepEqual(sent, [false, true]);

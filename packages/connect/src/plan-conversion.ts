@@ -8,10 +8,10 @@
 import type { Clock } from '@moldau/runtime';
 import type { Converter } from './converters/converter.ts';
 import { CONVERTERS } from './converters/known-converters.ts';
-import { checkSection, reportIgnored } from './settings/check-section.ts';
-import { type CheckOptions, type GivenSettings, settingText } from './settings/check-settings.ts';
+import { parseConfigSection, reportIgnored } from './settings/check-section.ts';
+import { type ValidationOptions, type RawConfig, toConfigString } from './settings/check-settings.ts';
 import { closestName } from './settings/closest-name.ts';
-import { type NamedSteps, planTransforms } from './transforms/plan-transforms.ts';
+import { type TransformAliases, planTransforms } from './transforms/plan-transforms.ts';
 import type { Part, Transform } from './transforms/transform.ts';
 
 export interface Conversion {
@@ -21,7 +21,7 @@ export interface Conversion {
   readonly transform: Transform | undefined;
 }
 
-export interface ConversionSettings extends NamedSteps {
+export interface ConversionConfig extends TransformAliases {
   readonly 'key.converter': string | undefined;
   readonly 'value.converter': string | undefined;
 }
@@ -38,51 +38,51 @@ const HEADER_CONVERTERS = [
 ];
 
 /** Returns the configs that planConversion() does not check. */
-export function outsideConversion(given: GivenSettings): GivenSettings {
-  return Object.fromEntries(Object.entries(given).filter(([name]) => !SECTIONS.test(name)));
+export function omitConversionConfigs(raw: RawConfig): RawConfig {
+  return Object.fromEntries(Object.entries(raw).filter(([name]) => !SECTIONS.test(name)));
 }
 
-/** Appends validation errors to `problems`. If there are any, the result must not be used. */
+/** Appends validation errors to `errors`. If there are any, the result must not be used. */
 export function planConversion(
-  settings: ConversionSettings,
-  given: GivenSettings,
-  options: CheckOptions,
-  problems: string[],
+  config: ConversionConfig,
+  raw: RawConfig,
+  options: ValidationOptions,
+  errors: string[],
 ): PlannedConversion {
-  const transform = planTransforms(settings, given, options, problems);
+  const transform = planTransforms(config, raw, options, errors);
   const [key, value] = (['key', 'value'] as const).map((part) =>
-    planConverter(part, settings[`${part}.converter`], given, options, problems),
+    planConverter(part, config[`${part}.converter`], raw, options, errors),
   );
-  checkHeaderConverter(given, options, problems);
+  checkHeaderConverter(raw, options, errors);
   return (clock) => ({ key: key!(clock), value: value!(clock), transform });
 }
 
 function planConverter(
   part: Part,
   name: string | undefined,
-  given: GivenSettings,
-  options: CheckOptions,
-  problems: string[],
+  raw: RawConfig,
+  options: ValidationOptions,
+  errors: string[],
 ): (clock: Clock) => Converter | undefined {
   const prefix = `${part}.converter.`;
   if (name === undefined) {
-    reportSection(prefix, `"${part}.converter" is not set`, given, options, problems);
+    reportSection(prefix, `"${part}.converter" is not set`, raw, options, errors);
     return () => undefined;
   }
   const found = CONVERTERS.find(
-    (each) => each.name === name || each.classes.some((full) => isClass(name, full)),
+    (item) => item.name === name || item.classes.some((full) => isClass(name, full)),
   );
   if (found === undefined) {
-    const names = CONVERTERS.map((each) => each.name);
-    const closest = closestName(name, [...names, ...CONVERTERS.flatMap((each) => each.classes)]);
+    const names = CONVERTERS.map((item) => item.name);
+    const closest = closestName(name, [...names, ...CONVERTERS.flatMap((item) => item.classes)]);
     const advice = closest === undefined ? `Use one of ${names.join(', ')}.` : `Did you mean "${closest}"?`;
-    problems.push(
-      `${options.of}: "${part}.converter" is "${name}", which is not a known converter. ${advice}`,
+    errors.push(
+      `${options.connector}: "${part}.converter" is "${name}", which is not a known converter. ${advice}`,
     );
     return () => undefined;
   }
-  const settings = checkSection(prefix, found, given, options, problems);
-  return (clock) => found.open(settings, { part, byClass: name !== found.name, clock });
+  const config = parseConfigSection(prefix, found, raw, options, errors);
+  return (clock) => found.open(config, { part, byClass: name !== found.name, clock });
 }
 
 /** Kafka Connect also accepts a plugin's simple class name. */
@@ -90,22 +90,22 @@ function isClass(name: string, className: string): boolean {
   return className === name || className.endsWith(`.${name}`);
 }
 
-function checkHeaderConverter(given: GivenSettings, options: CheckOptions, problems: string[]): void {
-  const name = settingText(given['header.converter'] ?? '') ?? '';
+function checkHeaderConverter(raw: RawConfig, options: ValidationOptions, errors: string[]): void {
+  const name = toConfigString(raw['header.converter'] ?? '') ?? '';
   if (name !== '' && !HEADER_CONVERTERS.some((className) => isClass(name, className)))
-    problems.push(
-      `${options.of}: "header.converter" is "${name}", which is not supported. Headers are passed on as bytes; remove it or use SimpleHeaderConverter, StringConverter or ByteArrayConverter.`,
+    errors.push(
+      `${options.connector}: "header.converter" is "${name}", which is not supported. Headers are passed on as bytes; remove it or use SimpleHeaderConverter, StringConverter or ByteArrayConverter.`,
     );
-  reportSection('header.converter.', 'headers are passed on as bytes', given, options, problems);
+  reportSection('header.converter.', 'headers are passed on as bytes', raw, options, errors);
 }
 
 function reportSection(
   prefix: string,
   reason: string,
-  given: GivenSettings,
-  options: CheckOptions,
-  problems: string[],
+  raw: RawConfig,
+  options: ValidationOptions,
+  errors: string[],
 ): void {
-  for (const name of Object.keys(given))
-    if (name.startsWith(prefix)) reportIgnored(name, reason, options, problems);
+  for (const name of Object.keys(raw))
+    if (name.startsWith(prefix)) reportIgnored(name, reason, options, errors);
 }

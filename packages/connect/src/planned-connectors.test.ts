@@ -3,32 +3,32 @@ import { test } from 'node:test';
 import { defineSink } from './connector.ts';
 import { trustedAccess } from './connector-access.ts';
 import { planConnectors } from './planned-connectors.ts';
-import { shownSettings, SettingsError, type GivenSettings } from './settings/check-settings.ts';
-import { optional, secret, text, url, whole } from './settings/setting.ts';
+import { maskSecrets, ConfigError, type RawConfig } from './settings/check-settings.ts';
+import { optional, secret, nonEmptyString, url, integer } from './settings/setting.ts';
 
 const hook = defineSink({
   name: 'hook',
   doc: 'for the test',
-  settings: {
+  config: {
     url: url('the destination URL'),
-    size: whole('how many', { default: 10, min: 1 }),
-    password: optional(secret(whole('a number that is secret'))),
+    size: integer('how many', { default: 10, min: 1 }),
+    password: optional(secret(integer('a number that is secret'))),
   },
   open: () => ({ write: () => Promise.resolve() }),
 });
 
 const plan = (
-  connectors: Readonly<Record<string, GivenSettings>>,
+  connectors: Readonly<Record<string, RawConfig>>,
   environment = {},
 ): ReturnType<typeof planConnectors> =>
-  planConnectors(connectors, { folder: '.', access: trustedAccess(environment), own: [hook] });
+  planConnectors(connectors, { directory: '.', access: trustedAccess(environment), plugins: [hook] });
 
-async function problems(connectors: Readonly<Record<string, GivenSettings>>): Promise<readonly string[]> {
+async function validationErrors(connectors: Readonly<Record<string, RawConfig>>): Promise<readonly string[]> {
   try {
     await plan(connectors);
   } catch (error) {
-    assert.ok(error instanceof SettingsError);
-    return error.problems;
+    assert.ok(error instanceof ConfigError);
+    return error.errors;
   }
   return [];
 }
@@ -40,18 +40,18 @@ void test('parses configs to their types, applies defaults and resolves environm
     { a: { ...HOOK, topics: ['a', 'b'], url: '${env:WHERE}' } },
     { WHERE: 'http://x:1/' },
   );
-  assert.equal(planned!.settings.url, 'http://x:1');
-  assert.equal(planned!.settings.size, 10);
-  assert.deepEqual(planned!.settings.topics, ['a', 'b']);
+  assert.equal(planned!.config.url, 'http://x:1');
+  assert.equal(planned!.config.size, 10);
+  assert.deepEqual(planned!.config.topics, ['a', 'b']);
 });
 
 void test('reports all validation errors together, each with the config name and a fix', async () => {
   assert.deepEqual(
-    await problems({
+    await validationErrors({
       a: { 'connector.class': 'hok' },
       b: { ...HOOK, topics: undefined, url: undefined, sise: 3, size: 'many', password: 'hidden', zzzzzz: 1 },
       c: { topics: 'x' },
-    }).then((all) => all.map((each) => each.replace(/Valid configs: connector.*/, 'Valid configs: …'))),
+    }).then((all) => all.map((item) => item.replace(/Valid configs: connector.*/, 'Valid configs: …'))),
     [
       'a: "connector.class" is "hok", which is not a known connector. Did you mean "hook"?',
       'b: "sise" is not a known config. Did you mean "size"?',
@@ -65,14 +65,14 @@ void test('reports all validation errors together, each with the config name and
 });
 
 void test('rejects invalid combinations of configs', async () => {
-  const letters = { 'errors.deadletterqueue.topic.name': 'letters' };
-  const [none, ...more] = await problems({
+  const deadLetterConfig = { 'errors.deadletterqueue.topic.name': 'letters' };
+  const [none, ...more] = await validationErrors({
     a: { 'connector.class': 'hook', url: 'http://x' },
-    b: { ...HOOK, ...letters },
+    b: { ...HOOK, ...deadLetterConfig },
     c: {
       'connector.class': 'files',
       topics: 'x',
-      folder: 'x',
+      directory: 'x',
       'format.class': 'csv',
       'partitioner.class': 'time',
       'path.format': 'QQ',
@@ -85,8 +85,8 @@ void test('rejects invalid combinations of configs', async () => {
 });
 
 void test('masks secrets, including undeclared configs whose names suggest a secret', () => {
-  const shown = shownSettings(
-    { pin: secret(text('')), url: text('') },
+  const shown = maskSecrets(
+    { pin: secret(nonEmptyString('')), url: nonEmptyString('') },
     { pin: '1', url: 'u', pasword: '2', dbpassword: '3', 'value.converter.basic.auth.user.info': 'me:4' },
   );
   assert.deepEqual(shown, {
@@ -99,7 +99,7 @@ void test('masks secrets, including undeclared configs whose names suggest a sec
 });
 
 void test('keeps a password in a URL out of error messages', async () => {
-  const [first, second] = await problems({
+  const [first, second] = await validationErrors({
     a: { ...HOOK, url: 'http://shop:hidden@localhost' },
     b: {
       'connector.class': 'postgres',

@@ -2,52 +2,52 @@
 // config. Planning opens no connections and reads no records.
 
 import { hasPlaceholder } from '@moldau/primitives/config-providers.ts';
-import { type ConnectorAccess, pathProblems } from './connector-access.ts';
+import { type ConnectorAccess, validatePaths } from './connector-access.ts';
 import type { ConnectorDefinition, SinkDefinition, SourceDefinition } from './connector.ts';
-import { findConnector, hasOtherName } from './known-connectors.ts';
-import { outsideConversion, planConversion, type PlannedConversion } from './plan-conversion.ts';
+import { findConnector, hasAlias } from './known-connectors.ts';
+import { omitConversionConfigs, planConversion, type PlannedConversion } from './plan-conversion.ts';
 import {
-  checkSettings,
-  type GivenSettings,
-  HIDDEN,
-  SettingsError,
-  settingText,
+  parseConfig,
+  type RawConfig,
+  SECRET_MASK,
+  ConfigError,
+  toConfigString,
 } from './settings/check-settings.ts';
-import { separateForeignConfigs } from './settings/foreign-configs.ts';
+import { separateVendorConfigs } from './settings/foreign-configs.ts';
 import { checkRuntimeConfigs, runtimeConfigNames } from './settings/runtime-configs.ts';
-import type { Settings, SettingsOf } from './settings/setting.ts';
-import { SINK_SETTINGS, sinkProblems, type SinkSettings, withOwnNames } from './sink/sink-settings.ts';
-import { SOURCE_SETTINGS } from './source/source-settings.ts';
+import type { ConfigDef, ParsedConfig } from './settings/setting.ts';
+import { SINK_CONFIG_DEF, validateSinkConfig, type SinkConfig, resolveConfigAliases } from './sink/sink-settings.ts';
+import { SOURCE_CONFIG_DEF } from './source/source-settings.ts';
 
-interface Planned {
+interface PlannedConnector {
   readonly name: string;
   /** Warnings about configs that have no effect. */
-  readonly passedOver: readonly string[];
+  readonly warnings: readonly string[];
   readonly conversion: PlannedConversion;
   /** The paths that the connector may use. Undefined allows every path. */
   readonly allowedPaths: readonly string[] | undefined;
 }
 
-export interface PlannedSink extends Planned {
+export interface PlannedSink extends PlannedConnector {
   readonly kind: 'sink';
   readonly definition: SinkDefinition;
-  readonly common: SinkSettings;
-  readonly settings: SettingsOf<Settings>;
+  readonly common: SinkConfig;
+  readonly config: ParsedConfig<ConfigDef>;
 }
 
-export interface PlannedSource extends Planned {
+export interface PlannedSource extends PlannedConnector {
   readonly kind: 'source';
   readonly definition: SourceDefinition;
-  readonly common: SettingsOf<typeof SOURCE_SETTINGS>;
-  readonly settings: SettingsOf<Settings>;
+  readonly common: ParsedConfig<typeof SOURCE_CONFIG_DEF>;
+  readonly config: ParsedConfig<ConfigDef>;
 }
 
 export interface PlanOptions {
   /** The base directory for plugin paths. If it is unset, plugins cannot be loaded by path. */
-  readonly folder?: string;
+  readonly directory?: string;
   readonly access: ConnectorAccess;
   /** Custom connectors, in addition to the built-in ones. */
-  readonly own?: readonly ConnectorDefinition[];
+  readonly plugins?: readonly ConnectorDefinition[];
 }
 
 /**
@@ -56,23 +56,23 @@ export interface PlanOptions {
  * @throws ConfigError with every validation error
  */
 export async function planConnectors(
-  given: Readonly<Record<string, GivenSettings>>,
+  raw: Readonly<Record<string, RawConfig>>,
   options: PlanOptions,
 ): Promise<readonly (PlannedSink | PlannedSource)[]> {
-  const problems: string[] = [];
+  const errors: string[] = [];
   const planned: (PlannedSink | PlannedSource)[] = [];
-  for (const [name, settings] of Object.entries(given)) {
-    const definition = await findConnector(settings['connector.class'], options.folder, options.own);
-    if (typeof definition === 'string') problems.push(`${name}: ${definition}`);
+  for (const [name, config] of Object.entries(raw)) {
+    const definition = await findConnector(config['connector.class'], options.directory, options.plugins);
+    if (typeof definition === 'string') errors.push(`${name}: ${definition}`);
     else {
       const plan = (access: ConnectorAccess, found: string[]): PlannedSink | PlannedSource =>
-        planOne(name, definition, settings, access, found);
+        planConnector(name, definition, config, access, found);
       const found: string[] = [];
       planned.push(plan(options.access, found));
-      problems.push(...withoutResolvedValues(found, name, settings, options.access, plan));
+      errors.push(...withoutResolvedValues(found, name, config, options.access, plan));
     }
   }
-  if (problems.length > 0) throw new SettingsError(problems);
+  if (errors.length > 0) throw new ConfigError(errors);
   return planned;
 }
 
@@ -82,25 +82,25 @@ export async function planConnectors(
  * masked, and only the messages that both plans produce are kept.
  */
 function withoutResolvedValues(
-  problems: readonly string[],
+  errors: readonly string[],
   connector: string,
-  settings: GivenSettings,
+  config: RawConfig,
   access: ConnectorAccess,
-  plan: (access: ConnectorAccess, problems: string[]) => unknown,
+  plan: (access: ConnectorAccess, errors: string[]) => unknown,
 ): readonly string[] {
-  const names = Object.keys(settings).filter((name) => hasPlaceholder(settingText(settings[name]) ?? ''));
-  if (!access.hidesResolvedValues || problems.length === 0 || names.length === 0) return problems;
+  const names = Object.keys(config).filter((name) => hasPlaceholder(toConfigString(config[name]) ?? ''));
+  if (!access.hidesResolvedValues || errors.length === 0 || names.length === 0) return errors;
   const providers = new Map(
     access.providers.entries().map(([name, provider]) => {
-      const masked = (reference: string): string => (provider(reference), HIDDEN);
+      const masked = (reference: string): string => (provider(reference), SECRET_MASK);
       return [name, masked] as const;
     }),
   );
   const safe: string[] = [];
   plan({ ...access, providers }, safe);
-  const hidden = problems.map((problem) => {
-    if (safe.includes(problem)) return problem;
-    const name = Object.keys(settings).find((each) => problem.startsWith(`${connector}: "${each}"`));
+  const hidden = errors.map((error) => {
+    if (safe.includes(error)) return error;
+    const name = Object.keys(config).find((item) => error.startsWith(`${connector}: "${item}"`));
     return (
       `${connector}: "${name ?? names[0]}" is not valid. The reason is hidden because it could reveal the value of ` +
       'a placeholder. To see it, run "moldau connect run --check" on the worker\'s machine.'
@@ -110,44 +110,44 @@ function withoutResolvedValues(
 }
 
 /** Returns the definitions of all configs that a connector accepts, including the common ones. */
-export function settingsOf({ kind, settings }: ConnectorDefinition): Settings {
-  return { ...(kind === 'sink' ? SINK_SETTINGS : SOURCE_SETTINGS), ...settings };
+export function getConfigDef({ kind, config }: ConnectorDefinition): ConfigDef {
+  return { ...(kind === 'sink' ? SINK_CONFIG_DEF : SOURCE_CONFIG_DEF), ...config };
 }
 
-function planOne(
+function planConnector(
   name: string,
   definition: ConnectorDefinition,
-  told: GivenSettings,
+  original: RawConfig,
   access: ConnectorAccess,
-  problems: string[],
+  errors: string[],
 ): PlannedSink | PlannedSource {
-  const sink = definition.kind === 'sink';
-  const foreign = sink ? separateForeignConfigs(definition, withOwnNames(told)) : undefined;
-  const given = foreign?.remaining ?? told;
-  const before = problems.length;
-  problems.push(...(foreign?.problems ?? []).map((problem) => `${name}: ${problem}`));
-  const withoutEffect = {
+  const isSink = definition.kind === 'sink';
+  const foreign = isSink ? separateVendorConfigs(definition, resolveConfigAliases(original)) : undefined;
+  const raw = foreign?.remaining ?? original;
+  const initialErrorCount = errors.length;
+  errors.push(...(foreign?.errors ?? []).map((error) => `${name}: ${error}`));
+  const ignoredConfigs = {
     ...runtimeConfigNames(definition.kind),
-    ...definition.withoutEffect,
+    ...definition.ignoredConfigs,
   };
-  const passedOver = [...(foreign?.warnings ?? [])];
-  const warn = (warning: string): void => void passedOver.push(warning);
-  const passOver = hasOtherName(definition, given['connector.class']) ? warn : undefined;
-  const checkPaths = (settings: Settings, values: SettingsOf<Settings>): readonly string[] =>
-    pathProblems({ settings }, values, values, access);
-  const options = { of: name, providers: access.providers, withoutEffect, passOver, warn, checkPaths };
-  passedOver.push(...checkRuntimeConfigs(definition.kind, given, options, problems));
-  const all = checkSettings(settingsOf(definition), outsideConversion(given), options, problems);
-  const common = all as SinkSettings | PlannedSource['common'];
-  const conversion = planConversion(common, given, options, problems);
-  if (problems.length === before) {
-    const more = [
-      ...(sink ? sinkProblems(all as SinkSettings) : []),
-      ...(definition.check?.(all, given) ?? []),
-      ...pathProblems(definition, all, given, access),
+  const warnings = [...(foreign?.warnings ?? [])];
+  const warn = (warning: string): void => void warnings.push(warning);
+  const warnUnknown = hasAlias(definition, raw['connector.class']) ? warn : undefined;
+  const checkPaths = (config: ConfigDef, values: ParsedConfig<ConfigDef>): readonly string[] =>
+    validatePaths({ config }, values, values, access);
+  const options = { connector: name, providers: access.providers, ignoredConfigs, warnUnknown, warn, checkPaths };
+  warnings.push(...checkRuntimeConfigs(definition.kind, raw, options, errors));
+  const parsed = parseConfig(getConfigDef(definition), omitConversionConfigs(raw), options, errors);
+  const common = parsed as SinkConfig | PlannedSource['common'];
+  const conversion = planConversion(common, raw, options, errors);
+  if (errors.length === initialErrorCount) {
+    const crossFieldErrors = [
+      ...(isSink ? validateSinkConfig(parsed as SinkConfig) : []),
+      ...(definition.check?.(parsed, raw) ?? []),
+      ...validatePaths(definition, parsed, raw, access),
     ];
-    problems.push(...more.map((problem) => `${name}: ${problem}`));
-    if (sink && more.length === 0) passedOver.push(...(definition.warnings?.(all) ?? []));
+    errors.push(...crossFieldErrors.map((error) => `${name}: ${error}`));
+    if (isSink && crossFieldErrors.length === 0) warnings.push(...(definition.warnings?.(parsed) ?? []));
   }
   const { allowedPaths } = access;
   return {
@@ -155,9 +155,9 @@ function planOne(
     name,
     definition,
     common,
-    settings: all,
+    config: parsed,
     conversion,
-    passedOver,
+    warnings,
     allowedPaths,
   } as PlannedSink | PlannedSource;
 }

@@ -6,31 +6,31 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { connect, json, string, topic } from '@moldau/client';
 import { startBroker, type TestBroker } from '@moldau/testing';
-import { defineSink, type RecordTarget, RetriableError, type SinkRecord } from './connector.ts';
-import { type ConnectorNews, runConnectors, type RunningConnectors } from './run-connectors.ts';
+import { defineSink, type SinkWriter, RetriableError, type SinkRecord } from './connector.ts';
+import { type ConnectorLogEvent, runConnectors, type RunningConnectors } from './run-connectors.ts';
 
 const clicks = topic('clicks', { key: string(), value: json<number>() });
 
 interface Started {
   readonly running: RunningConnectors;
-  readonly news: ConnectorNews[];
+  readonly logEvents: ConnectorLogEvent[];
 }
 
 /** Runs one sink that uses `writer`. */
-async function sink(
+async function startSink(
   broker: TestBroker,
-  target: RecordTarget,
-  settings: Readonly<Record<string, unknown>> = {},
+  writer: SinkWriter,
+  config: Readonly<Record<string, unknown>> = {},
 ): Promise<Started> {
-  const own = [defineSink({ name: 'own', doc: 'for the test', settings: {}, open: () => target })];
-  const news: ConnectorNews[] = [];
+  const plugins = [defineSink({ name: 'own', doc: 'for the test', config: {}, open: () => writer })];
+  const logEvents: ConnectorLogEvent[] = [];
   const running = await runConnectors({
     kafka: { brokers: broker.brokers },
-    own,
-    connectors: { shop: { 'connector.class': 'own', topics: 'clicks', ...settings } },
-    tell: (each) => news.push(each),
+    plugins,
+    connectors: { shop: { 'connector.class': 'own', topics: 'clicks', ...config } },
+    log: (item) => logEvents.push(item),
   });
-  return { running, news };
+  return { running, logEvents };
 }
 
 async function send(broker: TestBroker, ...values: readonly number[]): Promise<void> {
@@ -51,7 +51,7 @@ void test('commits only stored records, and a restarted worker resumes after the
   await using broker = await startBroker({ topics: { clicks: 1 } });
   await send(broker, 1, 2, 3);
   const first: unknown[] = [];
-  const one = await sink(broker, {
+  const one = await startSink(broker, {
     write: (records) => Promise.resolve(void first.push(...numbers(records))),
   });
   await until(() => first.length === 3);
@@ -59,23 +59,23 @@ void test('commits only stored records, and a restarted worker resumes after the
 
   // This run never stores the records, so the next run receives them again.
   await send(broker, 4, 5);
-  let tried = false;
-  const two = await sink(broker, {
+  let attempted = false;
+  const two = await startSink(broker, {
     write: () => {
-      tried = true;
+      attempted = true;
       return Promise.reject(new RetriableError('the disk is full'));
     },
   });
-  await until(() => tried && two.running.status[0]!.state === 'waiting');
-  assert.equal(two.running.status[0]!.trouble, 'the disk is full');
+  await until(() => attempted && two.running.status[0]!.state === 'retrying');
+  assert.equal(two.running.status[0]!.lastError, 'the disk is full');
   await two.running.close();
   assert.deepEqual(
-    two.news.map(({ message }) => message),
+    two.logEvents.map(({ message }) => message),
     ['the disk is full. Retrying until it succeeds.'],
   );
 
   const last: unknown[] = [];
-  const three = await sink(broker, {
+  const three = await startSink(broker, {
     write: (records) => Promise.resolve(void last.push(...numbers(records))),
   });
   await until(() => last.length === 2);
@@ -90,17 +90,17 @@ void test('commits only stored records, and a restarted worker resumes after the
 });
 
 void test('reports a missing topic, and resumes once it is created', async () => {
-  await using broker = await startBroker({ settings: { 'auto.create.topics.enable': false } });
-  const given: unknown[] = [];
-  const { running, news } = await sink(broker, {
-    write: (records) => Promise.resolve(void given.push(...numbers(records))),
+  await using broker = await startBroker({ config: { 'auto.create.topics.enable': false } });
+  const received: unknown[] = [];
+  const { running, logEvents } = await startSink(broker, {
+    write: (records) => Promise.resolve(void received.push(...numbers(records))),
   });
-  await until(() => running.status[0]!.state === 'waiting');
-  assert.match(running.status[0]!.trouble!, /clicks/);
-  assert.match(news[0]!.message, /clicks.* Waiting for it to become available\.$/);
+  await until(() => running.status[0]!.state === 'retrying');
+  assert.match(running.status[0]!.lastError!, /clicks/);
+  assert.match(logEvents[0]!.message, /clicks.* Waiting for it to become available\.$/);
   await broker.createTopic('clicks');
   await send(broker, 1);
-  await until(() => given.length === 1 && running.status[0]!.state === 'running');
+  await until(() => received.length === 1 && running.status[0]!.state === 'running');
   await running.close();
 });
 
@@ -108,7 +108,7 @@ void test('redelivers the same records in order after a retriable failure', asyn
   await using broker = await startBroker({ topics: { clicks: 1 } });
   await send(broker, 1, 2, 3);
   const calls: unknown[][] = [];
-  const { running, news } = await sink(broker, {
+  const { running, logEvents } = await startSink(broker, {
     write: (records) => {
       calls.push(numbers(records));
       return calls.length < 3 ? Promise.reject(new RetriableError('away')) : Promise.resolve();
@@ -121,20 +121,20 @@ void test('redelivers the same records in order after a retriable failure', asyn
     [1, 2, 3],
   ]);
   assert.equal(running.status[0]!.state, 'running');
-  assert.equal(news.at(-1)!.message, 'the destination has recovered');
+  assert.equal(logEvents.at(-1)!.message, 'the destination has recovered');
   await running.close();
 });
 
 void test('fails at a rejected record, and reports its offset and a remedy', async () => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
   await send(broker, 1, 2);
-  const { running } = await sink(broker, {
-    write: (records, { refuse }) => Promise.resolve(refuse(records[1]!, new Error('no such field'))),
+  const { running } = await startSink(broker, {
+    write: (records, { reject }) => Promise.resolve(reject(records[1]!, new Error('no such field'))),
   });
   await running.ended();
-  const { state, trouble } = running.status[0]!;
+  const { state, lastError } = running.status[0]!;
   assert.equal(state, 'failed');
-  assert.match(trouble!, /clicks-0 at offset 1 was rejected: no such field.*errors.tolerance=all/);
+  assert.match(lastError!, /clicks-0 at offset 1 was rejected: no such field.*errors.tolerance=all/);
   await running.close();
 });
 
@@ -142,32 +142,32 @@ void test('redelivers the record that failed the connector after a restart', asy
   await using broker = await startBroker({ topics: { clicks: 1 } });
   await using kafka = connect({ brokers: broker.brokers });
   await send(broker, 1, 2, 3);
-  const target = (mends: boolean, kept: unknown[] = []): RecordTarget => ({
-    write: (records, { refuse }) => {
+  const writer = (isFixed: boolean, written: unknown[] = []): SinkWriter => ({
+    write: (records, { reject }) => {
       for (const record of records)
-        if (record.value === 2 && !mends) refuse(record, new Error('not yet'));
-        else kept.push(record.value);
+        if (record.value === 2 && !isFixed) reject(record, new Error('not yet'));
+        else written.push(record.value);
       return Promise.resolve();
     },
   });
-  const first = await sink(broker, target(false));
+  const first = await startSink(broker, writer(false));
   await first.running.ended();
   await first.running.close();
   await send(broker, 4);
-  const kept: unknown[] = [];
-  const second = await sink(broker, target(true, kept));
-  await until(() => kept.includes(4));
+  const written: unknown[] = [];
+  const second = await startSink(broker, writer(true, written));
+  await until(() => written.includes(4));
   await second.running.close();
-  assert.ok(kept.includes(2));
+  assert.ok(written.includes(2));
 
   // The files sink tracks its own offsets. They must not advance past the failed record.
   await kafka.producer().send('clicks', { key: null, value: Buffer.from('{') });
   await send(broker, 5);
-  const folder = mkdtempSync(join(tmpdir(), 'moldau-'));
-  const archive = async (settings: object): Promise<RunningConnectors> =>
+  const directory = mkdtempSync(join(tmpdir(), 'moldau-'));
+  const archive = async (config: object): Promise<RunningConnectors> =>
     runConnectors({
       kafka: { brokers: broker.brokers },
-      connectors: { archive: { 'connector.class': 'files', topics: 'clicks', folder, ...settings } },
+      connectors: { archive: { 'connector.class': 'files', topics: 'clicks', directory, ...config } },
     });
   const stopped = await archive({});
   await stopped.ended();
@@ -178,9 +178,9 @@ void test('redelivers the record that failed the connector after a restart', asy
   await send(broker, 6);
   const tolerant = await archive({ 'errors.tolerance': 'all', 'flush.size': 1 });
   await until(() => tolerant.status[0]!.records > 0 && tolerant.status[0]!.lag === 0);
-  assert.equal(tolerant.status[0]!.passedOver, 1);
+  assert.equal(tolerant.status[0]!.skipped, 1);
   await tolerant.close();
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 });
 
 void test('writes records rejected by the destination or the converter to the dead-letter topic, with the reason', async () => {
@@ -189,14 +189,14 @@ void test('writes records rejected by the destination or the converter to the de
   await using kafka = connect({ brokers: broker.brokers });
   await kafka.producer().send('clicks', { key: null, value: Buffer.from('{') });
   await send(broker, 4);
-  const kept: unknown[] = [];
-  const { running } = await sink(
+  const written: unknown[] = [];
+  const { running } = await startSink(
     broker,
     {
-      write: (records, { refuse }) => {
+      write: (records, { reject }) => {
         for (const record of records)
-          if (record.value === 2) refuse(record, new TypeError('two is rejected'));
-          else kept.push(record.value);
+          if (record.value === 2) reject(record, new TypeError('two is rejected'));
+          else written.push(record.value);
         return Promise.resolve();
       },
     },
@@ -204,16 +204,16 @@ void test('writes records rejected by the destination or the converter to the de
   );
   await until(() => running.status[0]!.records === 4);
   await running.close();
-  assert.deepEqual(kept, [1, 4]);
+  assert.deepEqual(written, [1, 4]);
   const letters = [];
-  for await (const letter of kafka.consumer({
+  for await (const deadLetter of kafka.consumer({
     assign: [{ topic: 'letters', partition: 0 }],
     from: 'earliest',
   })) {
-    letters.push(letter);
+    letters.push(deadLetter);
     if (letters.length === 2) break;
   }
-  const told = letters.map(({ value, headers }) => [
+  const logged = letters.map(({ value, headers }) => [
     Buffer.from(value!).toString(),
     headers.text('__connect.errors.offset'),
     headers.text('__connect.errors.stage'),
@@ -221,7 +221,7 @@ void test('writes records rejected by the destination or the converter to the de
     headers.text('__connect.errors.connector.name'),
   ]);
   assert.deepEqual(
-    told.toSorted(([, a], [, b]) => Number(a) - Number(b)),
+    logged.toSorted(([, a], [, b]) => Number(a) - Number(b)),
     [
       ['2', '1', 'TASK_PUT', 'TypeError', 'shop'],
       ['{', '2', 'VALUE_CONVERTER', 'DataError', 'shop'],
@@ -232,11 +232,11 @@ void test('writes records rejected by the destination or the converter to the de
 void test('a slow partition does not block other partitions', async () => {
   await using broker = await startBroker({ topics: { clicks: 2 } });
   await using kafka = connect({ brokers: broker.brokers });
-  const { promise: free, resolve: letGo } = Promise.withResolvers<void>();
+  const { promise: released, resolve: release } = Promise.withResolvers<void>();
   const written: string[] = [];
-  const { running } = await sink(broker, {
+  const { running } = await startSink(broker, {
     write: async (records) => {
-      if (records[0]!.partition === 0) await free;
+      if (records[0]!.partition === 0) await released;
       written.push(...records.map(({ partition, value }) => `${partition}:${String(value)}`));
     },
   });
@@ -245,7 +245,7 @@ void test('a slow partition does not block other partitions', async () => {
     for (const partition of [0, 1]) await producer.send(clicks, { key: 'k', value, partition });
   await until(() => written.length === 2);
   assert.deepEqual(written, ['1:1', '1:2']);
-  letGo();
+  release();
   await until(() => written.length === 4);
   assert.deepEqual(written.slice(2), ['0:1', '0:2']);
   await running.close();
@@ -254,16 +254,16 @@ void test('a slow partition does not block other partitions', async () => {
 void test('closes while the destination is unavailable and all in-flight slots are retrying', async () => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
   await send(broker, 1);
-  const away = { write: () => Promise.reject(new RetriableError('away')) };
-  const { running } = await sink(broker, away, { 'max.in.flight.requests': 1 });
-  await until(() => running.status[0]!.state === 'waiting');
+  const unavailable = { write: () => Promise.reject(new RetriableError('away')) };
+  const { running } = await startSink(broker, unavailable, { 'max.in.flight.requests': 1 });
+  await until(() => running.status[0]!.state === 'retrying');
   await running.close();
 });
 
 void test('resumes after the broker is killed', async () => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
   const written = new Set<unknown>();
-  const { running } = await sink(broker, {
+  const { running } = await startSink(broker, {
     write: (records) => Promise.resolve(records.forEach(({ value }) => written.add(value))),
   });
   await send(broker, 1, 2);
@@ -277,16 +277,16 @@ void test('resumes after the broker is killed', async () => {
 void test('releases the partitions of a killed process after ten seconds', async () => {
   await using broker = await startBroker({ clock: 'manual', topics: { clicks: 1 } });
   await send(broker, 1);
-  const mortal = connect({ brokers: broker.brokers });
+  const killedClient = connect({ brokers: broker.brokers });
   let written = 0;
-  const target = { write: () => Promise.resolve(void written++) };
+  const writer = { write: () => Promise.resolve(void written++) };
   const running = await runConnectors({
-    kafka: mortal,
-    own: [defineSink({ name: 'own', doc: 'for the test', settings: {}, open: () => target })],
+    kafka: killedClient,
+    plugins: [defineSink({ name: 'own', doc: 'for the test', config: {}, open: () => writer })],
     connectors: { shop: { 'connector.class': 'own', topics: 'clicks' } },
   });
   await until(() => written === 1);
-  await mortal.cluster.close();
+  await killedClient.cluster.close();
   await using kafka = connect({ brokers: broker.brokers });
   const members = async (): Promise<number> =>
     (await kafka.admin.groups.describe('connect-shop')).members.length;

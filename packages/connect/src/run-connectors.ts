@@ -11,12 +11,12 @@ import { trustedAccess } from './connector-access.ts';
 import { pluginPath } from './known-connectors.ts';
 import { planConnectors, type PlannedSink, type PlannedSource } from './planned-connectors.ts';
 import { type ConnectorStatus, openConnector, type RunningConnector } from './running-connector.ts';
-import type { GivenSettings } from './settings/check-settings.ts';
-import { KeptOffsets } from './source/source-offsets.ts';
+import type { RawConfig } from './settings/check-settings.ts';
+import { SourceOffsetStore } from './source/source-offsets.ts';
 import { CompactedTopic, OFFSETS_TOPIC } from './worker/compacted-topic.ts';
 
 /** A log message from a connector or from the worker. */
-export interface ConnectorNews {
+export interface ConnectorLogEvent {
   readonly level: 'info' | 'warn' | 'error';
   readonly connector: string;
   readonly message: string;
@@ -24,16 +24,16 @@ export interface ConnectorNews {
 
 export interface RunOptions {
   /** The config of each connector, by connector name. The keys are those of Kafka Connect. */
-  readonly connectors: Readonly<Record<string, GivenSettings>>;
+  readonly connectors: Readonly<Record<string, RawConfig>>;
   /** Connection options, or an existing client. An existing client is not closed. */
   readonly kafka: ConnectOptions | Kafka;
   /** Custom connectors. Select one by setting `connector.class` to its name. */
-  readonly own?: readonly ConnectorDefinition[];
+  readonly plugins?: readonly ConnectorDefinition[];
   /** The base directory for paths in the configs. Default: the current working directory. */
-  readonly folder?: string;
+  readonly directory?: string;
   /** The variables for `${env:NAME}` placeholders. Default: `process.env`. */
   readonly environment?: Readonly<Record<string, string | undefined>>;
-  readonly tell?: (news: ConnectorNews) => void;
+  readonly log?: (event: ConnectorLogEvent) => void;
 }
 
 /**
@@ -42,16 +42,16 @@ export interface RunOptions {
  * @throws ConfigError with every validation error
  */
 export async function checkConnectors(options: Omit<RunOptions, 'kafka'>): Promise<void> {
-  for (const { name, passedOver } of await plan(options))
-    for (const message of passedOver) options.tell?.({ level: 'warn', connector: name, message });
+  for (const { name, warnings } of await plan(options))
+    for (const message of warnings) options.log?.({ level: 'warn', connector: name, message });
 }
 
 function plan(options: Omit<RunOptions, 'kafka'>): ReturnType<typeof planConnectors> {
-  const { folder = process.cwd(), environment = process.env, own = [] } = options;
-  const plugins = Object.values(options.connectors).flatMap(
-    (config) => pluginPath(config['connector.class'], folder) ?? [],
+  const { directory = process.cwd(), environment = process.env, plugins = [] } = options;
+  const pluginPaths = Object.values(options.connectors).flatMap(
+    (config) => pluginPath(config['connector.class'], directory) ?? [],
   );
-  return planConnectors(options.connectors, { folder, access: trustedAccess(environment, plugins), own });
+  return planConnectors(options.connectors, { directory, access: trustedAccess(environment, pluginPaths), plugins });
 }
 
 /**
@@ -61,11 +61,11 @@ function plan(options: Omit<RunOptions, 'kafka'>): ReturnType<typeof planConnect
  */
 export async function runConnectors(options: RunOptions): Promise<RunningConnectors> {
   const planned = await plan(options);
-  const ownClient = !('cluster' in options.kafka);
+  const ownsClient = !('cluster' in options.kafka);
   const kafka = 'cluster' in options.kafka ? options.kafka : connect(options.kafka);
-  const running = new RunningConnectors(kafka, ownClient, options.tell ?? (() => {}));
+  const running = new RunningConnectors(kafka, ownsClient, options.log ?? (() => {}));
   try {
-    for (const each of planned) await running.open(each);
+    for (const item of planned) await running.open(item);
   } catch (error) {
     await running.close();
     throw error;
@@ -75,34 +75,34 @@ export async function runConnectors(options: RunOptions): Promise<RunningConnect
 
 export class RunningConnectors {
   readonly #kafka: Kafka;
-  readonly #ownClient: boolean;
-  readonly #tell: (news: ConnectorNews) => void;
+  readonly #ownsClient: boolean;
+  readonly #log: (event: ConnectorLogEvent) => void;
   readonly #running: RunningConnector[] = [];
   #producer: Producer | undefined;
-  #offsets: Promise<[KeptOffsets, CompactedTopic]> | undefined;
+  #offsets: Promise<[SourceOffsetStore, CompactedTopic]> | undefined;
 
   /** Use `runConnectors` instead of calling this directly. */
-  constructor(kafka: Kafka, ownClient: boolean, tell: (news: ConnectorNews) => void) {
+  constructor(kafka: Kafka, ownsClient: boolean, log: (event: ConnectorLogEvent) => void) {
     this.#kafka = kafka;
-    this.#ownClient = ownClient;
-    this.#tell = tell;
+    this.#ownsClient = ownsClient;
+    this.#log = log;
   }
 
   get status(): readonly ConnectorStatus[] {
-    return this.#running.map((each) => each.status());
+    return this.#running.map((item) => item.status());
   }
 
   /** Resolves when all connectors have stopped. */
   async ended(): Promise<void> {
-    await Promise.all(this.#running.map((each) => each.ended));
+    await Promise.all(this.#running.map((item) => item.ended));
   }
 
   /** Flushes buffered records, within a time limit, then commits offsets and stops the connectors. */
   async close(): Promise<void> {
-    await Promise.all(this.#running.map((each) => each.close()));
+    await Promise.all(this.#running.map((item) => item.close()));
     const [, offsets] = (await this.#offsets?.catch(() => undefined)) ?? [];
     await offsets?.close();
-    if (this.#ownClient) await this.#kafka.close();
+    if (this.#ownsClient) await this.#kafka.close();
     else await this.#producer?.close();
   }
 
@@ -116,25 +116,25 @@ export class RunningConnectors {
     this.#running.push(
       await openConnector(planned, {
         kafka: this.#kafka,
-        producer: () => this.#sender,
+        producer: () => this.#sharedProducer,
         offsets: async () => {
-          const [kept, topic] = await (this.#offsets ??= this.#openOffsets());
-          return kept.forConnector(connector, (record) => topic.write(record));
+          const [offsetStore, topic] = await (this.#offsets ??= this.#openOffsets());
+          return offsetStore.forConnector(connector, (record) => topic.write(record));
         },
-        tell: (level, message) => this.#tell({ level, connector, message }),
+        log: (level, message) => this.#log({ level, connector, message }),
       }),
     );
   }
 
-  get #sender(): Producer {
+  get #sharedProducer(): Producer {
     return (this.#producer ??= this.#kafka.producer());
   }
 
-  async #openOffsets(): Promise<[KeptOffsets, CompactedTopic]> {
-    const kept = new KeptOffsets();
-    const topic = await CompactedTopic.open(this.#kafka, this.#sender, OFFSETS_TOPIC, (key, value) =>
-      kept.take(key, value),
+  async #openOffsets(): Promise<[SourceOffsetStore, CompactedTopic]> {
+    const offsetStore = new SourceOffsetStore();
+    const topic = await CompactedTopic.open(this.#kafka, this.#sharedProducer, OFFSETS_TOPIC, (key, value) =>
+      offsetStore.apply(key, value),
     );
-    return [kept, topic];
+    return [offsetStore, topic];
   }
 }

@@ -4,7 +4,7 @@ import { connect, type ConsumerRecord, type Kafka } from '@moldau/client';
 import { startBroker, type TestBroker } from '@moldau/testing';
 import { defineSink, defineSource } from './connector.ts';
 import { type ServedConnectors, serveConnectors } from './serve-connectors.ts';
-import { optional, secret, text } from './settings/setting.ts';
+import { optional, secret, nonEmptyString } from './settings/setting.ts';
 
 /** The written values, by the name of the worker that wrote them. */
 type Written = Map<string, unknown[]>;
@@ -17,12 +17,12 @@ interface Body {
   readonly shop: { readonly topics: readonly string[] };
 }
 
-interface Told {
+interface RestResponse {
   readonly status: number;
   readonly body: Body;
 }
 
-async function worker(
+async function startWorker(
   broker: TestBroker,
   written: Written,
   name: string,
@@ -30,17 +30,17 @@ async function worker(
 ): Promise<ServedConnectors> {
   const values: unknown[] = [];
   written.set(name, values);
-  const own = [
+  const plugins = [
     defineSink({
       name: 'kept',
       doc: 'for the test',
-      settings: {
-        password: optional(secret(text('a secret'))),
-        fails: optional(text('the error to throw when the sink is opened')),
+      config: {
+        password: optional(secret(nonEmptyString('a secret'))),
+        fails: optional(nonEmptyString('the error to throw when the sink is opened')),
       },
-      forgetOffsets: (_, partitions) => Promise.resolve(void values.push(partitions?.length ?? 'all')),
-      open: ({ settings }) => {
-        if (settings.fails !== undefined) throw new Error(settings.fails);
+      resetOffsets: (_, partitions) => Promise.resolve(void values.push(partitions?.length ?? 'all')),
+      open: ({ config }) => {
+        if (config.fails !== undefined) throw new Error(config.fails);
         return {
           write: (records) => Promise.resolve(void values.push(...records.map(({ value }) => value))),
         };
@@ -49,7 +49,7 @@ async function worker(
     defineSource({
       name: 'ticks',
       doc: 'for the test',
-      settings: {},
+      config: {},
       open: async ({ send }) => {
         await send({ value: name });
         return { close: () => Promise.resolve() };
@@ -61,42 +61,42 @@ async function worker(
     listen: { host: '127.0.0.1', port: 0 },
     sessionTimeout: 2000,
     converters: { 'value.converter': 'string' },
-    own,
+    plugins,
   });
 }
 
-async function ask({ address }: ServedConnectors, call: string, body?: unknown): Promise<Told> {
+async function request({ address }: ServedConnectors, call: string, body?: unknown): Promise<RestResponse> {
   const [method = '', path = ''] = call.split(' ');
-  const answer = await fetch(`http://${address}${path}`, {
+  const response = await fetch(`http://${address}${path}`, {
     method,
     ...(body === undefined
       ? {}
       : { body: JSON.stringify(body), headers: { 'content-type': 'application/json' } }),
   });
-  const told = await answer.text();
-  return { status: answer.status, body: (told === '' ? {} : JSON.parse(told)) as Body };
+  const text = await response.text();
+  return { status: response.status, body: (text === '' ? {} : JSON.parse(text)) as Body };
 }
 
-async function until<T>(look: () => Promise<T | undefined | false> | T | undefined | false): Promise<T> {
+async function until<T>(check: () => Promise<T | undefined | false> | T | undefined | false): Promise<T> {
   for (;;) {
-    const found = await look();
+    const found = await check();
     if (found !== undefined && found !== false) return found;
     await new Promise((resolve) => setTimeout(resolve, 10));
   }
 }
 
 /** Waits until the connector's tasks are in the given states, and returns their statuses. */
-const inStates = (
+const waitForTaskStates = (
   from: ServedConnectors,
   name: string,
   ...states: readonly string[]
 ): Promise<NonNullable<Body['tasks']>> =>
   until(async () => {
-    const { tasks } = (await ask(from, `GET /connectors/${name}/status`)).body;
+    const { tasks } = (await request(from, `GET /connectors/${name}/status`)).body;
     return JSON.stringify(tasks?.map(({ state }) => state)) === JSON.stringify(states) && tasks;
   });
 
-const KEPT = { 'connector.class': 'kept', topics: 'clicks', 'tasks.max': 2, 'value.converter': 'json' };
+const SINK_CONFIG = { 'connector.class': 'kept', topics: 'clicks', 'tasks.max': 2, 'value.converter': 'json' };
 
 async function send(broker: TestBroker, ...values: readonly number[]): Promise<void> {
   await using kafka = connect({ brokers: broker.brokers });
@@ -107,59 +107,59 @@ async function send(broker: TestBroker, ...values: readonly number[]): Promise<v
 void test('workers share the tasks, and the tasks of a dead worker are reassigned', async () => {
   await using broker = await startBroker({ topics: { clicks: 2 } });
   const written: Written = new Map();
-  const mortal = connect({ brokers: broker.brokers });
-  const one = await worker(broker, written, 'one', mortal);
-  await using two = await worker(broker, written, 'two');
+  const killedClient = connect({ brokers: broker.brokers });
+  const one = await startWorker(broker, written, 'one', killedClient);
+  await using two = await startWorker(broker, written, 'two');
   // Either worker accepts the request. A follower forwards it to the leader.
-  assert.equal((await ask(two, 'PUT /connectors/shop/config', KEPT)).status, 201);
-  assert.equal((await ask(one, 'PUT /connectors/shop/config', KEPT)).status, 200);
-  const tasks = await inStates(two, 'shop', 'RUNNING', 'RUNNING');
+  assert.equal((await request(two, 'PUT /connectors/shop/config', SINK_CONFIG)).status, 201);
+  assert.equal((await request(one, 'PUT /connectors/shop/config', SINK_CONFIG)).status, 200);
+  const tasks = await waitForTaskStates(two, 'shop', 'RUNNING', 'RUNNING');
   assert.deepEqual(tasks.map(({ worker_id }) => worker_id).toSorted(), [one.address, two.address].toSorted());
   await send(broker, 1, 2);
   await until(() => [...written.values()].flat().length === 2);
 
-  await mortal.cluster.close();
+  await killedClient.cluster.close();
   await until(async () => {
-    const { body } = await ask(two, 'GET /connectors/shop/status');
+    const { body } = await request(two, 'GET /connectors/shop/status');
     return body.tasks!.every(({ worker_id }) => worker_id === two.address);
   });
   await send(broker, 3, 4);
   await until(() => written.get('two')!.includes(3) && written.get('two')!.includes(4));
-  assert.equal((await ask(two, 'DELETE /connectors/shop')).status, 204);
+  assert.equal((await request(two, 'DELETE /connectors/shop')).status, 204);
   await one.close().catch(() => {});
 });
 
 void test('lists and describes converters, transforms and predicates if connectorsOnly=false', async () => {
   await using broker = await startBroker();
-  await using one = await worker(broker, new Map(), 'one');
+  await using one = await startWorker(broker, new Map(), 'one');
   const classes = async (call: string): Promise<readonly string[]> =>
-    ((await ask(one, call)).body as unknown as readonly { type: string; class: string }[]).map(
-      (each) => `${each.type} ${each.class}`,
+    ((await request(one, call)).body as unknown as readonly { type: string; class: string }[]).map(
+      (item) => `${item.type} ${item.class}`,
     );
   const connectors = await classes('GET /connector-plugins');
-  assert.ok(connectors.every((each) => /^(sink|source) /.test(each)));
+  assert.ok(connectors.every((item) => /^(sink|source) /.test(item)));
   const all = await classes('GET /connector-plugins?connectorsOnly=false');
   assert.deepEqual(all.slice(0, connectors.length), connectors);
-  for (const each of [
+  for (const item of [
     'converter org.apache.kafka.connect.json.JsonConverter',
     'transformation org.apache.kafka.connect.transforms.Cast$Key',
     'transformation io.debezium.transforms.ExtractNewRecordState',
     'predicate org.apache.kafka.connect.transforms.predicates.RecordIsTombstone',
   ]) {
-    assert.ok(all.includes(each), each);
-    assert.equal((await ask(one, `GET /connector-plugins/${each.split(' ')[1]}/config`)).status, 200);
+    assert.ok(all.includes(item), item);
+    assert.equal((await request(one, `GET /connector-plugins/${item.split(' ')[1]}/config`)).status, 200);
   }
-  const settings = Object.fromEntries(Array.from({ length: 500 }, (_, at) => [`x${at}`, '']));
+  const config = Object.fromEntries(Array.from({ length: 500 }, (_, at) => [`x${at}`, '']));
   const validation = 'PUT /connector-plugins/files/config/validate';
-  assert.equal((await ask(one, validation, { 'connector.class': 'files', ...settings })).status, 400);
+  assert.equal((await request(one, validation, { 'connector.class': 'files', ...config })).status, 400);
 });
 
 void test('a worker shuts down when the brokers are unreachable', async () => {
   const broker = await startBroker({ topics: { clicks: 1 } });
   const kafka = connect({ brokers: broker.brokers, closeTimeout: 100 });
-  const one = await worker(broker, new Map(), 'one', kafka);
-  await ask(one, 'PUT /connectors/shop/config', { ...KEPT, 'tasks.max': 1 });
-  await inStates(one, 'shop', 'RUNNING');
+  const one = await startWorker(broker, new Map(), 'one', kafka);
+  await request(one, 'PUT /connectors/shop/config', { ...SINK_CONFIG, 'tasks.max': 1 });
+  await waitForTaskStates(one, 'shop', 'RUNNING');
   await broker.close();
   await one.close().catch(() => {});
   await assert.rejects(fetch(`http://${one.address}/`));
@@ -169,73 +169,73 @@ void test('a worker shuts down when the brokers are unreachable', async () => {
 void test('pauses, stops, repositions and resumes a connector', async () => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
   const written: Written = new Map();
-  await using one = await worker(broker, written, 'one');
-  await ask(one, 'POST /connectors', { name: 'shop', config: { ...KEPT, 'tasks.max': 1 } });
+  await using one = await startWorker(broker, written, 'one');
+  await request(one, 'POST /connectors', { name: 'shop', config: { ...SINK_CONFIG, 'tasks.max': 1 } });
   await send(broker, 1);
   await until(() => written.get('one')!.length === 1);
   const topics = async (): Promise<readonly string[]> =>
-    (await ask(one, 'GET /connectors/shop/topics')).body.shop.topics;
+    (await request(one, 'GET /connectors/shop/topics')).body.shop.topics;
   await until(async () => (await topics())[0] === 'clicks');
-  assert.equal((await ask(one, 'PUT /connectors/shop/topics/reset')).status, 202);
+  assert.equal((await request(one, 'PUT /connectors/shop/topics/reset')).status, 202);
   assert.deepEqual(await topics(), []);
 
-  assert.equal((await ask(one, 'PUT /connectors/shop/pause')).status, 202);
-  await inStates(one, 'shop', 'PAUSED');
-  assert.equal((await ask(one, 'PATCH /connectors/shop/offsets', { offsets: [{}] })).status, 400);
-  assert.equal((await ask(one, 'PUT /connectors/shop/stop')).status, 204);
-  await inStates(one, 'shop');
+  assert.equal((await request(one, 'PUT /connectors/shop/pause')).status, 202);
+  await waitForTaskStates(one, 'shop', 'PAUSED');
+  assert.equal((await request(one, 'PATCH /connectors/shop/offsets', { offsets: [{}] })).status, 400);
+  assert.equal((await request(one, 'PUT /connectors/shop/stop')).status, 204);
+  await waitForTaskStates(one, 'shop');
   const partition = { kafka_topic: 'clicks', kafka_partition: 0 };
   const at = (offset: number): object => ({ offsets: [{ partition, offset: { kafka_offset: offset } }] });
-  assert.deepEqual((await ask(one, 'GET /connectors/shop/offsets')).body, at(1));
-  await until(async () => (await ask(one, 'PATCH /connectors/shop/offsets', at(0))).status === 200);
-  assert.deepEqual((await ask(one, 'GET /connectors/shop/offsets')).body, at(0));
-  assert.equal((await ask(one, 'DELETE /connectors/shop/offsets')).status, 200);
+  assert.deepEqual((await request(one, 'GET /connectors/shop/offsets')).body, at(1));
+  await until(async () => (await request(one, 'PATCH /connectors/shop/offsets', at(0))).status === 200);
+  assert.deepEqual((await request(one, 'GET /connectors/shop/offsets')).body, at(0));
+  assert.equal((await request(one, 'DELETE /connectors/shop/offsets')).status, 200);
   // The sink's resetOffsets() was called for one partition, and then for all.
   assert.deepEqual(written.get('one')!.splice(1), [1, 'all']);
-  await ask(one, 'PUT /connectors/shop/resume');
+  await request(one, 'PUT /connectors/shop/resume');
   await until(() => written.get('one')!.length === 2);
   assert.deepEqual(written.get('one'), [1, 1]);
 });
 
 void test('a connector that cannot be opened fails with the reason, and runs after its config is fixed', async () => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
-  await using one = await worker(broker, new Map(), 'one');
-  const config = { ...KEPT, 'tasks.max': '1', password: 'hidden' };
-  await ask(one, 'PUT /connectors/shop/config', { ...config, fails: 'no such host' });
-  assert.equal((await inStates(one, 'shop', 'FAILED'))[0]!.trace, 'no such host');
+  await using one = await startWorker(broker, new Map(), 'one');
+  const config = { ...SINK_CONFIG, 'tasks.max': '1', password: 'hidden' };
+  await request(one, 'PUT /connectors/shop/config', { ...config, fails: 'no such host' });
+  assert.equal((await waitForTaskStates(one, 'shop', 'FAILED'))[0]!.trace, 'no such host');
   assert.equal(
-    (await ask(one, 'POST /connectors/shop/restart?includeTasks=true&onlyFailed=true')).status,
+    (await request(one, 'POST /connectors/shop/restart?includeTasks=true&onlyFailed=true')).status,
     202,
   );
-  assert.equal((await ask(one, 'PATCH /connectors/shop/config', { fails: null })).status, 200);
-  await inStates(one, 'shop', 'RUNNING');
+  assert.equal((await request(one, 'PATCH /connectors/shop/config', { fails: null })).status, 200);
+  await waitForTaskStates(one, 'shop', 'RUNNING');
 });
 
 void test('stores secrets without showing them, and treats the mask as the stored value', async () => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
   await using kafka = connect({ brokers: broker.brokers });
-  await using one = await worker(broker, new Map(), 'one');
-  const shown = { ...KEPT, 'tasks.max': '2', password: '********', name: 'shop' };
-  const answers = [
-    await ask(one, 'PUT /connectors/shop/config', { ...KEPT, password: 'hidden' }),
-    await ask(one, 'PUT /connectors/shop/config', shown),
-    await ask(one, 'PUT /connectors/avro/config', {
-      ...KEPT,
+  await using one = await startWorker(broker, new Map(), 'one');
+  const shown = { ...SINK_CONFIG, 'tasks.max': '2', password: '********', name: 'shop' };
+  const responses = [
+    await request(one, 'PUT /connectors/shop/config', { ...SINK_CONFIG, password: 'hidden' }),
+    await request(one, 'PUT /connectors/shop/config', shown),
+    await request(one, 'PUT /connectors/avro/config', {
+      ...SINK_CONFIG,
       'value.converter': 'avro',
       'value.converter.schema.registry.url': 'http://127.0.0.1:9',
       'value.converter.basic.auth.user.info': 'me:hidden',
     }),
-    await ask(one, 'GET /connectors?expand=info&expand=status'),
-    await ask(one, 'PUT /connector-plugins/kept/config/validate', {
-      ...KEPT,
+    await request(one, 'GET /connectors?expand=info&expand=status'),
+    await request(one, 'PUT /connector-plugins/kept/config/validate', {
+      ...SINK_CONFIG,
       password: 'hidden',
       topics: '',
     }),
-    await ask(one, 'PUT /connectors/shop/config', { ...KEPT, pasword: 'hidden' }),
+    await request(one, 'PUT /connectors/shop/config', { ...SINK_CONFIG, pasword: 'hidden' }),
   ];
-  assert.doesNotMatch(JSON.stringify(answers), /hidden/);
-  assert.deepEqual(answers[1]!.body.config, shown);
-  assert.equal(answers[2]!.status, 201);
+  assert.doesNotMatch(JSON.stringify(responses), /hidden/);
+  assert.deepEqual(responses[1]!.body.config, shown);
+  assert.equal(responses[2]!.status, 201);
   for await (const { key, value } of kafka.consumer({
     assign: [{ topic: 'connect-configs', partition: 0 }],
     from: 'earliest',
@@ -255,13 +255,13 @@ void test('resumes the connectors that Kafka Connect workers stored', async () =
     partitions: 1,
     configs: { 'cleanup.policy': 'compact' },
   });
-  const left = {
+  const existing = {
     'connector-shop': { properties: config },
     'task-shop-0': { properties: config },
     'commit-shop': { tasks: 1 },
   };
   for (const [key, value] of Object.entries({
-    ...left,
+    ...existing,
     'connector-cassandra': { properties: { 'connector.class': 'CassandraSink' } },
   }))
     await kafka
@@ -269,11 +269,11 @@ void test('resumes the connectors that Kafka Connect workers stored', async () =
       .send('connect-configs', { key: Buffer.from(key), value: Buffer.from(JSON.stringify(value)) });
   await send(broker, 1);
   const written: Written = new Map();
-  await using one = await worker(broker, written, 'one');
+  await using one = await startWorker(broker, written, 'one');
   await until(() => written.get('one')!.length === 1);
   assert.deepEqual(written.get('one'), ['1'], 'converted by the worker\'s default converter');
   const unknown = await until(async () => {
-    const { status, body } = await ask(one, 'GET /connectors/cassandra/status');
+    const { status, body } = await request(one, 'GET /connectors/cassandra/status');
     return status === 200 && body;
   });
   assert.equal(unknown.connector.state, 'FAILED');
@@ -283,7 +283,7 @@ void test('resumes the connectors that Kafka Connect workers stored', async () =
 void test('rejects an internal topic that is not compacted', async () => {
   await using broker = await startBroker({ topics: { 'connect-status': 1 } });
   await assert.rejects(
-    worker(broker, new Map(), 'one'),
+    startWorker(broker, new Map(), 'one'),
     /connect-status has cleanup.policy=delete.*Set it to compact/,
   );
 });
@@ -291,25 +291,25 @@ void test('rejects an internal topic that is not compacted', async () => {
 void test('a dead letter names the connector and the task that rejected the record', async () => {
   await using broker = await startBroker({ topics: { clicks: 1, letters: 1 } });
   await using kafka = connect({ brokers: broker.brokers });
-  await using one = await worker(broker, new Map(), 'one');
+  await using one = await startWorker(broker, new Map(), 'one');
   const letters = { 'errors.tolerance': 'all', 'errors.deadletterqueue.topic.name': 'letters' };
-  assert.equal((await ask(one, 'PUT /connectors/shop/config', { ...KEPT, ...letters })).status, 201);
+  assert.equal((await request(one, 'PUT /connectors/shop/config', { ...SINK_CONFIG, ...letters })).status, 201);
   await kafka.producer().send('clicks', { key: null, value: Buffer.from('{') });
-  const letter = await first(kafka, 'letters');
-  assert.equal(letter.headers.text('__connect.errors.connector.name'), 'shop');
-  assert.match(letter.headers.text('__connect.errors.task.id')!, /^[01]$/);
+  const deadLetter = await first(kafka, 'letters');
+  assert.equal(deadLetter.headers.text('__connect.errors.connector.name'), 'shop');
+  assert.match(deadLetter.headers.text('__connect.errors.task.id')!, /^[01]$/);
 });
 
 void test('changes log levels at run time, on one worker or on all', async () => {
   await using broker = await startBroker();
-  await using one = await worker(broker, new Map(), 'one');
+  await using one = await startWorker(broker, new Map(), 'one');
   const levels = async (): Promise<Record<string, { level: string }>> =>
-    (await ask(one, 'GET /admin/loggers')).body as unknown as Record<string, { level: string }>;
+    (await request(one, 'GET /admin/loggers')).body as unknown as Record<string, { level: string }>;
   assert.deepEqual(Object.keys(await levels()), ['root']);
-  assert.equal((await ask(one, 'GET /admin/loggers/shop')).status, 404);
-  assert.equal((await ask(one, 'PUT /admin/loggers/shop', { level: 'loud' })).status, 404);
-  assert.deepEqual((await ask(one, 'PUT /admin/loggers/shop', { level: 'error' })).body, ['shop']);
-  assert.equal((await ask(one, 'PUT /admin/loggers/root?scope=cluster', { level: 'WARN' })).status, 204);
+  assert.equal((await request(one, 'GET /admin/loggers/shop')).status, 404);
+  assert.equal((await request(one, 'PUT /admin/loggers/shop', { level: 'loud' })).status, 404);
+  assert.deepEqual((await request(one, 'PUT /admin/loggers/shop', { level: 'error' })).body, ['shop']);
+  assert.equal((await request(one, 'PUT /admin/loggers/root?scope=cluster', { level: 'WARN' })).status, 204);
   assert.deepEqual(
     Object.values(await levels()).map(({ level }) => level),
     ['WARN', 'WARN'],
@@ -319,13 +319,13 @@ void test('changes log levels at run time, on one worker or on all', async () =>
 void test('a source has one task in the whole group', async () => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
   await using kafka = connect({ brokers: broker.brokers });
-  await using one = await worker(broker, new Map(), 'one');
-  await ask(one, 'PUT /connectors/tick/config', {
+  await using one = await startWorker(broker, new Map(), 'one');
+  await request(one, 'PUT /connectors/tick/config', {
     'connector.class': 'ticks',
     topic: 'clicks',
     'tasks.max': 5,
   });
-  await inStates(one, 'tick', 'RUNNING');
+  await waitForTaskStates(one, 'tick', 'RUNNING');
   const record = await first(kafka, 'clicks');
   assert.equal(Buffer.from(record.value!).toString(), 'one');
 });

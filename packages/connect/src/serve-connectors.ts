@@ -15,11 +15,11 @@ import { limitConnections } from './connection-limit.ts';
 import { type Allowlists, type ConnectorAccess, workerAccess } from './connector-access.ts';
 import type { ConnectorDefinition } from './connector.ts';
 import { type Level, Loggers } from './rest/loggers.ts';
-import type { RestLogin } from './rest/rest-login.ts';
+import type { RestCredentials } from './rest/rest-login.ts';
 import { RestServer } from './rest/rest-server.ts';
-import { routesOf } from './rest/routes.ts';
-import type { ConnectorNews } from './run-connectors.ts';
-import { type GivenSettings, SettingsError } from './settings/check-settings.ts';
+import { createRoutes } from './rest/routes.ts';
+import type { ConnectorLogEvent } from './run-connectors.ts';
+import { type RawConfig, ConfigError } from './settings/check-settings.ts';
 import { ConnectWorker, type WorkerOptions } from './worker/worker.ts';
 
 export interface ServeOptions {
@@ -32,7 +32,7 @@ export interface ServeOptions {
   /**
    * Credentials for HTTP Basic authentication. All workers of a group must use the same ones. Default: none.
    */
-  readonly login?: RestLogin;
+  readonly credentials?: RestCredentials;
   /**
    * Permits a non-loopback listener without `credentials`, for example behind an authenticating proxy.
    * Default: false.
@@ -55,16 +55,16 @@ export interface ServeOptions {
   /** How long a worker may miss heartbeats before its tasks are reassigned, in ms. Default: 10,000. */
   readonly sessionTimeout?: number;
   /** Custom connectors. Select one by setting `connector.class` to its name. */
-  readonly own?: readonly ConnectorDefinition[];
+  readonly plugins?: readonly ConnectorDefinition[];
   /**
    * Default converters for connectors that configure none: `key.converter`, `value.converter` and their
    * sub-keys.
    */
-  readonly converters?: GivenSettings;
+  readonly converters?: RawConfig;
   /** The variables for `${env:NAME}` placeholders. Default: `process.env`. */
   readonly environment?: Readonly<Record<string, string | undefined>>;
   /** Receives log events. `connector` is empty for events about the worker itself. */
-  readonly tell?: (news: ConnectorNews) => void;
+  readonly log?: (event: ConnectorLogEvent) => void;
 }
 
 export interface ServedConnectors extends AsyncDisposable {
@@ -81,7 +81,7 @@ export interface ServedConnectors extends AsyncDisposable {
 /** Each connection may buffer a request of up to 1 MiB. */
 const MAX_CONNECTIONS = 256;
 /** Timeout for receiving a complete request. */
-const REQUEST_MS = 30_000;
+const REQUEST_TIMEOUT_MS = 30_000;
 const LOOPBACK = /^(?:(?:::ffff:)?127\.|::1$)/;
 const DEFAULT_LISTEN = { host: '127.0.0.1', port: 8083 };
 
@@ -93,8 +93,8 @@ const DEFAULT_LISTEN = { host: '127.0.0.1', port: 8083 };
 export async function serveConnectors(options: ServeOptions): Promise<ServedConnectors> {
   const protectedPaths = [...(options.protectedPaths ?? []), process.execPath, ...process.argv.slice(1, 2)];
   const access = workerAccess(options.environment ?? process.env, options.allow ?? {}, protectedPaths);
-  const limits = { requestTimeout: REQUEST_MS, headersTimeout: REQUEST_MS };
-  const { tls, login } = options;
+  const limits = { requestTimeout: REQUEST_TIMEOUT_MS, headersTimeout: REQUEST_TIMEOUT_MS };
+  const { tls, credentials } = options;
   const server = tls === undefined ? createServer(limits) : createSecureServer({ ...limits, ...tls });
   limitConnections(server, MAX_CONNECTIONS);
   let rest: RestServer | undefined;
@@ -106,32 +106,32 @@ export async function serveConnectors(options: ServeOptions): Promise<ServedConn
   server.listen(port, host);
   await once(server, 'listening');
   const bound = server.address() as AddressInfo;
-  if (!LOOPBACK.test(bound.address) && login === undefined && options.allowAnonymous !== true) {
+  if (!LOOPBACK.test(bound.address) && credentials === undefined && options.allowAnonymous !== true) {
     server.close().closeAllConnections();
-    throw new SettingsError([
+    throw new ConfigError([
       `The REST API would listen on ${host} without authentication. Set credentials with --rest-credentials-file, ` +
         'or pass --allow-anonymous if something else restricts access to it.',
     ]);
   }
   const address = `${host.includes(':') ? `[${host}]` : host}:${bound.port}`;
-  const ownClient = !('cluster' in options.kafka);
+  const ownsClient = !('cluster' in options.kafka);
   const kafka = 'cluster' in options.kafka ? options.kafka : connect(options.kafka);
   const close = async (): Promise<void> => {
     server.close();
     server.closeAllConnections();
-    if (ownClient) await kafka.close();
+    if (ownsClient) await kafka.close();
   };
   try {
     const loggers = new Loggers();
     const advertised = options.advertised ?? address;
     const worker = await ConnectWorker.open(workerOptions(options, kafka, advertised, loggers, access));
     const { clusterId } = await kafka.admin.cluster.describe();
-    rest = new RestServer(worker, routesOf(worker, loggers, clusterId), {
+    rest = new RestServer(worker, createRoutes(worker, loggers, clusterId), {
       allowedHosts: [host, hostname(), advertised, ...(options.allowedHosts ?? [])],
       scheme: tls === undefined ? 'http' : 'https',
-      login,
+      credentials,
     });
-    const end = async (): Promise<void> => {
+    const shutdown = async (): Promise<void> => {
       try {
         await worker.close();
       } finally {
@@ -139,7 +139,7 @@ export async function serveConnectors(options: ServeOptions): Promise<ServedConn
         await close();
       }
     };
-    return { address, ended: worker.ended, close: end, [Symbol.asyncDispose]: end };
+    return { address, ended: worker.ended, close: shutdown, [Symbol.asyncDispose]: shutdown };
   } catch (error) {
     await close();
     throw error;
@@ -153,7 +153,7 @@ function workerOptions(
   loggers: Loggers,
   access: ConnectorAccess,
 ): WorkerOptions {
-  const { topics, tell } = options;
+  const { topics, log } = options;
   const { clock } = kafka.cluster;
   return {
     kafka,
@@ -162,11 +162,11 @@ function workerOptions(
     topics: { configs: 'connect-configs', offsets: 'connect-offsets', states: 'connect-status', ...topics },
     replicationFactor: options.replicationFactor,
     sessionTimeout: options.sessionTimeout ?? 10_000,
-    own: options.own ?? [],
+    plugins: options.plugins ?? [],
     converters: options.converters ?? {},
     access,
-    tell: (connector, level, message) => {
-      if (loggers.allows(connector, level)) tell?.({ level, connector, message });
+    log: (connector, level, message) => {
+      if (loggers.allows(connector, level)) log?.({ level, connector, message });
     },
     logLevel: (logger, level) => loggers.set(logger, level as Level, clock.now()),
   };

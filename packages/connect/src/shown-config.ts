@@ -3,24 +3,24 @@
 
 import type { ConnectorDefinition } from './connector.ts';
 import { CONVERTERS } from './converters/known-converters.ts';
-import { knownConnector } from './known-connectors.ts';
-import { settingsOf } from './planned-connectors.ts';
-import { type GivenSettings, shownSettings } from './settings/check-settings.ts';
-import type { Settings } from './settings/setting.ts';
+import { findRegisteredConnector } from './known-connectors.ts';
+import { getConfigDef } from './planned-connectors.ts';
+import { type RawConfig, maskSecrets } from './settings/check-settings.ts';
+import type { ConfigDef } from './settings/setting.ts';
 
-const OF_CONVERTERS: Settings = Object.fromEntries(
-  CONVERTERS.flatMap(({ settings }) =>
-    Object.entries(settings).flatMap(([name, setting]) =>
-      ['key', 'value'].map((part) => [`${part}.converter.${name}`, setting] as const),
+const CONVERTER_CONFIG_DEF: ConfigDef = Object.fromEntries(
+  CONVERTERS.flatMap(({ configDef }) =>
+    Object.entries(configDef).flatMap(([name, definition]) =>
+      ['key', 'value'].map((part) => [`${part}.converter.${name}`, definition] as const),
     ),
   ),
 );
 
-export function shownConfig(
-  config: GivenSettings,
-  own: readonly ConnectorDefinition[],
+export function maskConnectorConfig(
+  config: RawConfig,
+  plugins: readonly ConnectorDefinition[],
 ): Record<string, string> {
-  const found = knownConnector(config['connector.class'], own);
-  const settings = typeof found === 'string' ? {} : settingsOf(found);
-  return shownSettings({ ...OF_CONVERTERS, ...settings }, config);
+  const found = findRegisteredConnector(config['connector.class'], plugins);
+  const configDef = typeof found === 'string' ? {} : getConfigDef(found);
+  return maskSecrets({ ...CONVERTER_CONFIG_DEF, ...configDef }, config);
 }

@@ -18,7 +18,7 @@ import {
 } from '@moldau/protocol/generated/describe-acls.ts';
 
 import { KafkaJSNonRetriableError } from './errors.ts';
-import { answered } from './group-description.ts';
+import { createProtocolError } from './group-description.ts';
 import {
   AclOperationTypes,
   AclPermissionTypes,
@@ -83,38 +83,38 @@ export interface DeleteAclResponse {
   filterResponses: DeleteAclFilterResponses[];
 }
 
-const CREATE = { request: createAclsRequest, response: createAclsResponse };
-const DELETE = { request: deleteAclsRequest, response: deleteAclsResponse };
-const DESCRIBE = { request: describeAclsRequest, response: describeAclsResponse };
+const CREATE_ACLS = { request: createAclsRequest, response: createAclsResponse };
+const DELETE_ACLS = { request: deleteAclsRequest, response: deleteAclsResponse };
+const DESCRIBE_ACLS = { request: describeAclsRequest, response: describeAclsResponse };
 
 /** @throws KafkaJSProtocolError, KafkaJSNonRetriableError, KafkaError */
 export async function createAcls(client: Client, acl: readonly AclEntry[]): Promise<boolean> {
   checkList('ACL', acl);
   for (const entry of acl) {
-    checkNumbers(entry);
+    checkCodes(entry);
     for (const field of ['principal', 'host', 'resourceName'] as const)
       if (typeof entry[field] !== 'string')
         throw new KafkaJSNonRetriableError(`Invalid ACL array, the ${field} has to be a valid string`);
   }
   const { message } = await client.cluster.request(
     'controller',
-    CREATE,
+    CREATE_ACLS,
     newCreateAclsRequest({ creations: [...acl] }),
   );
   const failed = message.results.find(({ errorCode }) => errorCode !== 0);
-  if (failed !== undefined) throw answered(failed.errorCode, failed.errorMessage);
+  if (failed !== undefined) throw createProtocolError(failed.errorCode, failed.errorMessage);
   return true;
 }
 
 /** @throws KafkaJSProtocolError, KafkaJSNonRetriableError, KafkaError */
 export async function describeAcls(client: Client, filter: AclFilter): Promise<DescribeAclResponse> {
-  checkNumbers(filter);
+  checkCodes(filter);
   const { message } = await client.cluster.request(
     'any',
-    DESCRIBE,
-    newDescribeAclsRequest(filterFields(filter)),
+    DESCRIBE_ACLS,
+    newDescribeAclsRequest(toFilterFields(filter)),
   );
-  if (message.errorCode !== 0) throw answered(message.errorCode, message.errorMessage);
+  if (message.errorCode !== 0) throw createProtocolError(message.errorCode, message.errorMessage);
   return {
     throttleTime: 0,
     errorCode: 0,
@@ -123,7 +123,7 @@ export async function describeAcls(client: Client, filter: AclFilter): Promise<D
       resourceType: resourceType as AclResourceTypes,
       resourceName,
       resourcePatternType: patternType as ResourcePatternTypes,
-      acls: acls.map(rule),
+      acls: acls.map(toAcl),
     })),
   };
 }
@@ -131,11 +131,11 @@ export async function describeAcls(client: Client, filter: AclFilter): Promise<D
 /** @throws KafkaJSProtocolError, KafkaJSNonRetriableError, KafkaError */
 export async function deleteAcls(client: Client, filters: readonly AclFilter[]): Promise<DeleteAclResponse> {
   checkList('ACL Filter', filters);
-  for (const filter of filters) checkNumbers(filter);
-  const request = newDeleteAclsRequest({ filters: filters.map(filterFields) });
-  const { message } = await client.cluster.request('controller', DELETE, request);
+  for (const filter of filters) checkCodes(filter);
+  const request = newDeleteAclsRequest({ filters: filters.map(toFilterFields) });
+  const { message } = await client.cluster.request('controller', DELETE_ACLS, request);
   const failed = message.filterResults.find(({ errorCode }) => errorCode !== 0);
-  if (failed !== undefined) throw answered(failed.errorCode, failed.errorMessage);
+  if (failed !== undefined) throw createProtocolError(failed.errorCode, failed.errorMessage);
   return {
     throttleTime: 0,
     filterResponses: message.filterResults.map(({ errorCode, errorMessage, matchingAcls }) => ({
@@ -147,13 +147,13 @@ export async function deleteAcls(client: Client, filters: readonly AclFilter[]):
         resourceType: match.resourceType as AclResourceTypes,
         resourceName: match.resourceName,
         resourcePatternType: match.patternType as ResourcePatternTypes,
-        ...rule(match),
+        ...toAcl(match),
       })),
     })),
   };
 }
 
-function rule(from: { principal: string; host: string; operation: number; permissionType: number }): Acl {
+function toAcl(from: { principal: string; host: string; operation: number; permissionType: number }): Acl {
   return {
     principal: from.principal,
     host: from.host,
@@ -162,7 +162,7 @@ function rule(from: { principal: string; host: string; operation: number; permis
   };
 }
 
-function filterFields(filter: AclFilter): Parameters<typeof newDescribeAclsRequest>[0] & {
+function toFilterFields(filter: AclFilter): Parameters<typeof newDescribeAclsRequest>[0] & {
   resourceTypeFilter: number;
   resourceNameFilter: string | null;
   patternTypeFilter: number;
@@ -182,12 +182,12 @@ function filterFields(filter: AclFilter): Parameters<typeof newDescribeAclsReque
   };
 }
 
-function checkList(what: string, list: unknown): void {
+function checkList(label: string, list: unknown): void {
   if (!Array.isArray(list) || list.length === 0)
-    throw new KafkaJSNonRetriableError(`Invalid ${what} array ${String(list)}`);
+    throw new KafkaJSNonRetriableError(`Invalid ${label} array ${String(list)}`);
 }
 
-function checkNumbers(entry: Omit<AclFilter, 'resourceName' | 'principal' | 'host'>): void {
+function checkCodes(entry: Omit<AclFilter, 'resourceName' | 'principal' | 'host'>): void {
   const known = {
     operation: AclOperationTypes,
     resourcePatternType: ResourcePatternTypes,

@@ -17,7 +17,7 @@ import {
 } from '@moldau/protocol/generated/describe-configs.ts';
 
 import { KafkaJSNonRetriableError } from './errors.ts';
-import { answered } from './group-description.ts';
+import { createProtocolError } from './group-description.ts';
 import { ConfigResourceTypes, ConfigSource } from './numbers-of-kafka.ts';
 
 export interface ResourceConfigQuery {
@@ -74,8 +74,8 @@ export interface AlterConfigsResponse {
   throttleTime: number;
 }
 
-const DESCRIBE = { request: describeConfigsRequest, response: describeConfigsResponse };
-const ALTER = { request: alterConfigsRequest, response: alterConfigsResponse };
+const DESCRIBE_CONFIGS = { request: describeConfigsRequest, response: describeConfigsResponse };
+const ALTER_CONFIGS = { request: alterConfigsRequest, response: alterConfigsResponse };
 
 /** @throws KafkaJSProtocolError, KafkaJSNonRetriableError, KafkaError */
 export async function describeConfigs(
@@ -83,23 +83,23 @@ export async function describeConfigs(
   resources: readonly ResourceConfigQuery[],
   includeSynonyms: boolean,
 ): Promise<DescribeConfigResponse> {
-  check(resources);
-  const answers = await Promise.all(
-    byBroker(resources).map(async ([broker, theirs]) => {
+  checkResources(resources);
+  const responses = await Promise.all(
+    groupByBroker(resources).map(async ([broker, brokerResources]) => {
       const request = newDescribeConfigsRequest({
         includeSynonyms,
-        resources: theirs.map(({ type, name, configNames }) => ({
+        resources: brokerResources.map(({ type, name, configNames }) => ({
           resourceType: type,
           resourceName: name,
           configurationKeys: configNames ?? null,
         })),
       });
-      return (await client.cluster.request(broker ?? 'any', DESCRIBE, request)).message.results;
+      return (await client.cluster.request(broker ?? 'any', DESCRIBE_CONFIGS, request)).message.results;
     }),
   );
-  const results = answers.flat();
+  const results = responses.flat();
   const failed = results.find(({ errorCode }) => errorCode !== 0);
-  if (failed !== undefined) throw answered(failed.errorCode, failed.errorMessage);
+  if (failed !== undefined) throw createProtocolError(failed.errorCode, failed.errorMessage);
   return {
     throttleTime: 0,
     resources: results.map((result) => ({
@@ -108,12 +108,12 @@ export async function describeConfigs(
       errorMessage: result.errorMessage as string,
       resourceType: result.resourceType as ConfigResourceTypes,
       resourceName: result.resourceName,
-      configEntries: result.configs.map(entry),
+      configEntries: result.configs.map(toConfigEntry),
     })),
   };
 }
 
-function entry(config: DescribeConfigsResourceResult): ConfigEntries {
+function toConfigEntry(config: DescribeConfigsResourceResult): ConfigEntries {
   return {
     configName: config.name,
     configValue: config.value as string,
@@ -135,32 +135,32 @@ export async function alterConfigs(
   resources: readonly IResourceConfig[],
   validateOnly: boolean,
 ): Promise<AlterConfigsResponse> {
-  check(resources);
+  checkResources(resources);
   for (const { configEntries } of resources) {
     const entries: readonly unknown[] | undefined = configEntries;
     const valid =
-      Array.isArray(entries) && entries.every((one) => typeof (one as { name?: unknown })?.name === 'string');
+      Array.isArray(entries) && entries.every((item) => typeof (item as { name?: unknown })?.name === 'string');
     if (!valid)
       throw new KafkaJSNonRetriableError(
         'Invalid resources array, configEntries has to be an array of names and values',
       );
   }
-  const answers = await Promise.all(
-    byBroker(resources).map(async ([broker, theirs]) => {
+  const responses = await Promise.all(
+    groupByBroker(resources).map(async ([broker, brokerResources]) => {
       const request = newAlterConfigsRequest({
         validateOnly,
-        resources: theirs.map(({ type, name, configEntries }) => ({
+        resources: brokerResources.map(({ type, name, configEntries }) => ({
           resourceType: type,
           resourceName: name,
           configs: configEntries.map(({ name: key, value }) => ({ name: key, value: value ?? null })),
         })),
       });
-      return (await client.cluster.request(broker ?? 'controller', ALTER, request)).message.responses;
+      return (await client.cluster.request(broker ?? 'controller', ALTER_CONFIGS, request)).message.responses;
     }),
   );
-  const results = answers.flat();
+  const results = responses.flat();
   const failed = results.find(({ errorCode }) => errorCode !== 0);
-  if (failed !== undefined) throw answered(failed.errorCode, failed.errorMessage);
+  if (failed !== undefined) throw createProtocolError(failed.errorCode, failed.errorMessage);
   return {
     throttleTime: 0,
     resources: results.map(({ errorCode, errorMessage, resourceName, resourceType }) => ({
@@ -173,14 +173,14 @@ export async function alterConfigs(
 }
 
 /** Groups resources by the broker that must handle them. Undefined means any broker. */
-function byBroker<R extends { readonly type: number; readonly name: string }>(
+function groupByBroker<R extends { readonly type: number; readonly name: string }>(
   resources: readonly R[],
 ): [broker: number | undefined, R[]][] {
   const groups = new Map<number | undefined, R[]>();
   for (const resource of resources) {
-    const ofBroker =
+    const isBrokerResource =
       resource.type === ConfigResourceTypes.BROKER || resource.type === ConfigResourceTypes.BROKER_LOGGER;
-    const broker = ofBroker && /^\d+$/.test(resource.name) ? Number(resource.name) : undefined;
+    const broker = isBrokerResource && /^\d+$/.test(resource.name) ? Number(resource.name) : undefined;
     const group = groups.get(broker);
     if (group === undefined) groups.set(broker, [resource]);
     else group.push(resource);
@@ -188,7 +188,7 @@ function byBroker<R extends { readonly type: number; readonly name: string }>(
   return [...groups];
 }
 
-function check(resources: readonly { readonly type: unknown; readonly name: unknown }[]): void {
+function checkResources(resources: readonly { readonly type: unknown; readonly name: unknown }[]): void {
   if (!Array.isArray(resources) || resources.length === 0)
     throw new KafkaJSNonRetriableError(`Invalid resources array ${JSON.stringify(resources)}`);
   for (const { type, name } of resources) {

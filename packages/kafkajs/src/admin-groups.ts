@@ -6,18 +6,18 @@ import type { Admin, DeleteGroupsResult, FetchOffsetsPartition, SeekEntry } from
 import { asKafkaJSError } from './error-mapping.ts';
 import { KafkaJSDeleteGroupsError, KafkaJSNonRetriableError, type KafkaJSProtocolError } from './errors.ts';
 import { describeGroup } from './group-description.ts';
-import { byTopic, EARLIEST_OFFSET, LATEST_OFFSET, parseOffset } from './offsets.ts';
-import { throwUnanswered } from './unanswered.ts';
+import { groupByTopic, EARLIEST_OFFSET, LATEST_OFFSET, parseOffset } from './offsets.ts';
+import { throwIfUnreachable } from './unanswered.ts';
 
 /** Returns the start and end offsets of a topic's partitions. */
 export async function fetchTopicOffsets(
   client: Client,
   topic: string,
 ): Promise<(SeekEntry & { high: string; low: string })[]> {
-  const partitions = await partitionsOf(client, topic);
+  const partitions = await listPartitions(client, topic);
   const [low, high] = await Promise.all([
-    list(client, topic, partitions, 'earliest'),
-    list(client, topic, partitions, 'latest'),
+    listOffsets(client, topic, partitions, 'earliest'),
+    listOffsets(client, topic, partitions, 'latest'),
   ]);
   return partitions.map((partition, at) => ({
     partition,
@@ -33,12 +33,12 @@ export async function fetchTopicOffsetsByTimestamp(
   topic: string,
   timestamp: number | undefined,
 ): Promise<SeekEntry[]> {
-  const partitions = await partitionsOf(client, topic);
-  const high = await list(client, topic, partitions, 'latest');
+  const partitions = await listPartitions(client, topic);
+  const high = await listOffsets(client, topic, partitions, 'latest');
   const found =
     timestamp === undefined || timestamp === null
       ? high
-      : await list(client, topic, partitions, { time: timestamp });
+      : await listOffsets(client, topic, partitions, { time: timestamp });
   return partitions.map((partition, at) => ({
     partition,
     offset: String(found[at]! >= 0 ? found[at] : high[at]),
@@ -53,27 +53,27 @@ export async function fetchOffsets(
   if (!Array.isArray(topics)) throw new KafkaJSNonRetriableError('Expected topics array to be set');
   const committed = await client.admin.groups.committed(groupId);
   const known = new Map(committed.map((at) => [`${at.topic}:${at.partition}`, at]));
-  const wanted =
+  const requested =
     topics.length === 0
       ? committed.map(({ topic, partition }) => ({ topic, partition }))
       : (
           await Promise.all(
             topics.map(async (topic) =>
-              (await partitionsOf(client, topic)).map((partition) => ({ topic, partition })),
+              (await listPartitions(client, topic)).map((partition) => ({ topic, partition })),
             ),
           )
         ).flat();
-  const answer = byTopic(wanted, ({ topic, partition }) => {
+  const result = groupByTopic(requested, ({ topic, partition }) => {
     const at = known.get(`${topic}:${partition}`);
     const metadata = at === undefined || at.metadata === '' ? null : at.metadata;
     return { partition, offset: String(at?.offset ?? LATEST_OFFSET), metadata };
   });
-  if (!resolveOffsets) return answer;
-  return Promise.all(answer.map((one) => resolved(client, groupId, one)));
+  if (!resolveOffsets) return result;
+  return Promise.all(result.map((topicOffsets) => resolveAndCommit(client, groupId, topicOffsets)));
 }
 
 /** Resolves missing and symbolic offsets to the partition's actual offsets, and commits them. */
-async function resolved(
+async function resolveAndCommit(
   client: Client,
   groupId: string,
   { topic, partitions }: { topic: string; partitions: FetchOffsetsPartition[] },
@@ -125,7 +125,7 @@ export async function resetOffsets(
 ): Promise<void> {
   checkGroup(groupId);
   const offset = String(earliest ? EARLIEST_OFFSET : LATEST_OFFSET);
-  const partitions = await partitionsOf(client, topic);
+  const partitions = await listPartitions(client, topic);
   await setOffsets(client, {
     groupId,
     topic,
@@ -140,7 +140,7 @@ export async function deleteGroups(
 ): Promise<DeleteGroupsResult[]> {
   checkGroups(groupIds);
   const results = await client.admin.groups.delete([...groupIds]);
-  throwUnanswered(results);
+  throwIfUnreachable(results);
   const failed = [...results].flatMap(({ item, error }) => {
     if (error === undefined) return [];
     return [
@@ -158,25 +158,25 @@ export async function deleteGroups(
 export function checkGroups(groupIds: unknown): asserts groupIds is string[] {
   if (!Array.isArray(groupIds))
     throw new KafkaJSNonRetriableError(`Invalid groupIds array ${String(groupIds)}`);
-  const wrong: unknown = groupIds.find((groupId) => typeof groupId !== 'string');
-  if (wrong !== undefined)
-    throw new KafkaJSNonRetriableError(`Invalid groupId name: ${JSON.stringify(wrong)}`);
+  const invalid: unknown = groupIds.find((groupId) => typeof groupId !== 'string');
+  if (invalid !== undefined)
+    throw new KafkaJSNonRetriableError(`Invalid groupId name: ${JSON.stringify(invalid)}`);
 }
 
-async function partitionsOf(client: Client, topic: string): Promise<number[]> {
+async function listPartitions(client: Client, topic: string): Promise<number[]> {
   checkTopic(topic);
   const { partitions } = await client.admin.topics.describe(topic);
   return partitions.map(({ partition }) => partition);
 }
 
-async function list(
+async function listOffsets(
   client: Client,
   topic: string,
   partitions: readonly number[],
   at: 'earliest' | 'latest' | { readonly time: number },
 ): Promise<number[]> {
-  const answers = await client.admin.offsets.list(partitions.map((partition) => ({ topic, partition, at })));
-  return answers.orThrow().map(({ offset }) => offset);
+  const results = await client.admin.offsets.list(partitions.map((partition) => ({ topic, partition, at })));
+  return results.orThrow().map(({ offset }) => offset);
 }
 
 function checkGroup(groupId: unknown): void {

@@ -9,8 +9,8 @@ import {
   KafkaJSAlterPartitionReassignmentsError,
   KafkaJSNonRetriableError,
 } from './errors.ts';
-import { byTopic, type TopicPartitions } from './offsets.ts';
-import { throwUnanswered } from './unanswered.ts';
+import { groupByTopic, type TopicPartitions } from './offsets.ts';
+import { throwIfUnreachable } from './unanswered.ts';
 
 /** @throws KafkaJSAggregateError of KafkaJSAlterPartitionReassignmentsErrors */
 export async function alterPartitionReassignments(
@@ -20,7 +20,7 @@ export async function alterPartitionReassignments(
 ): Promise<void> {
   if (!Array.isArray(topics))
     throw new KafkaJSNonRetriableError(`Invalid topics array ${JSON.stringify(topics)}`);
-  const wanted = topics.flatMap(({ topic, partitionAssignment }: PartitionReassignment) => {
+  const reassignments = topics.flatMap(({ topic, partitionAssignment }: PartitionReassignment) => {
     if (!Array.isArray(partitionAssignment))
       throw new KafkaJSNonRetriableError(
         `Invalid partitions array: ${String(partitionAssignment)} for topic: ${topic}`,
@@ -33,8 +33,8 @@ export async function alterPartitionReassignments(
       return { topic, partition, replicas };
     });
   });
-  const results = await client.admin.reassignments.alter(wanted, timeout === undefined ? {} : { timeout });
-  throwUnanswered(results);
+  const results = await client.admin.reassignments.alter(reassignments, timeout === undefined ? {} : { timeout });
+  throwIfUnreachable(results);
   const errors = [...results].flatMap(({ item, error }) =>
     error === undefined
       ? []
@@ -56,14 +56,14 @@ export async function listPartitionReassignments(
 ): Promise<ListPartitionReassignmentsResponse> {
   if (topics !== undefined && topics !== null && !Array.isArray(topics))
     throw new KafkaJSNonRetriableError(`Invalid topics array ${JSON.stringify(topics)}`);
-  const partitions = topics?.flatMap(({ topic, partitions: theirs }: TopicPartitions) =>
-    theirs.map((partition) => ({ topic, partition })),
+  const partitions = topics?.flatMap(({ topic, partitions: indexes }: TopicPartitions) =>
+    indexes.map((partition) => ({ topic, partition })),
   );
   const ongoing = await client.admin.reassignments.list({
     ...(partitions === undefined ? {} : { partitions }),
     ...(timeout === undefined ? {} : { timeout }),
   });
-  const grouped = byTopic(ongoing, ({ partition, replicas, adding, removing }) => ({
+  const grouped = groupByTopic(ongoing, ({ partition, replicas, adding, removing }) => ({
     // KafkaJS's types and its actual results use different field names, so provide both.
     partitionIndex: partition,
     partition,
@@ -71,5 +71,5 @@ export async function listPartitionReassignments(
     addingReplicas: [...adding],
     removingReplicas: [...removing],
   }));
-  return { topics: grouped.map((one) => ({ name: one.topic, ...one })) };
+  return { topics: grouped.map((entry) => ({ name: entry.topic, ...entry })) };
 }

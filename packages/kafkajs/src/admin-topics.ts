@@ -13,11 +13,11 @@ import {
   type KafkaJSError,
 } from './errors.ts';
 import { LATEST_OFFSET, parseOffset } from './offsets.ts';
-import { throwUnanswered } from './unanswered.ts';
+import { throwIfUnreachable } from './unanswered.ts';
 
 /** How long to wait for the leaders of new partitions, in ms. */
-const DEFAULT_WAIT = 5_000;
-const PAUSE = 50;
+const LEADER_WAIT_MS = 5_000;
+const LEADER_POLL_INTERVAL_MS = 50;
 
 /** @throws KafkaJSAggregateError of KafkaJSCreateTopicErrors, KafkaJSNonRetriableError, KafkaError */
 export async function createTopics(
@@ -25,11 +25,11 @@ export async function createTopics(
   { topics, validateOnly = false, waitForLeaders = true, timeout }: Parameters<Admin['createTopics']>[0],
 ): Promise<boolean> {
   checkNames(topics?.map?.(({ topic }) => topic));
-  const results = await client.admin.topics.create(topics.map(newTopic), {
+  const results = await client.admin.topics.create(topics.map(toNewTopic), {
     validateOnly,
     ...(timeout === undefined ? {} : { timeout }),
   });
-  throwUnanswered(results);
+  throwIfUnreachable(results);
   const failed = [...results].filter(({ error }) => error !== undefined);
   if (failed.length > 0) {
     if (
@@ -44,12 +44,12 @@ export async function createTopics(
   }
   if (waitForLeaders && !validateOnly) {
     const counts = new Map(topics.map(({ topic }) => [topic, 1]));
-    await haveLeaders(client, counts, timeout ?? DEFAULT_WAIT);
+    await awaitLeaders(client, counts, timeout ?? LEADER_WAIT_MS);
   }
   return true;
 }
 
-function newTopic({
+function toNewTopic({
   topic,
   numPartitions,
   replicationFactor,
@@ -75,26 +75,26 @@ function newTopic({
       : { configs: Object.fromEntries(configs.map(({ name, value }) => [name, value])) }),
     ...(assignments === undefined
       ? {
-          ...(given(numPartitions) ? { partitions: numPartitions } : {}),
-          ...(given(replicationFactor) ? { replicationFactor } : {}),
+          ...(isSpecified(numPartitions) ? { partitions: numPartitions } : {}),
+          ...(isSpecified(replicationFactor) ? { replicationFactor } : {}),
         }
       : { assignments }),
   };
 }
 
 /** In KafkaJS, -1 selects the broker's default. */
-const given = (value: number | undefined): boolean => value !== undefined && value !== null && value !== -1;
+const isSpecified = (value: number | undefined): boolean => value !== undefined && value !== null && value !== -1;
 
 /**
  * Waits until each topic has at least the given number of partitions, all with a leader. Returns silently
  * after `timeout`.
  */
-async function haveLeaders(
+async function awaitLeaders(
   client: Client,
   counts: ReadonlyMap<string, number>,
   timeout: number,
 ): Promise<void> {
-  const end = Date.now() + timeout;
+  const deadline = Date.now() + timeout;
   for (;;) {
     const results = await client.admin.topics.describe([...counts.keys()]);
     const ready = [...results].every(
@@ -103,8 +103,8 @@ async function haveLeaders(
         value.partitions.length >= (counts.get(item) ?? 1) &&
         value.partitions.every(({ leader }) => leader >= 0),
     );
-    if (ready || Date.now() >= end) return;
-    await new Promise((resolve) => setTimeout(resolve, PAUSE));
+    if (ready || Date.now() >= deadline) return;
+    await new Promise((resolve) => setTimeout(resolve, LEADER_POLL_INTERVAL_MS));
   }
 }
 
@@ -124,19 +124,19 @@ export async function createPartitions(
 ): Promise<boolean> {
   checkNames(topicPartitions?.map?.(({ topic }) => topic));
   if (topicPartitions.length === 0) throw new KafkaJSNonRetriableError('Empty topic partitions array');
-  const more = topicPartitions.map(({ topic, count, assignments }) => ({
+  const additions = topicPartitions.map(({ topic, count, assignments }) => ({
     topic,
     total: count,
     ...(assignments === undefined || assignments === null ? {} : { assignments }),
   }));
-  const results = await client.admin.topics.addPartitions(more, {
+  const results = await client.admin.topics.addPartitions(additions, {
     validateOnly,
     ...(timeout === undefined ? {} : { timeout }),
   });
   if (results.errors.length > 0) throw results.errors[0];
   if (!validateOnly) {
     const counts = new Map(topicPartitions.map(({ topic, count }) => [topic, count]));
-    await haveLeaders(client, counts, timeout ?? DEFAULT_WAIT);
+    await awaitLeaders(client, counts, timeout ?? LEADER_WAIT_MS);
   }
   return true;
 }
@@ -151,7 +151,7 @@ export async function fetchTopicMetadata(
       throw new KafkaJSNonRetriableError(`Invalid topic ${topic}`);
   const names = topics !== undefined && topics.length > 0 ? [...topics] : await listTopics(client);
   const results = await client.admin.topics.describe(names);
-  return { topics: results.orThrow().map(metadata) };
+  return { topics: results.orThrow().map(toTopicMetadata) };
 }
 
 /** Includes internal topics, as KafkaJS does. */
@@ -159,7 +159,7 @@ export async function listTopics(client: Client): Promise<string[]> {
   return (await client.admin.topics.list({ internal: true })).map(({ name }) => name);
 }
 
-function metadata({ name, partitions }: TopicDescription): ITopicMetadata {
+function toTopicMetadata({ name, partitions }: TopicDescription): ITopicMetadata {
   return {
     name,
     partitions: partitions.map(({ partition, leader, replicas, isr, offline }) => ({
@@ -183,12 +183,12 @@ export async function deleteTopicRecords(
     throw new KafkaJSNonRetriableError(`Invalid topic "${topic}"`);
   if (!Array.isArray(partitions) || partitions.length === 0)
     throw new KafkaJSNonRetriableError('Invalid partitions');
-  const wanted = partitions.map(({ partition, offset }: SeekEntry) => {
+  const deletions = partitions.map(({ partition, offset }: SeekEntry) => {
     const before = parseOffset(offset);
     return { topic, partition, before: before === LATEST_OFFSET ? ('end' as const) : before };
   });
-  const results = await client.admin.topics.deleteRecords(wanted);
-  throwUnanswered(results);
+  const results = await client.admin.topics.deleteRecords(deletions);
+  throwIfUnreachable(results);
   const failed = [...results].flatMap(({ item, error }) => (error === undefined ? [] : [{ item, error }]));
   if (failed.length === 0) return;
   throw new KafkaJSDeleteTopicRecordsError({
@@ -201,11 +201,11 @@ export async function deleteTopicRecords(
   });
 }
 
-function checkNames(names: unknown, mayBeTwice = false): asserts names is string[] {
+function checkNames(names: unknown, allowDuplicates = false): asserts names is string[] {
   if (!Array.isArray(names)) throw new KafkaJSNonRetriableError(`Invalid topics array ${String(names)}`);
   if (names.some((name) => typeof name !== 'string'))
     throw new KafkaJSNonRetriableError('Invalid topics array, the topic names have to be a valid string');
-  if (!mayBeTwice && new Set(names).size < names.length)
+  if (!allowDuplicates && new Set(names).size < names.length)
     throw new KafkaJSNonRetriableError(
       'Invalid topics array, it cannot have multiple entries for the same topic',
     );

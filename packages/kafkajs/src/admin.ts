@@ -21,8 +21,8 @@ import {
   fetchTopicMetadata,
   listTopics,
 } from './admin-topics.ts';
-import { ClientLink } from './client-link.ts';
-import { asFinalError, asKafkaJSError, mapped } from './error-mapping.ts';
+import { ClientConnection } from './client-link.ts';
+import { asFinalError, asKafkaJSError, withErrorMapping } from './error-mapping.ts';
 import { KafkaJSProtocolError } from './errors.ts';
 import { describeGroup } from './group-description.ts';
 import { Instrumentation } from './instrumentation.ts';
@@ -39,18 +39,18 @@ const EVENTS: AdminEvents = {
 };
 
 export function createAdmin(config: KafkaConfig, options: AdminConfig, logger: Logger): Admin {
-  const link = new ClientLink({ config, ...options, logger, what: 'admin client' });
+  const link = new ClientConnection({ config, ...options, logger, ownerName: 'admin client' });
   const instrumentation = new Instrumentation(EVENTS, 'admin', logger);
   const network = new NetworkEvents(instrumentation, EVENTS, config.clientId ?? 'kafkajs');
   /** Connects if necessary, because KafkaJS admin methods work without a prior `connect`. */
-  const ask = async <T>(call: (client: ClientLink['client']) => Promise<T>): Promise<T> => {
+  const withClient = async <T>(call: (client: ClientConnection['client']) => Promise<T>): Promise<T> => {
     try {
       await link.connect();
       return await call(link.client);
     } catch (error) {
       // Throw broker errors unwrapped, as the KafkaJS admin does, because applications check their `type`.
-      const answer = asKafkaJSError(error);
-      if (answer instanceof KafkaJSProtocolError) throw answer;
+      const converted = asKafkaJSError(error);
+      if (converted instanceof KafkaJSProtocolError) throw converted;
       throw asFinalError(error, link.retry.retries, link.retry.initialRetryTime);
     }
   };
@@ -61,21 +61,21 @@ export function createAdmin(config: KafkaConfig, options: AdminConfig, logger: L
       instrumentation.emit(EVENTS.CONNECT, null);
     },
     disconnect: async () => {
-      await mapped(() => link.disconnect());
+      await withErrorMapping(() => link.disconnect());
       network.stop();
       instrumentation.emit(EVENTS.DISCONNECT, null);
     },
-    listTopics: () => ask(listTopics),
-    createTopics: (what) => ask((client) => createTopics(client, what)),
-    deleteTopics: ({ topics, timeout }) => ask((client) => deleteTopics(client, topics, timeout)),
-    createPartitions: (what) => ask((client) => createPartitions(client, what)),
-    fetchTopicMetadata: (what) => ask((client) => fetchTopicMetadata(client, what?.topics)),
-    fetchOffsets: (what) => ask((client) => fetchOffsets(client, what)),
-    fetchTopicOffsets: (topic) => ask((client) => fetchTopicOffsets(client, topic)),
+    listTopics: () => withClient(listTopics),
+    createTopics: (args) => withClient((client) => createTopics(client, args)),
+    deleteTopics: ({ topics, timeout }) => withClient((client) => deleteTopics(client, topics, timeout)),
+    createPartitions: (args) => withClient((client) => createPartitions(client, args)),
+    fetchTopicMetadata: (args) => withClient((client) => fetchTopicMetadata(client, args?.topics)),
+    fetchOffsets: (args) => withClient((client) => fetchOffsets(client, args)),
+    fetchTopicOffsets: (topic) => withClient((client) => fetchTopicOffsets(client, topic)),
     fetchTopicOffsetsByTimestamp: (topic, timestamp) =>
-      ask((client) => fetchTopicOffsetsByTimestamp(client, topic, timestamp)),
+      withClient((client) => fetchTopicOffsetsByTimestamp(client, topic, timestamp)),
     describeCluster: () =>
-      ask(async (client) => {
+      withClient(async (client) => {
         const { brokers, controller, clusterId } = await client.admin.cluster.describe();
         return {
           brokers: brokers.map(({ id, host, port }) => ({ nodeId: id, host, port })),
@@ -83,34 +83,34 @@ export function createAdmin(config: KafkaConfig, options: AdminConfig, logger: L
           clusterId: clusterId as string,
         };
       }),
-    setOffsets: (what) => ask((client) => setOffsets(client, what)),
-    resetOffsets: (what) => ask((client) => resetOffsets(client, what)),
+    setOffsets: (args) => withClient((client) => setOffsets(client, args)),
+    resetOffsets: (args) => withClient((client) => resetOffsets(client, args)),
     describeConfigs: ({ resources, includeSynonyms = false }) =>
-      ask((client) => describeConfigs(client, resources, includeSynonyms)),
+      withClient((client) => describeConfigs(client, resources, includeSynonyms)),
     alterConfigs: ({ resources, validateOnly = false }) =>
-      ask((client) => alterConfigs(client, resources, validateOnly)),
+      withClient((client) => alterConfigs(client, resources, validateOnly)),
     listGroups: () =>
-      ask(async (client) => ({
+      withClient(async (client) => ({
         groups: (await client.admin.groups.list()).map(({ group, protocolType }) => ({
           groupId: group,
           protocolType,
         })),
       })),
-    deleteGroups: (groupIds) => ask((client) => deleteGroups(client, groupIds)),
+    deleteGroups: (groupIds) => withClient((client) => deleteGroups(client, groupIds)),
     describeGroups: (groupIds) =>
-      ask(async (client) => {
+      withClient(async (client) => {
         checkGroups(groupIds);
         return { groups: await Promise.all(groupIds.map((group) => describeGroup(client, group))) };
       }),
-    describeAcls: (filter) => ask((client) => describeAcls(client, filter)),
-    deleteAcls: ({ filters }) => ask((client) => deleteAcls(client, filters)),
-    createAcls: ({ acl }) => ask((client) => createAcls(client, acl)),
+    describeAcls: (filter) => withClient((client) => describeAcls(client, filter)),
+    deleteAcls: ({ filters }) => withClient((client) => deleteAcls(client, filters)),
+    createAcls: ({ acl }) => withClient((client) => createAcls(client, acl)),
     deleteTopicRecords: ({ topic, partitions }) =>
-      ask((client) => deleteTopicRecords(client, topic, partitions)),
+      withClient((client) => deleteTopicRecords(client, topic, partitions)),
     alterPartitionReassignments: ({ topics, timeout }) =>
-      ask((client) => alterPartitionReassignments(client, topics, timeout)),
+      withClient((client) => alterPartitionReassignments(client, topics, timeout)),
     listPartitionReassignments: ({ topics, timeout }) =>
-      ask((client) => listPartitionReassignments(client, topics, timeout)),
+      withClient((client) => listPartitionReassignments(client, topics, timeout)),
     logger: () => logger,
     on: (name: string, listener: (event: never) => unknown) => instrumentation.on(name, listener as never),
     events: EVENTS,

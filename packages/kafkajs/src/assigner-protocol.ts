@@ -38,8 +38,8 @@ const memberMetadata: ISerializer<MemberMetadata> = {
     if (buffer.length < VERSION_BYTES) return null;
     const reader = new Reader(buffer);
     const version = reader.int16('version');
-    const topics = list(reader, () => reader.string('topic'));
-    return { version, topics, userData: userDataOf(reader) };
+    const topics = readArray(reader, () => reader.string('topic'));
+    return { version, topics, userData: readUserData(reader) };
   },
 };
 
@@ -61,11 +61,11 @@ const memberAssignment: ISerializer<MemberAssignment> = {
     if (buffer.length < VERSION_BYTES) return null;
     const reader = new Reader(buffer);
     const version = reader.int16('version');
-    const topics = list(reader, () => {
+    const topics = readArray(reader, () => {
       const topic = reader.string('topic');
-      return [topic, list(reader, () => reader.int32('partition'))] as const;
+      return [topic, readArray(reader, () => reader.int32('partition'))] as const;
     });
-    return { version, assignment: Object.fromEntries(topics), userData: userDataOf(reader) };
+    return { version, assignment: Object.fromEntries(topics), userData: readUserData(reader) };
   },
 };
 
@@ -74,12 +74,12 @@ export const AssignerProtocol: {
   MemberAssignment: ISerializer<MemberAssignment>;
 } = { MemberMetadata: memberMetadata, MemberAssignment: memberAssignment };
 
-function list<T>(reader: Reader, one: () => T): T[] {
+function readArray<T>(reader: Reader, readItem: () => T): T[] {
   const items: T[] = [];
-  for (let left = reader.arrayLength('elements', 1); left > 0; left--) items.push(one());
+  for (let remaining = reader.arrayLength('elements', 1); remaining > 0; remaining--) items.push(readItem());
   return items;
 }
 
-function userDataOf(reader: Reader): Buffer {
+function readUserData(reader: Reader): Buffer {
   return Buffer.from(reader.nullableByteString('user data') ?? EMPTY);
 }

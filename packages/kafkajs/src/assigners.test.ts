@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import type { Kafka as Client } from '@moldau/client';
 
 import { AssignerProtocol } from './assigner-protocol.ts';
-import { assignorsFor, PartitionAssigners, type PartitionAssigner } from './assigners.ts';
+import { toAssignors, PartitionAssigners, type PartitionAssigner } from './assigners.ts';
 import { createLogger } from './logger.ts';
 
 const partitions = [0, 1, 2].map((partition) => ({
@@ -16,8 +16,8 @@ const partitions = [0, 1, 2].map((partition) => ({
   offline: [],
 }));
 const image = { topics: new Map([['apples', { name: 'apples', partitions }]]) };
-const assignors = (...assigners: PartitionAssigner[]): ReturnType<typeof assignorsFor> =>
-  assignorsFor(assigners, {
+const assignors = (...assigners: PartitionAssigner[]): ReturnType<typeof toAssignors> =>
+  toAssignors(assigners, {
     groupId: 'g',
     logger: createLogger(),
     client: () => ({ cluster: { image } }) as unknown as Client,
@@ -29,10 +29,10 @@ test('maps roundRobin to the built-in assignor, and a derived assigner assigns r
     ...PartitionAssigners.roundRobin(config),
     name: 'Renamed',
   });
-  const [own, first] = assignors(renamed, PartitionAssigners.roundRobin);
+  const [custom, first] = assignors(renamed, PartitionAssigners.roundRobin);
   assert.equal(first, 'RoundRobinAssigner');
-  assert(typeof own === 'object');
-  assert.equal(own.name, 'Renamed');
+  assert(typeof custom === 'object');
+  assert.equal(custom.name, 'Renamed');
   const member = (memberId: string, topic: string) => ({
     memberId,
     topics: [topic],
@@ -40,7 +40,7 @@ test('maps roundRobin to the built-in assignor, and a derived assigner assigns r
     groupInstanceId: null,
     rack: null,
   });
-  const assigned = await own.assign(new Map([['apples', 3]]), [member('b', 'pears'), member('a', 'apples')]);
+  const assigned = await custom.assign(new Map([['apples', 3]]), [member('b', 'pears'), member('a', 'apples')]);
   assert.deepEqual(Object.fromEntries(assigned), {
     a: [0, 2].map((partition) => ({ topic: 'apples', partition })),
     b: [],
@@ -49,13 +49,13 @@ test('maps roundRobin to the built-in assignor, and a derived assigner assigns r
 
 test('passes on the user data of a custom assigner\'s subscription', () => {
   const { MemberMetadata } = AssignerProtocol;
-  const [own] = assignors((config) => ({
+  const [custom] = assignors((config) => ({
     ...PartitionAssigners.roundRobin(config),
     protocol: ({ topics }) => ({
       name: 'mine',
       metadata: MemberMetadata.encode({ version: 1, topics, userData: Buffer.from('rack 7') }),
     }),
   }));
-  assert(typeof own === 'object');
-  assert.equal(Buffer.from(own.userData!).toString(), 'rack 7');
+  assert(typeof custom === 'object');
+  assert.equal(Buffer.from(custom.userData!).toString(), 'rack 7');
 });

@@ -7,11 +7,11 @@
 //
 // Invariant: a member is assigned only partitions of topics that it subscribed to.
 
-import type { Kafka as Client, OwnAssignor, TopicPartition } from '@moldau/client';
+import type { Kafka as Client, CustomAssignor, TopicPartition } from '@moldau/client';
 
 import { AssignerProtocol, type Assignment } from './assigner-protocol.ts';
 import type { Logger } from './logger.ts';
-import { metadataOf } from './message-sending.ts';
+import { toPartitionMetadata } from './message-sending.ts';
 import type { PartitionMetadata } from './partitioners.ts';
 
 export type { Assignment } from './assigner-protocol.ts';
@@ -40,7 +40,7 @@ export type PartitionAssigner = (config: { cluster: Cluster; groupId: string; lo
 export const ROUND_ROBIN = 'RoundRobinAssigner';
 
 const { MemberMetadata, MemberAssignment } = AssignerProtocol;
-const NO_DATA = Buffer.alloc(0);
+const NO_USER_DATA = Buffer.alloc(0);
 
 /**
  * Exists for custom assigners that delegate to it. A consumer uses the client's built-in assignor instead.
@@ -49,7 +49,7 @@ const roundRobin: PartitionAssigner = ({ cluster }) => ({
   name: ROUND_ROBIN,
   version: 0,
   async assign({ members, topics }) {
-    const shares = members
+    const assignments = members
       .map(({ memberId }) => ({ memberId, assignment: {} as Assignment }))
       .toSorted((a, b) => (a.memberId < b.memberId ? -1 : 1));
     const { findTopicPartitionMetadata } = cluster as { findTopicPartitionMetadata: FindPartitions };
@@ -57,14 +57,14 @@ const roundRobin: PartitionAssigner = ({ cluster }) => ({
       findTopicPartitionMetadata(topic).map(({ partitionId }) => ({ topic, partitionId })),
     );
     for (const [index, { topic, partitionId }] of all.entries())
-      (shares[index % shares.length]!.assignment[topic] ??= []).push(partitionId);
-    return shares.map(({ memberId, assignment }) => ({
+      (assignments[index % assignments.length]!.assignment[topic] ??= []).push(partitionId);
+    return assignments.map(({ memberId, assignment }) => ({
       memberId,
-      memberAssignment: MemberAssignment.encode({ version: 0, assignment, userData: NO_DATA }),
+      memberAssignment: MemberAssignment.encode({ version: 0, assignment, userData: NO_USER_DATA }),
     }));
   },
   protocol({ topics }) {
-    return { name: ROUND_ROBIN, metadata: MemberMetadata.encode({ version: 0, topics, userData: NO_DATA }) };
+    return { name: ROUND_ROBIN, metadata: MemberMetadata.encode({ version: 0, topics, userData: NO_USER_DATA }) };
   },
 });
 
@@ -72,7 +72,7 @@ export const PartitionAssigners: { roundRobin: PartitionAssigner } = { roundRobi
 
 type FindPartitions = (topic: string) => PartitionMetadata[];
 
-export interface AssignerSurroundings {
+export interface AssignerDeps {
   readonly groupId: string;
   readonly logger: Logger;
   /** Returns the consumer's client. Valid only while it is connected. */
@@ -82,30 +82,30 @@ export interface AssignerSurroundings {
 }
 
 /** Converts KafkaJS assigners to the client's `assignors` option. */
-export function assignorsFor(
+export function toAssignors(
   assigners: readonly PartitionAssigner[] | undefined,
-  around: AssignerSurroundings,
-): (typeof ROUND_ROBIN | OwnAssignor)[] {
+  deps: AssignerDeps,
+): (typeof ROUND_ROBIN | CustomAssignor)[] {
   const findTopicPartitionMetadata: FindPartitions = (topic) => {
-    const info = around.client().cluster.image.topics.get(topic);
-    return info === undefined ? [] : metadataOf(info);
+    const info = deps.client().cluster.image.topics.get(topic);
+    return info === undefined ? [] : toPartitionMetadata(info);
   };
-  const { groupId, logger } = around;
-  return (assigners ?? [roundRobin]).map((make) =>
-    make === roundRobin
+  const { groupId, logger } = deps;
+  return (assigners ?? [roundRobin]).map((createAssigner) =>
+    createAssigner === roundRobin
       ? ROUND_ROBIN
-      : ownAssignor(make({ cluster: { findTopicPartitionMetadata }, groupId, logger }), around),
+      : toCustomAssignor(createAssigner({ cluster: { findTopicPartitionMetadata }, groupId, logger }), deps),
   );
 }
 
-function ownAssignor(assigner: Assigner, around: AssignerSurroundings): OwnAssignor {
+function toCustomAssignor(assigner: Assigner, deps: AssignerDeps): CustomAssignor {
   const { name, version } = assigner;
   return {
     name,
     /** Evaluated for every JoinGroup, as in KafkaJS. */
     get userData(): Uint8Array {
-      const { metadata } = assigner.protocol({ topics: around.topics() });
-      return MemberMetadata.decode(metadata)?.userData ?? NO_DATA;
+      const { metadata } = assigner.protocol({ topics: deps.topics() });
+      return MemberMetadata.decode(metadata)?.userData ?? NO_USER_DATA;
     },
     async assign(topics, members) {
       const assigned = await assigner.assign({
@@ -115,7 +115,7 @@ function ownAssignor(assigner: Assigner, around: AssignerSurroundings): OwnAssig
           memberMetadata: MemberMetadata.encode({
             version,
             topics: [...subscribed],
-            userData: Buffer.from(userData ?? NO_DATA),
+            userData: Buffer.from(userData ?? NO_USER_DATA),
           }),
         })),
       });
@@ -123,7 +123,7 @@ function ownAssignor(assigner: Assigner, around: AssignerSurroundings): OwnAssig
       return new Map(
         assigned.map(({ memberId, memberAssignment }) => [
           memberId,
-          partitionsOf(MemberAssignment.decode(memberAssignment)?.assignment ?? {}).filter(
+          flattenAssignment(MemberAssignment.decode(memberAssignment)?.assignment ?? {}).filter(
             ({ topic }) => subscribed.get(memberId)?.has(topic) !== false,
           ),
         ]),
@@ -132,7 +132,7 @@ function ownAssignor(assigner: Assigner, around: AssignerSurroundings): OwnAssig
   };
 }
 
-const partitionsOf = (assignment: Assignment): TopicPartition[] =>
+const flattenAssignment = (assignment: Assignment): TopicPartition[] =>
   Object.entries(assignment).flatMap(([topic, partitions]) =>
     partitions.map((partition) => ({ topic, partition })),
   );

@@ -10,7 +10,7 @@
 // - If `authenticate` throws, authentication fails with that error.
 // - `saslAuthenticate` is called for one message at a time.
 
-import type { CustomLogin, SaslExchange } from '@moldau/client';
+import type { SaslCustomOptions, SaslExchange } from '@moldau/client';
 
 import { KafkaJSNonRetriableError } from './errors.ts';
 import type { Logger } from './logger.ts';
@@ -43,16 +43,16 @@ export type Mechanism = {
 const LENGTH_BYTES = 4;
 
 /** Converts a custom mechanism to the client's SASL options. */
-export function customLogin({ mechanism, authenticationProvider }: Mechanism, logger: Logger): CustomLogin {
+export function toCustomSasl({ mechanism, authenticationProvider }: Mechanism, logger: Logger): SaslCustomOptions {
   const name = mechanism.toUpperCase();
   return {
     mechanism: name,
     exchange: (broker) => {
       const colon = broker.lastIndexOf(':');
-      const place = { host: broker.slice(0, colon), port: Number(broker.slice(colon + 1)) };
-      return exchangeOf((saslAuthenticate) =>
+      const address = { host: broker.slice(0, colon), port: Number(broker.slice(colon + 1)) };
+      return startExchange((saslAuthenticate) =>
         authenticationProvider({
-          ...place,
+          ...address,
           logger: logger.namespace(`SaslAuthenticator-${name}`),
           saslAuthenticate,
         }),
@@ -64,48 +64,48 @@ export function customLogin({ mechanism, authenticationProvider }: Mechanism, lo
 /**
  * KafkaJS's `aws` mechanism, for brokers with STACK's AWS IAM login module. Amazon MSK does not support it.
  */
-export function awsLogin(options: {
+export function toAwsSasl(options: {
   readonly authorizationIdentity: string;
   readonly accessKeyId: string;
   readonly secretAccessKey: string;
   readonly sessionToken?: string;
-}): CustomLogin {
+}): SaslCustomOptions {
   const { authorizationIdentity, accessKeyId, secretAccessKey, sessionToken = '' } = options;
-  const said = Buffer.from([authorizationIdentity, accessKeyId, secretAccessKey, sessionToken].join('\0'));
+  const outgoing = Buffer.from([authorizationIdentity, accessKeyId, secretAccessKey, sessionToken].join('\0'));
   return {
     mechanism: 'AWS',
-    exchange: () => ({ first: () => said, next: () => Promise.resolve(undefined) }),
+    exchange: () => ({ first: () => outgoing, next: () => Promise.resolve(undefined) }),
   };
 }
 
-async function exchangeOf(
+async function startExchange(
   provide: (saslAuthenticate: AuthenticationProviderArgs['saslAuthenticate']) => Authenticator,
 ): Promise<SaslExchange> {
-  let said = Promise.withResolvers<Buffer | undefined>();
-  let answered = Promise.withResolvers<Uint8Array>();
+  let outgoing = Promise.withResolvers<Buffer | undefined>();
+  let incoming = Promise.withResolvers<Uint8Array>();
   const saslAuthenticate: AuthenticationProviderArgs['saslAuthenticate'] = async ({ request, response }) => {
-    said.resolve(withoutLength(await request.encode()));
-    const answer = await answered.promise;
-    return response?.parse(await response.decode(withLength(answer)));
+    outgoing.resolve(stripLengthPrefix(await request.encode()));
+    const challenge = await incoming.promise;
+    return response?.parse(await response.decode(addLengthPrefix(challenge)));
   };
-  const over = Promise.resolve().then(() => provide(saslAuthenticate).authenticate());
-  const next = (): Promise<Buffer | undefined> => Promise.race([over.then(() => undefined), said.promise]);
+  const finished = Promise.resolve().then(() => provide(saslAuthenticate).authenticate());
+  const next = (): Promise<Buffer | undefined> => Promise.race([finished.then(() => undefined), outgoing.promise]);
   const first = await next();
   if (first === undefined)
     throw new KafkaJSNonRetriableError('authenticate() returned without a call to saslAuthenticate');
   return {
     first: () => first,
     next: (challenge) => {
-      const before = answered;
-      said = Promise.withResolvers();
-      answered = Promise.withResolvers();
-      before.resolve(challenge);
+      const previous = incoming;
+      outgoing = Promise.withResolvers();
+      incoming = Promise.withResolvers();
+      previous.resolve(challenge);
       return next();
     },
   };
 }
 
-function withoutLength(bytes: Buffer): Buffer {
+function stripLengthPrefix(bytes: Buffer): Buffer {
   const length = bytes.length - LENGTH_BYTES;
   if (length >= 0 && bytes.readInt32BE(0) === length) return bytes.subarray(LENGTH_BYTES);
   throw new KafkaJSNonRetriableError(
@@ -113,7 +113,7 @@ function withoutLength(bytes: Buffer): Buffer {
   );
 }
 
-function withLength(bytes: Uint8Array): Buffer {
+function addLengthPrefix(bytes: Uint8Array): Buffer {
   const length = Buffer.alloc(LENGTH_BYTES);
   length.writeInt32BE(bytes.length);
   return Buffer.concat([length, bytes]);

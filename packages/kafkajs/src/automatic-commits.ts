@@ -8,46 +8,46 @@
 import type { Consumer as ClientConsumer } from '@moldau/client';
 
 import type { Logger } from './logger.ts';
-import type { OffsetLedger, ResolvedOffset } from './offset-ledger.ts';
+import type { OffsetTracker, ResolvedOffset } from './offset-ledger.ts';
 
-export interface CommitHooks {
+export interface AutoCommitterDeps {
   readonly consumer: Pick<ClientConsumer, 'commit'>;
-  readonly ledger: OffsetLedger;
+  readonly tracker: OffsetTracker;
   readonly logger: Logger;
-  readonly committed: (offsets: readonly ResolvedOffset[]) => void;
+  readonly onCommitted: (offsets: readonly ResolvedOffset[]) => void;
 }
 
-export class AutomaticCommits {
-  readonly #hooks: CommitHooks;
+export class AutoCommitter {
+  readonly #deps: AutoCommitterDeps;
   #current: Promise<void> | undefined;
-  #following: Promise<void> | undefined;
+  #queued: Promise<void> | undefined;
 
-  constructor(hooks: CommitHooks) {
-    this.#hooks = hooks;
+  constructor(deps: AutoCommitterDeps) {
+    this.#deps = deps;
   }
 
   /** Resolves when the currently resolved offsets have been committed, or the commit has failed. */
   commit(): Promise<void> {
     if (this.#current === undefined) return (this.#current = this.#run());
-    this.#following ??= this.#current.then(() => {
-      this.#following = undefined;
+    this.#queued ??= this.#current.then(() => {
+      this.#queued = undefined;
       return (this.#current = this.#run());
     });
-    return this.#following;
+    return this.#queued;
   }
 
   async #run(): Promise<void> {
-    const { consumer, ledger, logger, committed } = this.#hooks;
-    const offsets = ledger.uncommitted();
+    const { consumer, tracker, logger, onCommitted } = this.#deps;
+    const offsets = tracker.uncommitted();
     try {
       if (offsets.length === 0) return;
       await consumer.commit(offsets);
-      ledger.committed(offsets, Date.now());
-      committed(offsets);
+      tracker.committed(offsets, Date.now());
+      onCommitted(offsets);
     } catch (error) {
       logger.warn(`Failed to commit offsets: ${(error as Error).message}`);
     } finally {
-      if (this.#following === undefined) this.#current = undefined;
+      if (this.#queued === undefined) this.#current = undefined;
     }
   }
 }

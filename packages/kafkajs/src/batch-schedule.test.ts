@@ -1,39 +1,39 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
-import { BatchSchedule } from './batch-schedule.ts';
-import type { BatchWork } from './batch-work.ts';
+import { BatchScheduler } from './batch-schedule.ts';
+import type { BatchTask } from './batch-work.ts';
 
 /**
  * Creates a scheduler with named batches that the test finishes manually. Starts and drops are recorded in
  * `events`.
  */
-function scheduled(slots: number): {
-  schedule: BatchSchedule;
-  said: string[];
+function createFixture(slots: number): {
+  scheduler: BatchScheduler;
+  events: string[];
   paused: Set<string>;
-  work: (name: string) => BatchWork;
+  work: (name: string) => BatchTask;
   end: (name: string) => Promise<void>;
 } {
-  const said: string[] = [];
+  const events: string[] = [];
   const paused = new Set<string>();
   const ends = new Map<string, () => void>();
-  const nameOf = (work: BatchWork): string => (work as unknown as { name: string }).name;
-  const schedule = new BatchSchedule(slots, {
+  const getName = (work: BatchTask): string => (work as unknown as { name: string }).name;
+  const scheduler = new BatchScheduler(slots, {
     process: (work) => {
-      said.push(`begin ${nameOf(work)}`);
-      return new Promise((resolve) => ends.set(nameOf(work), resolve));
+      events.push(`begin ${getName(work)}`);
+      return new Promise((resolve) => ends.set(getName(work), resolve));
     },
-    isPaused: (work) => paused.has(nameOf(work)),
-    dropped: (work) => said.push(`dropped ${nameOf(work)}`),
+    isPaused: (work) => paused.has(getName(work)),
+    onDropped: (work) => events.push(`dropped ${getName(work)}`),
   });
   return {
-    schedule,
-    said,
+    scheduler,
+    events,
     paused,
     work: (name) => {
       const taken = { partition: { topic: name[0], partition: 0 } };
-      return { name, fetched: taken, stale: false, revoking: false } as unknown as BatchWork;
+      return { name, fetched: taken, stale: false, revoking: false } as unknown as BatchTask;
     },
     end: async (name) => {
       ends.get(name)!();
@@ -42,74 +42,74 @@ function scheduled(slots: number): {
   };
 }
 
-describe('BatchSchedule', () => {
+describe('BatchScheduler', () => {
   it('runs at most as many batches as there are slots, in order', async () => {
-    const { schedule, said, work, end } = scheduled(1);
-    for (const name of ['a', 'b', 'c']) schedule.add(work(name));
+    const { scheduler, events, work, end } = createFixture(1);
+    for (const name of ['a', 'b', 'c']) scheduler.add(work(name));
     await end('a');
     await end('b');
-    assert.deepEqual(said, ['begin a', 'begin b', 'begin c']);
+    assert.deepEqual(events, ['begin a', 'begin b', 'begin c']);
   });
 
   it('never runs two batches of one partition concurrently, but runs other partitions', async () => {
-    const { schedule, said, work, end } = scheduled(2);
-    for (const name of ['a', 'a again', 'b', 'c']) schedule.add(work(name));
+    const { scheduler, events, work, end } = createFixture(2);
+    for (const name of ['a', 'a again', 'b', 'c']) scheduler.add(work(name));
     await end('b');
-    assert.deepEqual(said.splice(0), ['begin a', 'begin b', 'begin c']);
+    assert.deepEqual(events.splice(0), ['begin a', 'begin b', 'begin c']);
     await end('a');
-    assert.deepEqual(said, ['begin a again']);
+    assert.deepEqual(events, ['begin a again']);
   });
 
   it('does not use a slot for a paused batch', () => {
-    const { schedule, said, paused, work } = scheduled(1);
+    const { scheduler, events, paused, work } = createFixture(1);
     paused.add('a');
-    schedule.add(work('a'));
-    schedule.add(work('b'));
-    schedule.resumed();
-    assert.deepEqual(said, ['begin b']);
+    scheduler.add(work('a'));
+    scheduler.add(work('b'));
+    scheduler.resumed();
+    assert.deepEqual(events, ['begin b']);
   });
 
   it('starts only the batches that are no longer paused', () => {
-    const { schedule, said, paused, work } = scheduled(2);
+    const { scheduler, events, paused, work } = createFixture(2);
     paused.add('a').add('b');
-    schedule.add(work('a'));
-    schedule.add(work('b'));
+    scheduler.add(work('a'));
+    scheduler.add(work('b'));
     paused.delete('b');
-    schedule.resumed();
-    assert.deepEqual(said, ['begin b']);
+    scheduler.resumed();
+    assert.deepEqual(events, ['begin b']);
   });
 
   it('reports a free slot only when no batch is waiting', async () => {
-    const { schedule, work, end } = scheduled(1);
-    let room = false;
-    schedule.add(work('a'));
-    schedule.add(work('b'));
-    void schedule.room().then(() => (room = true));
+    const { scheduler, work, end } = createFixture(1);
+    let slotFree = false;
+    scheduler.add(work('a'));
+    scheduler.add(work('b'));
+    void scheduler.waitForSlot().then(() => (slotFree = true));
     await end('a');
-    assert.equal(room, false);
+    assert.equal(slotFree, false);
     await end('b');
-    assert.equal(room, true);
+    assert.equal(slotFree, true);
   });
 
   it('drops waiting batches but not running ones', async () => {
-    const { schedule, said, paused, work, end } = scheduled(1);
+    const { scheduler, events, paused, work, end } = createFixture(1);
     paused.add('c');
-    for (const name of ['a', 'b', 'c']) schedule.add(work(name));
-    schedule.addLater(work('d'), 60_000);
-    schedule.drop(() => true);
+    for (const name of ['a', 'b', 'c']) scheduler.add(work(name));
+    scheduler.addLater(work('d'), 60_000);
+    scheduler.drop(() => true);
     await end('a');
-    assert.deepEqual(said, ['begin a', 'dropped b', 'dropped c', 'dropped d']);
+    assert.deepEqual(events, ['begin a', 'dropped b', 'dropped c', 'dropped d']);
   });
 
   it('does not start stale batches, or any batch after stop', async () => {
-    const { schedule, said, work, end } = scheduled(1);
-    schedule.add(work('a'));
+    const { scheduler, events, work, end } = createFixture(1);
+    scheduler.add(work('a'));
     const stale = work('b');
-    schedule.add(stale);
+    scheduler.add(stale);
     stale.stale = true;
     await end('a');
-    schedule.stop();
-    schedule.add(work('c'));
-    assert.deepEqual(said, ['begin a', 'dropped b', 'dropped c']);
+    scheduler.stop();
+    scheduler.add(work('c'));
+    assert.deepEqual(events, ['begin a', 'dropped b', 'dropped c']);
   });
 });

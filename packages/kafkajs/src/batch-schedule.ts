@@ -10,53 +10,53 @@
 // - A waiting batch uses no slot, and a dropped batch is never processed.
 // - No batch starts after `stop`.
 
-import type { BatchWork } from './batch-work.ts';
+import type { BatchTask } from './batch-work.ts';
 
-export interface ScheduleHooks {
+export interface SchedulerHooks {
   /** Never rejects. */
-  readonly process: (work: BatchWork) => Promise<void>;
-  readonly isPaused: (work: BatchWork) => boolean;
+  readonly process: (work: BatchTask) => Promise<void>;
+  readonly isPaused: (work: BatchTask) => boolean;
   /** Called for a waiting batch that will not be processed. */
-  readonly dropped: (work: BatchWork) => void;
+  readonly onDropped: (work: BatchTask) => void;
 }
 
-export class BatchSchedule {
-  readonly #hooks: ScheduleHooks;
+export class BatchScheduler {
+  readonly #hooks: SchedulerHooks;
   #slots: number;
-  readonly #ready: BatchWork[] = [];
-  readonly #paused = new Set<BatchWork>();
-  readonly #later = new Map<BatchWork, NodeJS.Timeout>();
-  readonly #working = new Map<BatchWork, Promise<void>>();
+  readonly #ready: BatchTask[] = [];
+  readonly #paused = new Set<BatchTask>();
+  readonly #delayed = new Map<BatchTask, NodeJS.Timeout>();
+  readonly #running = new Map<BatchTask, Promise<void>>();
   #stopped = false;
   #onSlotFree: (() => void) | undefined;
 
-  constructor(slots: number, hooks: ScheduleHooks) {
+  constructor(slots: number, hooks: SchedulerHooks) {
     this.#slots = slots;
     this.#hooks = hooks;
   }
 
-  get working(): IterableIterator<BatchWork> {
-    return this.#working.keys();
+  get running(): IterableIterator<BatchTask> {
+    return this.#running.keys();
   }
 
-  add(work: BatchWork): void {
-    if (this.#stopped || work.stale || work.revoking) this.#hooks.dropped(work);
+  add(work: BatchTask): void {
+    if (this.#stopped || work.stale || work.revoking) this.#hooks.onDropped(work);
     else if (this.#hooks.isPaused(work)) this.#paused.add(work);
-    else if (this.#slots > 0 && !this.#isBusy(work)) this.#begin(work);
+    else if (this.#slots > 0 && !this.#isBusy(work)) this.#start(work);
     else this.#ready.push(work);
   }
 
   /** Adds the batch after `delayMs`. */
-  addLater(work: BatchWork, pause: number): void {
+  addLater(work: BatchTask, delayMs: number): void {
     if (this.#stopped) {
-      this.#hooks.dropped(work);
+      this.#hooks.onDropped(work);
       return;
     }
     const timer = setTimeout(() => {
-      this.#later.delete(work);
+      this.#delayed.delete(work);
       this.add(work);
-    }, pause);
-    this.#later.set(work, timer);
+    }, delayMs);
+    this.#delayed.set(work, timer);
   }
 
   /** Schedules the batches that are no longer paused. */
@@ -69,27 +69,27 @@ export class BatchSchedule {
   }
 
   /** Drops the waiting batches that match. Running batches are not affected. */
-  drop(matches: (work: BatchWork) => boolean): void {
-    const waiting = [...this.#ready, ...this.#paused, ...this.#later.keys()];
+  drop(matches: (work: BatchTask) => boolean): void {
+    const waiting = [...this.#ready, ...this.#paused, ...this.#delayed.keys()];
     for (const work of waiting.filter(matches)) {
       const at = this.#ready.indexOf(work);
       if (at >= 0) this.#ready.splice(at, 1);
       this.#paused.delete(work);
-      clearTimeout(this.#later.get(work));
-      this.#later.delete(work);
-      this.#hooks.dropped(work);
+      clearTimeout(this.#delayed.get(work));
+      this.#delayed.delete(work);
+      this.#hooks.onDropped(work);
     }
   }
 
   /** Resolves when a slot is free or the scheduler has stopped. */
-  async room(): Promise<void> {
+  async waitForSlot(): Promise<void> {
     while (!this.#stopped && this.#slots === 0) await new Promise<void>((resolve) => (this.#onSlotFree = resolve));
   }
 
   /** Resolves when the matching batches that are running now have finished. */
-  async over(matches: (work: BatchWork) => boolean = () => true): Promise<void> {
-    const theirs = [...this.#working].filter(([work]) => matches(work));
-    await Promise.all(theirs.map(([, working]) => working));
+  async waitForRunning(matches: (work: BatchTask) => boolean = () => true): Promise<void> {
+    const matching = [...this.#running].filter(([work]) => matches(work));
+    await Promise.all(matching.map(([, running]) => running));
   }
 
   stop(): void {
@@ -98,20 +98,20 @@ export class BatchSchedule {
     this.#onSlotFree?.();
   }
 
-  #begin(work: BatchWork): void {
+  #start(work: BatchTask): void {
     this.#slots--;
-    this.#working.set(work, this.#process(work));
+    this.#running.set(work, this.#process(work));
   }
 
-  #isBusy({ taken: { partition } }: BatchWork): boolean {
-    const isSame = (other: BatchWork['taken']['partition']): boolean =>
+  #isBusy({ fetched: { partition } }: BatchTask): boolean {
+    const isSame = (other: BatchTask['fetched']['partition']): boolean =>
       other.topic === partition.topic && other.partition === partition.partition;
-    return this.#working.keys().some(({ taken }) => isSame(taken.partition));
+    return this.#running.keys().some(({ fetched }) => isSame(fetched.partition));
   }
 
-  async #process(work: BatchWork): Promise<void> {
+  async #process(work: BatchTask): Promise<void> {
     await this.#hooks.process(work);
-    this.#working.delete(work);
+    this.#running.delete(work);
     this.#slots++;
     const next = this.#ready.findIndex((ready) => !this.#isBusy(ready));
     if (next >= 0) this.add(this.#ready.splice(next, 1)[0]!);

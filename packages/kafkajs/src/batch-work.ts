@@ -10,17 +10,17 @@
 
 import { processChannel } from '@moldau/client/diagnostics/channels.ts';
 
-import { batchOf, type BytesTaken } from './batch.ts';
+import { toBatch, type FetchedBytes } from './batch.ts';
 import type { EachBatchHandler, EachMessageHandler } from './consumer-api.ts';
 import { KafkaJSError } from './errors.ts';
-import { answered } from './group-description.ts';
-import { incomingMessage } from './message.ts';
+import { createProtocolError } from './group-description.ts';
+import { toKafkaMessage } from './message.ts';
 import { parseOffset, type OffsetsByTopicPartition, type Offsets } from './offsets.ts';
 
 const REBALANCE_IN_PROGRESS = 27;
 
 /** The parts of the consumer run that a batch needs. */
-export interface WorkHost {
+export interface BatchTaskHost {
   readonly running: boolean;
   readonly clientId: string;
   readonly groupId: string;
@@ -28,54 +28,54 @@ export interface WorkHost {
   isPaused(topic: string, partition: number): boolean;
   pause(topic: string, partition: number): () => void;
   /** Reports that all offsets before `next` are processed. */
-  resolved(work: BatchWork, next: number, messages: number): void;
+  onResolved(task: BatchTask, next: number, messages: number): void;
   commitIfNecessary(): Promise<void>;
   commit(offsets: Offsets): Promise<void>;
   uncommitted(): OffsetsByTopicPartition;
 }
 
-export class BatchWork {
-  readonly taken: BytesTaken;
-  readonly #host: WorkHost;
-  readonly #last: number;
+export class BatchTask {
+  readonly fetched: FetchedBytes;
+  readonly #host: BatchTaskHost;
+  readonly #lastOffset: number;
   /** The offset to resume from. */
   next: number;
   stale = false;
   /** True once the partition is being revoked. */
   revoking = false;
 
-  constructor(taken: BytesTaken, host: WorkHost) {
-    this.taken = taken;
+  constructor(fetched: FetchedBytes, host: BatchTaskHost) {
+    this.fetched = fetched;
     this.#host = host;
-    this.next = taken.records[0]!.offset;
-    this.#last = taken.records.at(-1)!.offset;
+    this.next = fetched.records[0]!.offset;
+    this.#lastOffset = fetched.records.at(-1)!.offset;
   }
 
   get finished(): boolean {
-    return this.next === this.taken.nextOffset;
+    return this.next === this.fetched.nextOffset;
   }
 
   /**
    * Returns the unprocessed remainder, or undefined if the application resolved an offset outside the batch.
    */
-  rest(): BatchWork | undefined {
-    const records = this.taken.records.filter(({ offset }) => offset >= this.next);
-    const inside = this.next >= this.taken.records[0]!.offset && records.length > 0;
+  rest(): BatchTask | undefined {
+    const records = this.fetched.records.filter(({ offset }) => offset >= this.next);
+    const inside = this.next >= this.fetched.records[0]!.offset && records.length > 0;
     if (!inside) return undefined;
-    const rest = new BatchWork({ ...this.taken, records }, this.#host);
+    const rest = new BatchTask({ ...this.fetched, records }, this.#host);
     rest.next = this.next;
     return rest;
   }
 
   /** @throws any error from the handler */
   async eachMessage(handler: EachMessageHandler): Promise<void> {
-    const { topic, partition } = this.taken.partition;
+    const { topic, partition } = this.fetched.partition;
     const heartbeat = (): Promise<void> => this.#heartbeat();
     const pause = (): (() => void) => this.#host.pause(topic, partition);
-    for (const record of this.taken.records) {
+    for (const record of this.fetched.records) {
       if (!this.#host.running || this.stale || this.revoking) return;
       const call = (): Promise<void> =>
-        handler({ topic, partition, message: incomingMessage(record), heartbeat, pause });
+        handler({ topic, partition, message: toKafkaMessage(record), heartbeat, pause });
       await (processChannel.hasSubscribers ? this.#traced(record, call) : call());
       this.#resolve(record.offset, 1);
       if (this.#host.isPaused(topic, partition)) return;
@@ -84,9 +84,9 @@ export class BatchWork {
 
   /** @throws any error from the handler */
   async eachBatch(handler: EachBatchHandler): Promise<void> {
-    const { topic, partition } = this.taken.partition;
+    const { topic, partition } = this.fetched.partition;
     await handler({
-      batch: batchOf(this.taken),
+      batch: toBatch(this.fetched),
       resolveOffset: (offset) => this.#resolve(parseOffset(offset)),
       heartbeat: () => this.#heartbeat(),
       pause: () => this.#host.pause(topic, partition),
@@ -98,14 +98,14 @@ export class BatchWork {
       isRunning: () => this.#host.running,
       isStale: () => this.stale || this.revoking,
     });
-    if (this.#host.eachBatchAutoResolve) this.#resolve(this.#last);
+    if (this.#host.eachBatchAutoResolve) this.#resolve(this.#lastOffset);
   }
 
   /**
    * Publishes a span for each message to the diagnostics channel that @moldau/otel subscribes to, as the
    * client's `run` does.
    */
-  #traced(record: BytesTaken['records'][number], call: () => Promise<void>): Promise<void> {
+  #traced(record: FetchedBytes['records'][number], call: () => Promise<void>): Promise<void> {
     const { clientId, groupId: group } = this.#host;
     const { topic, partition, offset, key, value, headers } = record;
     const context = { clientId, group, topic, partition, offset, key, tombstone: value === null, headers };
@@ -124,10 +124,10 @@ export class BatchWork {
   #resolve(offset: number, messages?: number): void {
     if (this.stale) return;
     // Also skip any transaction markers after the last record, which the application cannot resolve.
-    const next = offset === this.#last ? this.taken.nextOffset : offset + 1;
+    const next = offset === this.#lastOffset ? this.fetched.nextOffset : offset + 1;
     const count = messages ?? Math.max(0, next - this.next);
     this.next = next;
-    this.#host.resolved(this, next, count);
+    this.#host.onResolved(this, next, count);
   }
 
   /**
@@ -136,7 +136,7 @@ export class BatchWork {
    */
   async #heartbeat(): Promise<void> {
     if (this.revoking || this.stale) {
-      if (this.taken.partition.signal.aborted || this.revoking) throw answered(REBALANCE_IN_PROGRESS);
+      if (this.fetched.partition.signal.aborted || this.revoking) throw createProtocolError(REBALANCE_IN_PROGRESS);
     }
   }
 }

@@ -1,8 +1,8 @@
 // The batch that `eachBatch` receives.
 
-import type { TakenRecords } from '@moldau/client';
+import type { FetchedRecords } from '@moldau/client';
 
-import { incomingMessage, type KafkaMessage } from './message.ts';
+import { toKafkaMessage, type KafkaMessage } from './message.ts';
 
 export type Batch = {
   topic: string;
@@ -18,18 +18,18 @@ export type Batch = {
   offsetLagLow(): string;
 };
 
-export type BytesTaken = TakenRecords<Parameters<typeof incomingMessage>[0]>;
+export type FetchedBytes = FetchedRecords<Parameters<typeof toKafkaMessage>[0]>;
 
 /** The batch is never empty, because batches without records are not delivered. */
-export function batchOf(taken: BytesTaken): Batch {
-  const { topic, partition } = taken.partition;
-  const { highWatermark, nextOffset } = taken;
-  const first = taken.records[0]!.offset;
+export function toBatch(fetched: FetchedBytes): Batch {
+  const { topic, partition } = fetched.partition;
+  const { highWatermark, nextOffset } = fetched;
+  const first = fetched.records[0]!.offset;
   return {
     topic,
     partition,
     highWatermark: String(highWatermark),
-    messages: taken.records.map(incomingMessage),
+    messages: fetched.records.map(toKafkaMessage),
     isEmpty: () => false,
     firstOffset: () => String(first),
     // As in KafkaJS, trailing transaction markers and compacted offsets count as part of the batch.

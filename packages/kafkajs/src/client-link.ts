@@ -12,37 +12,37 @@ import { connect, type Kafka as Client, type KafkaError } from '@moldau/client';
 
 import { asFinalError } from './error-mapping.ts';
 import { KafkaJSError, KafkaJSNonRetriableError } from './errors.ts';
-import { connectOptions, requestTimeout, type KafkaConfig } from './kafka-config.ts';
+import { toConnectOptions, requestTimeout, type KafkaConfig } from './kafka-config.ts';
 import type { Logger } from './logger.ts';
-import { retryPause, retrySettings, type RetryOptions, type RetrySettings } from './retry.ts';
+import { retryBackoffMs, resolveRetryPolicy, type RetryOptions, type RetryPolicy } from './retry.ts';
 
-export interface LinkOptions {
+export interface ClientConnectionOptions {
   readonly config: KafkaConfig;
   readonly retry?: RetryOptions | undefined;
   readonly metadataMaxAge?: number | undefined;
   readonly logger: Logger;
   /** The owner's name for error messages, such as 'producer'. */
-  readonly what: string;
+  readonly ownerName: string;
 }
 
-export class ClientLink {
-  readonly #options: LinkOptions;
-  readonly retry: RetrySettings;
+export class ClientConnection {
+  readonly #options: ClientConnectionOptions;
+  readonly retry: RetryPolicy;
   /** In ms. */
   readonly requestTimeout: number;
   #client: Client | undefined;
   #connecting: Promise<Client> | undefined;
 
-  constructor(options: LinkOptions) {
+  constructor(options: ClientConnectionOptions) {
     this.#options = options;
-    this.retry = retrySettings(options.config.retry, options.retry);
+    this.retry = resolveRetryPolicy(options.config.retry, options.retry);
     this.requestTimeout = requestTimeout(options.config);
   }
 
   /** @throws KafkaJSError if it is not connected */
   get client(): Client {
     if (this.#client !== undefined) return this.#client;
-    throw new KafkaJSError(`The ${this.#options.what} is disconnected`);
+    throw new KafkaJSError(`The ${this.#options.ownerName} is disconnected`);
   }
 
   get connected(): boolean {
@@ -70,7 +70,7 @@ export class ClientLink {
   async #connect(): Promise<Client> {
     const client = connect(await resolveConnectOptions(this.#options));
     try {
-      await this.#reach(client);
+      await this.#waitUntilReachable(client);
       return client;
     } catch (error) {
       await client.close();
@@ -78,24 +78,24 @@ export class ClientLink {
     }
   }
 
-  async #reach(client: Client): Promise<void> {
+  async #waitUntilReachable(client: Client): Promise<void> {
     const { logger, config } = this.#options;
     const timeout = (config.connectionTimeout ?? 1_000) + (config.sasl === undefined ? 1_000 : 11_000);
     for (let failures = 0; ; failures++) {
       const { healthy, error } = await client.health({ timeout });
       if (healthy) return;
-      const pause = retryPause(this.retry, failures + 1, Math.random);
-      const given = failures >= this.retry.retries || !mayPass(error!);
-      logger.error(`Failed to connect: ${error!.message}`, { retryCount: failures, retryTime: pause });
-      if (given) throw asFinalError(connectionReason(error!), failures, pause);
-      await new Promise((resolve) => setTimeout(resolve, pause));
+      const backoffMs = retryBackoffMs(this.retry, failures + 1, Math.random);
+      const exhausted = failures >= this.retry.retries || !isTransient(error!);
+      logger.error(`Failed to connect: ${error!.message}`, { retryCount: failures, retryTime: backoffMs });
+      if (exhausted) throw asFinalError(unwrapConnectionError(error!), failures, backoffMs);
+      await new Promise((resolve) => setTimeout(resolve, backoffMs));
     }
   }
 }
 
-async function resolveConnectOptions(given: LinkOptions): ReturnType<typeof connectOptions> {
+async function resolveConnectOptions(linkOptions: ClientConnectionOptions): ReturnType<typeof toConnectOptions> {
   try {
-    return await connectOptions(given.config, given);
+    return await toConnectOptions(linkOptions.config, linkOptions);
   } catch (error) {
     if (error instanceof KafkaJSError) throw error;
     throw new KafkaJSNonRetriableError(
@@ -105,10 +105,10 @@ async function resolveConnectOptions(given: LinkOptions): ReturnType<typeof conn
   }
 }
 
-const mayPass = (error: KafkaError): boolean => error.retriable || error.code === 'TIMED_OUT';
+const isTransient = (error: KafkaError): boolean => error.retriable || error.code === 'TIMED_OUT';
 
 /** After a timeout, prefer the last connection error, which is more informative. */
-function connectionReason(error: KafkaError): unknown {
+function unwrapConnectionError(error: KafkaError): unknown {
   const cause = error.cause as KafkaError | undefined;
   return error.code === 'TIMED_OUT' && cause?.code === 'CONNECTION_FAILED' ? cause : error;
 }

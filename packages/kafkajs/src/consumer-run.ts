@@ -13,74 +13,74 @@
 
 import type { OwnedPartition, RecordSource } from '@moldau/client';
 import { waitAtMost } from '@moldau/client/cluster/close-options.ts';
-import { processing } from '@moldau/client/consumer/processing-flow.ts';
+import { runInHandlerScope } from '@moldau/client/consumer/processing-flow.ts';
 
-import { AutomaticCommits } from './automatic-commits.ts';
-import { batchOf, type BytesTaken } from './batch.ts';
-import { BatchSchedule } from './batch-schedule.ts';
-import { BatchWork, type WorkHost } from './batch-work.ts';
+import { AutoCommitter } from './automatic-commits.ts';
+import { toBatch, type FetchedBytes } from './batch.ts';
+import { BatchScheduler } from './batch-schedule.ts';
+import { BatchTask, type BatchTaskHost } from './batch-work.ts';
 import type { ConsumerRunConfig } from './consumer-api.ts';
 import { CONSUMER_EVENTS } from './consumer-events.ts';
-import type { BytesConsumer, RunSurroundings } from './consumer-surroundings.ts';
+import type { BytesConsumer, ConsumerRunDeps } from './consumer-surroundings.ts';
 import { asFinalError } from './error-mapping.ts';
 import { KafkaJSNonRetriableError, KafkaJSNumberOfRetriesExceeded } from './errors.ts';
-import { asTexts, OffsetLedger, type ResolvedOffset } from './offset-ledger.ts';
+import { toStringOffsets, OffsetTracker, type ResolvedOffset } from './offset-ledger.ts';
 import {
-  byTopic,
+  groupByTopic,
   parseOffset,
   type Offsets,
   type OffsetsByTopicPartition,
   type TopicPartition,
 } from './offsets.ts';
-import { retryPause } from './retry.ts';
-import { StartOffsets } from './start-offsets.ts';
+import { retryBackoffMs } from './retry.ts';
+import { StartOffsetCommitter } from './start-offsets.ts';
 
-const MAX_BATCH = 5_000;
+const MAX_BATCH_RECORDS = 5_000;
 
 /**
  * Timeout of the final commit. Offsets that it fails to commit are reprocessed by the partition's next owner.
  */
-const LAST_COMMIT = 5_000;
+const FINAL_COMMIT_TIMEOUT_MS = 5_000;
 
 /** Programming errors, which a retry cannot fix. */
 const UNRECOVERABLE = ['RangeError', 'ReferenceError', 'SyntaxError', 'TypeError'];
 
-export class ConsumerRun implements WorkHost {
+export class ConsumerRun implements BatchTaskHost {
   readonly #consumer: BytesConsumer;
-  readonly #source: RecordSource<BytesTaken['records'][number]>;
-  readonly #around: RunSurroundings;
+  readonly #source: RecordSource<FetchedBytes['records'][number]>;
+  readonly #deps: ConsumerRunDeps;
   readonly #config: ConsumerRunConfig;
-  readonly #ledger = new OffsetLedger(Date.now());
-  readonly #commits: AutomaticCommits;
-  readonly #starts: StartOffsets;
+  readonly #tracker = new OffsetTracker(Date.now());
+  readonly #committer: AutoCommitter;
+  readonly #startOffsets: StartOffsetCommitter;
   readonly #stopping = new AbortController();
   /** Aborted after the final commit. Start offsets are still being resolved while the run stops. */
   readonly #stopped = new AbortController();
-  readonly #keeping = new Set<Promise<void>>();
-  readonly #schedule: BatchSchedule;
+  readonly #startCommits = new Set<Promise<void>>();
+  readonly #scheduler: BatchScheduler;
   /** Consecutive failures per partition. */
   readonly #failures = new Map<string, number>();
   #loop: Promise<void> = Promise.resolve();
 
-  constructor(consumer: BytesConsumer, config: ConsumerRunConfig, around: RunSurroundings) {
+  constructor(consumer: BytesConsumer, config: ConsumerRunConfig, deps: ConsumerRunDeps) {
     this.#consumer = consumer;
     this.#source = consumer.source;
-    this.#around = around;
+    this.#deps = deps;
     this.#config = config;
-    this.#schedule = new BatchSchedule(Math.max(1, config.partitionsConsumedConcurrently ?? 1), {
-      process: (work) => this.#processBatch(work),
-      isPaused: ({ taken: { partition } }) => this.isPaused(partition.topic, partition.partition),
-      dropped: ({ taken }) => this.#source.release(taken.partition),
+    this.#scheduler = new BatchScheduler(Math.max(1, config.partitionsConsumedConcurrently ?? 1), {
+      process: (task) => this.#processBatch(task),
+      isPaused: ({ fetched: { partition } }) => this.isPaused(partition.topic, partition.partition),
+      onDropped: ({ fetched }) => this.#source.release(fetched.partition),
     });
-    this.#commits = new AutomaticCommits({
+    this.#committer = new AutoCommitter({
       consumer,
-      ledger: this.#ledger,
-      logger: around.logger,
-      committed: (offsets) => this.#tellCommitted(offsets),
+      tracker: this.#tracker,
+      logger: deps.logger,
+      onCommitted: (offsets) => this.#emitCommitted(offsets),
     });
-    this.#starts = new StartOffsets(consumer, this.#ledger, () => this.#commits.commit());
-    this.#source.onRevoke((partitions, deadline) => this.#revoked(partitions, deadline));
-    consumer.onRebalance({ lost: (partitions) => this.#lost(partitions) });
+    this.#startOffsets = new StartOffsetCommitter(consumer, this.#tracker, () => this.#committer.commit());
+    this.#source.onRevoke((partitions, deadline) => this.#onRevoked(partitions, deadline));
+    consumer.onRebalance({ lost: (partitions) => this.#onLost(partitions) });
   }
 
   get running(): boolean {
@@ -88,53 +88,53 @@ export class ConsumerRun implements WorkHost {
   }
 
   get clientId(): string {
-    return this.#around.clientId;
+    return this.#deps.clientId;
   }
 
   get groupId(): string {
-    return this.#around.groupId;
+    return this.#deps.groupId;
   }
 
   get eachBatchAutoResolve(): boolean {
     return this.#config.eachBatchAutoResolve ?? true;
   }
 
-  get #automatic(): boolean {
+  get #autoCommit(): boolean {
     return this.#config.autoCommit ?? true;
   }
 
   start(): void {
-    this.#loop = this.#takeAndWork();
+    this.#loop = this.#pollLoop();
   }
 
   /**
    * Commits the start offsets of newly assigned partitions that have no committed offset. `positioned`
    * resolves once the partitions are at their start positions.
    */
-  keepStarts(partitions: readonly TopicPartition[], placed: Promise<void>): void {
-    if (!this.#automatic) return;
+  commitStartOffsets(partitions: readonly TopicPartition[], positioned: Promise<void>): void {
+    if (!this.#autoCommit) return;
     const { signal } = this.#stopped;
-    const keeping = placed
-      .then(() => this.#starts.keep(partitions, signal))
+    const startCommits = positioned
+      .then(() => this.#startOffsets.commitStartOffsets(partitions, signal))
       .catch((error: Error) => {
         if (!signal.aborted)
-          this.#around.logger.warn(`Failed to commit the group's start offsets: ${error.message}`);
+          this.#deps.logger.warn(`Failed to commit the group's start offsets: ${error.message}`);
       })
-      .finally(() => this.#keeping.delete(keeping));
-    this.#keeping.add(keeping);
+      .finally(() => this.#startCommits.delete(startCommits));
+    this.#startCommits.add(startCommits);
   }
 
   /** Waits for running batches, then commits. */
   async stop(): Promise<void> {
     this.#stopping.abort();
-    this.#schedule.stop();
+    this.#scheduler.stop();
     await this.#loop;
-    await this.#schedule.over();
-    if (this.#automatic)
+    await this.#scheduler.waitForRunning();
+    if (this.#autoCommit)
       await waitAtMost(
-        this.#around.clock,
-        LAST_COMMIT,
-        Promise.all([this.#commits.commit(), ...this.#keeping]),
+        this.#deps.clock,
+        FINAL_COMMIT_TIMEOUT_MS,
+        Promise.all([this.#committer.commit(), ...this.#startCommits]),
       );
     this.#stopped.abort();
   }
@@ -143,182 +143,182 @@ export class ConsumerRun implements WorkHost {
    * Called after a seek. Marks the partition's running batch as stale. `offset` is undefined for a seek to
    * earliest or latest.
    */
-  moved(at: TopicPartition, offset: number | undefined): void {
+  onSeek(at: TopicPartition, offset: number | undefined): void {
     this.#makeStale([at]);
-    this.#starts.forget([at]);
+    this.#startOffsets.remove([at]);
     this.#failures.delete(`${at.topic}:${at.partition}`);
-    if (offset === undefined || !this.#automatic) this.#ledger.forget([at]);
+    if (offset === undefined || !this.#autoCommit) this.#tracker.remove([at]);
     else {
-      this.#ledger.resolve(at, offset, 0);
-      void this.#commits.commit();
+      this.#tracker.resolve(at, offset, 0);
+      void this.#committer.commit();
     }
   }
 
   isPaused(topic: string, partition: number): boolean {
-    return this.#around.paused.has(topic, partition);
+    return this.#deps.paused.has(topic, partition);
   }
 
   /** Called after partitions have been resumed. */
-  resumed(): void {
-    this.#schedule.resumed();
+  onResumed(): void {
+    this.#scheduler.resumed();
   }
 
   pause(topic: string, partition: number): () => void {
     const selection = [{ topic, partitions: [partition] }];
-    this.#around.pause(selection);
-    return () => this.#around.resume(selection);
+    this.#deps.pause(selection);
+    return () => this.#deps.resume(selection);
   }
 
-  resolved(work: BatchWork, next: number, messages: number): void {
-    const { partition } = work.taken;
+  onResolved(task: BatchTask, next: number, messages: number): void {
+    const { partition } = task.fetched;
     this.#failures.delete(`${partition.topic}:${partition.partition}`);
-    this.#ledger.resolve(partition, next, messages);
-    if (this.#automatic && this.#due()) void this.#commits.commit();
+    this.#tracker.resolve(partition, next, messages);
+    if (this.#autoCommit && this.#isCommitDue()) void this.#committer.commit();
   }
 
   async commitIfNecessary(): Promise<void> {
-    if (this.#due()) await this.#commits.commit();
+    if (this.#isCommitDue()) await this.#committer.commit();
   }
 
   /** Commits the given offsets, or all resolved offsets if the list is empty. @throws KafkaError */
   async commit({ topics }: Offsets): Promise<void> {
-    const given = topics.flatMap(({ topic, partitions }) =>
-      partitions.map(({ partition, offset, ...more }) => {
-        const { metadata } = more as { metadata?: string | null };
+    const offsetsToCommit = topics.flatMap(({ topic, partitions }) =>
+      partitions.map(({ partition, offset, ...rest }) => {
+        const { metadata } = rest as { metadata?: string | null };
         const at = { topic, partition, offset: parseOffset(offset) };
         return typeof metadata === 'string' ? { ...at, metadata } : at;
       }),
     );
-    const offsets = given.length === 0 ? this.#ledger.uncommitted() : given;
+    const offsets = offsetsToCommit.length === 0 ? this.#tracker.uncommitted() : offsetsToCommit;
     if (offsets.length === 0) return;
     await this.#consumer.commit(offsets);
-    this.#ledger.committed(offsets, Date.now());
-    this.#tellCommitted(offsets);
+    this.#tracker.committed(offsets, Date.now());
+    this.#emitCommitted(offsets);
   }
 
   uncommitted(): OffsetsByTopicPartition {
-    const offsets = asTexts(this.#ledger.uncommitted());
-    return { topics: byTopic(offsets, ({ partition, offset }) => ({ partition, offset })) };
+    const offsets = toStringOffsets(this.#tracker.uncommitted());
+    return { topics: groupByTopic(offsets, ({ partition, offset }) => ({ partition, offset })) };
   }
 
-  #due(): boolean {
+  #isCommitDue(): boolean {
     const { autoCommitInterval = null, autoCommitThreshold = null } = this.#config;
-    return this.#ledger.due(autoCommitInterval, autoCommitThreshold, Date.now());
+    return this.#tracker.isCommitDue(autoCommitInterval, autoCommitThreshold, Date.now());
   }
 
-  async #takeAndWork(): Promise<void> {
+  async #pollLoop(): Promise<void> {
     const { signal } = this.#stopping;
     try {
       while (!signal.aborted) {
-        await this.#schedule.room();
-        const taken = await this.#source.take(MAX_BATCH, signal);
-        if (taken === undefined) return;
+        await this.#scheduler.waitForSlot();
+        const fetched = await this.#source.poll(MAX_BATCH_RECORDS, signal);
+        if (fetched === undefined) return;
         // A seek happened after this batch was fetched. Drop it; fetching resumes at the new position.
-        if (taken.partition.signal.aborted) continue;
-        this.#starts.taken(taken.partition, taken.records[0]?.offset ?? taken.nextOffset);
-        this.#source.hold(taken.partition);
-        if (taken.records.length === 0) {
-          this.#source.done(taken.partition, taken.nextOffset);
-          this.#source.release(taken.partition);
-        } else this.#schedule.add(new BatchWork(taken, this));
+        if (fetched.partition.signal.aborted) continue;
+        this.#startOffsets.onFetched(fetched.partition, fetched.records[0]?.offset ?? fetched.nextOffset);
+        this.#source.hold(fetched.partition);
+        if (fetched.records.length === 0) {
+          this.#source.done(fetched.partition, fetched.nextOffset);
+          this.#source.release(fetched.partition);
+        } else this.#scheduler.add(new BatchTask(fetched, this));
       }
     } catch (error) {
       if (signal.aborted) return;
-      const { retries, initialRetryTime } = this.#around.retry;
+      const { retries, initialRetryTime } = this.#deps.retry;
       this.#crash(asFinalError(error, retries, initialRetryTime));
     }
   }
 
-  async #processBatch(work: BatchWork): Promise<void> {
-    const began = Date.now();
+  async #processBatch(task: BatchTask): Promise<void> {
+    const startedAt = Date.now();
     const { eachMessage, eachBatch } = this.#config;
     try {
       const event =
-        this.#around.instrumentation.has(CONSUMER_EVENTS.START_BATCH_PROCESS) ||
-        this.#around.instrumentation.has(CONSUMER_EVENTS.END_BATCH_PROCESS)
-          ? batchEvent(work.taken)
+        this.#deps.instrumentation.has(CONSUMER_EVENTS.START_BATCH_PROCESS) ||
+        this.#deps.instrumentation.has(CONSUMER_EVENTS.END_BATCH_PROCESS)
+          ? toBatchEvent(task.fetched)
           : undefined;
-      if (event !== undefined) this.#around.instrumentation.emit(CONSUMER_EVENTS.START_BATCH_PROCESS, event);
-      await processing([this.#around.owner], async () => {
-        if (eachMessage !== undefined && eachMessage !== null) await work.eachMessage(eachMessage);
-        else if (eachBatch !== undefined && eachBatch !== null) await work.eachBatch(eachBatch);
+      if (event !== undefined) this.#deps.instrumentation.emit(CONSUMER_EVENTS.START_BATCH_PROCESS, event);
+      await runInHandlerScope([this.#deps.owner], async () => {
+        if (eachMessage !== undefined && eachMessage !== null) await task.eachMessage(eachMessage);
+        else if (eachBatch !== undefined && eachBatch !== null) await task.eachBatch(eachBatch);
       });
       if (event !== undefined)
-        this.#around.instrumentation.emit(CONSUMER_EVENTS.END_BATCH_PROCESS, {
+        this.#deps.instrumentation.emit(CONSUMER_EVENTS.END_BATCH_PROCESS, {
           ...event,
-          duration: Date.now() - began,
+          duration: Date.now() - startedAt,
         });
-      this.#goOn(work, 0);
-      if (this.#automatic) void this.#commits.commit();
+      this.#continueBatch(task, 0);
+      if (this.#autoCommit) void this.#committer.commit();
     } catch (error) {
-      if (this.#automatic) void this.#commits.commit();
-      this.#failed(work, error);
+      if (this.#autoCommit) void this.#committer.commit();
+      this.#onHandlerError(task, error);
     }
   }
 
   /** Reschedules the rest of the batch after `delayMs`, or releases the partition for the next batch. */
-  #goOn(work: BatchWork, pause: number): void {
-    const { partition, nextOffset } = work.taken;
-    const rest = work.finished || work.stale || work.revoking ? undefined : work.rest();
+  #continueBatch(task: BatchTask, delayMs: number): void {
+    const { partition, nextOffset } = task.fetched;
+    const rest = task.finished || task.stale || task.revoking ? undefined : task.rest();
     if (rest !== undefined) {
       // Always use a timer. A handler that resolves nothing would otherwise starve the event loop.
-      this.#schedule.addLater(rest, pause);
+      this.#scheduler.addLater(rest, delayMs);
       return;
     }
-    if (work.finished) this.#source.done(partition, nextOffset);
-    else if (!work.stale) this.#source.rewind(partition, work.next);
+    if (task.finished) this.#source.done(partition, nextOffset);
+    else if (!task.stale) this.#source.rewind(partition, task.next);
     this.#source.release(partition);
   }
 
-  #failed(work: BatchWork, error: unknown): void {
-    const { partition } = work.taken;
-    if (work.isRebalance(error)) {
-      this.#goOn(work, 0);
+  #onHandlerError(task: BatchTask, error: unknown): void {
+    const { partition } = task.fetched;
+    if (task.isRebalance(error)) {
+      this.#continueBatch(task, 0);
       return;
     }
     const { topic, partition: number } = partition;
-    const { logger, retry } = this.#around;
+    const { logger, retry } = this.#deps;
     const { message, stack, name } = error as Error;
-    const what = this.#config.eachMessage === undefined ? 'eachBatch' : 'eachMessage';
-    const where = { topic, partition: number, offset: String(work.next) };
-    logger.error(`Error when calling ${what}`, { ...where, error: message, stack });
+    const handlerName = this.#config.eachMessage === undefined ? 'eachBatch' : 'eachMessage';
+    const position = { topic, partition: number, offset: String(task.next) };
+    logger.error(`Error when calling ${handlerName}`, { ...position, error: message, stack });
     const key = `${topic}:${number}`;
     const failures = (this.#failures.get(key) ?? 0) + 1;
     this.#failures.set(key, failures);
-    const retryTime = retryPause(retry, failures, Math.random);
+    const retryTime = retryBackoffMs(retry, failures, Math.random);
     if ((error as { retriable?: boolean }).retriable === false || UNRECOVERABLE.includes(name))
       this.#crash(new KafkaJSNonRetriableError(error as Error, { cause: (error as Error).cause ?? error }));
     else if (failures > retry.retries)
       this.#crash(
         new KafkaJSNumberOfRetriesExceeded(error as Error, { retryCount: retry.retries, retryTime }),
       );
-    else this.#goOn(work, retryTime);
+    else this.#continueBatch(task, retryTime);
   }
 
-  async #revoked(partitions: readonly OwnedPartition[], deadline: AbortSignal): Promise<void> {
-    const { groupId, instrumentation } = this.#around;
+  async #onRevoked(partitions: readonly OwnedPartition[], deadline: AbortSignal): Promise<void> {
+    const { groupId, instrumentation } = this.#deps;
     const memberId = this.#consumer.groupMetadata?.memberId ?? '';
     if (this.running) instrumentation.emit(CONSUMER_EVENTS.REBALANCING, { groupId, memberId });
-    const theirs = ({ taken: { partition: own } }: BatchWork): boolean =>
-      partitions.some(({ topic, partition }) => topic === own.topic && partition === own.partition);
-    this.#schedule.drop(theirs);
-    for (const work of this.#schedule.working) if (theirs(work)) work.revoking = true;
-    const late = new Promise<void>((resolve) =>
+    const isAffected = ({ fetched: { partition: batchPartition } }: BatchTask): boolean =>
+      partitions.some(({ topic, partition }) => topic === batchPartition.topic && partition === batchPartition.partition);
+    this.#scheduler.drop(isAffected);
+    for (const task of this.#scheduler.running) if (isAffected(task)) task.revoking = true;
+    const deadlineReached = new Promise<void>((resolve) =>
       deadline.addEventListener('abort', () => resolve(), { once: true }),
     );
-    await Promise.race([this.#schedule.over(theirs), late]);
+    await Promise.race([this.#scheduler.waitForRunning(isAffected), deadlineReached]);
     // Batches that missed the deadline have lost their partitions, so their progress is ignored.
-    for (const work of this.#schedule.working) if (theirs(work)) work.stale = true;
-    if (this.#automatic && !deadline.aborted) await Promise.race([this.#commits.commit(), late]);
-    this.#ledger.forget(partitions);
-    this.#starts.forget(partitions);
+    for (const task of this.#scheduler.running) if (isAffected(task)) task.stale = true;
+    if (this.#autoCommit && !deadline.aborted) await Promise.race([this.#committer.commit(), deadlineReached]);
+    this.#tracker.remove(partitions);
+    this.#startOffsets.remove(partitions);
   }
 
-  #lost(partitions: readonly TopicPartition[]): void {
-    const { groupId, instrumentation } = this.#around;
+  #onLost(partitions: readonly TopicPartition[]): void {
+    const { groupId, instrumentation } = this.#deps;
     this.#makeStale(partitions);
-    this.#ledger.forget(partitions);
-    this.#starts.forget(partitions);
+    this.#tracker.remove(partitions);
+    this.#startOffsets.remove(partitions);
     const memberId = this.#consumer.groupMetadata?.memberId ?? '';
     instrumentation.emit(CONSUMER_EVENTS.REBALANCING, { groupId, memberId });
   }
@@ -326,40 +326,40 @@ export class ConsumerRun implements WorkHost {
   /** Marks running batches of these partitions as stale and drops waiting ones. */
   #makeStale(partitions: readonly TopicPartition[]): void {
     const keys = new Set(partitions.map(({ topic, partition }) => `${topic}:${partition}`));
-    const theirs = ({ taken: { partition } }: BatchWork): boolean =>
+    const isAffected = ({ fetched: { partition } }: BatchTask): boolean =>
       keys.has(`${partition.topic}:${partition.partition}`);
-    for (const work of this.#schedule.working) if (theirs(work)) work.stale = true;
-    this.#schedule.drop(theirs);
+    for (const task of this.#scheduler.running) if (isAffected(task)) task.stale = true;
+    this.#scheduler.drop(isAffected);
   }
 
-  #tellCommitted(offsets: readonly ResolvedOffset[]): void {
-    const { groupId, instrumentation } = this.#around;
+  #emitCommitted(offsets: readonly ResolvedOffset[]): void {
+    const { groupId, instrumentation } = this.#deps;
     if (!instrumentation.has(CONSUMER_EVENTS.COMMIT_OFFSETS)) return;
     const member = this.#consumer.groupMetadata;
     instrumentation.emit(CONSUMER_EVENTS.COMMIT_OFFSETS, {
       groupId,
       memberId: member?.memberId ?? '',
       groupGenerationId: member?.generationId ?? -1,
-      topics: byTopic(asTexts(offsets), ({ partition, offset }) => ({ partition, offset })),
+      topics: groupByTopic(toStringOffsets(offsets), ({ partition, offset }) => ({ partition, offset })),
     });
   }
 
   #crash(error: unknown): void {
     if (!this.running) return;
     this.#stopping.abort();
-    this.#around.crashed(error as Error);
+    this.#deps.onCrash(error as Error);
   }
 }
 
-function batchEvent(taken: BytesTaken): Record<string, unknown> {
-  const batch = batchOf({ ...taken, records: [taken.records[0]!] });
+function toBatchEvent(fetched: FetchedBytes): Record<string, unknown> {
+  const batch = toBatch({ ...fetched, records: [fetched.records[0]!] });
   return {
     topic: batch.topic,
     partition: batch.partition,
     highWatermark: batch.highWatermark,
     offsetLag: batch.offsetLag(),
     offsetLagLow: batch.offsetLagLow(),
-    batchSize: taken.records.length,
+    batchSize: fetched.records.length,
     firstOffset: batch.firstOffset(),
     lastOffset: batch.lastOffset(),
   };

@@ -30,7 +30,7 @@ export function checkConsumerConfig(config: ConsumerConfig): void {
  * The run commits offsets, so the client's auto-commit is off. The classic group protocol lets KafkaJS
  * members join the same group.
  */
-export function consumerOptions(config: ConsumerConfig): Omit<CommonConsumerOptions, 'assignors'> {
+export function toConsumerOptions(config: ConsumerConfig): Omit<CommonConsumerOptions, 'assignors'> {
   return {
     group: config.groupId,
     protocol: 'classic',

@@ -11,8 +11,8 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import { assignmentByTopic, assignorsFor } from './assigners.ts';
-import { ClientLink } from './client-link.ts';
+import { assignmentByTopic, toAssignors } from './assigners.ts';
+import { ClientConnection } from './client-link.ts';
 import type {
   Consumer,
   ConsumerConfig,
@@ -22,18 +22,18 @@ import type {
 } from './consumer-api.ts';
 import { CONSUMER_EVENTS } from './consumer-events.ts';
 import { ConsumerRun } from './consumer-run.ts';
-import { checkConsumerConfig, consumerOptions } from './consumer-settings.ts';
+import { checkConsumerConfig, toConsumerOptions } from './consumer-settings.ts';
 import type { BytesConsumer } from './consumer-surroundings.ts';
-import { endFromHandler } from './end-from-handler.ts';
-import { asFinalError, mapped, mayHelp } from './error-mapping.ts';
+import { stopWithoutDeadlock } from './end-from-handler.ts';
+import { asFinalError, withErrorMapping, isRestartable } from './error-mapping.ts';
 import { KafkaJSNonRetriableError } from './errors.ts';
 import { describeGroup, type GroupDescription } from './group-description.ts';
 import { Instrumentation } from './instrumentation.ts';
 import type { KafkaConfig } from './kafka-config.ts';
 import type { Logger } from './logger.ts';
-import { NetworkEvents, type SeenRequest } from './network-events.ts';
+import { NetworkEvents, type CompletedRequest } from './network-events.ts';
 import {
-  byTopic,
+  groupByTopic,
   checkPartition,
   EARLIEST_OFFSET,
   LATEST_OFFSET,
@@ -46,19 +46,19 @@ import {
 import { checkSelections, PausedPartitions, type TopicSelection } from './paused-partitions.ts';
 import { Subscriptions } from './subscriptions.ts';
 
-const JOIN_LOOK = 20;
+const JOIN_POLL_INTERVAL_MS = 20;
 
 /**
  * Timeout for leaving the group. Together with the final commit, it fits within a container's usual shutdown
  * grace period.
  */
-const LEAVING = 3_000;
+const LEAVE_TIMEOUT_MS = 3_000;
 
 const NOT_RUNNING = 'Consumer group was not initialized, consumer#run must be called first';
 
 export function createConsumer(config: KafkaConfig, options: ConsumerConfig, logger: Logger): Consumer {
   checkConsumerConfig(options);
-  const consumer = new FacadeConsumer(config, options, logger);
+  const consumer = new KafkaJSConsumer(config, options, logger);
   return {
     connect: () => consumer.connect(),
     disconnect: () => consumer.disconnect(),
@@ -79,26 +79,26 @@ export function createConsumer(config: KafkaConfig, options: ConsumerConfig, log
 }
 
 /** A run and its client consumer. */
-interface Running {
+interface ActiveRun {
   readonly consumer: BytesConsumer;
   readonly run: ConsumerRun;
   /** Seeks requested before the group was joined. */
-  readonly sought: Map<string, TopicPartition & { readonly offset: number }>;
+  readonly pendingSeeks: Map<string, TopicPartition & { readonly offset: number }>;
   joined: boolean;
   /** When this join started, as a Unix timestamp in ms. */
-  joining: number;
+  joinStartedAt: number;
 }
 
-class FacadeConsumer {
+class KafkaJSConsumer {
   readonly #options: ConsumerConfig;
   readonly #logger: Logger;
-  readonly #link: ClientLink;
+  readonly #connection: ClientConnection;
   readonly instrumentation: Instrumentation;
   readonly #network: NetworkEvents;
   readonly #subscriptions = new Subscriptions();
   readonly #paused = new PausedPartitions();
-  readonly #assignors: ReturnType<typeof assignorsFor>;
-  #running: Running | undefined;
+  readonly #assignors: ReturnType<typeof toAssignors>;
+  #running: ActiveRun | undefined;
   #config: ConsumerRunConfig | undefined;
   #stopping: Promise<void> | undefined;
   #restart: NodeJS.Timeout | undefined;
@@ -106,36 +106,36 @@ class FacadeConsumer {
   constructor(config: KafkaConfig, options: ConsumerConfig, logger: Logger) {
     this.#options = options;
     this.#logger = logger;
-    this.#link = new ClientLink({ config, ...options, logger, what: 'consumer' });
-    this.#assignors = assignorsFor(options.partitionAssigners, {
+    this.#connection = new ClientConnection({ config, ...options, logger, ownerName: 'consumer' });
+    this.#assignors = toAssignors(options.partitionAssigners, {
       groupId: options.groupId,
       logger,
-      client: () => this.#link.client,
+      client: () => this.#connection.client,
       topics: () => this.#subscriptions.topics.filter((topic) => typeof topic === 'string'),
     });
     this.instrumentation = new Instrumentation(CONSUMER_EVENTS, 'consumer', logger);
     this.#network = new NetworkEvents(this.instrumentation, CONSUMER_EVENTS, config.clientId ?? 'kafkajs', {
       names: [CONSUMER_EVENTS.HEARTBEAT, CONSUMER_EVENTS.FETCH_START, CONSUMER_EVENTS.FETCH],
-      began: ({ api, broker }) => {
+      onStart: ({ api, broker }) => {
         if (api === 'Fetch') this.instrumentation.emit(CONSUMER_EVENTS.FETCH_START, { nodeId: broker });
       },
-      ended: (request) => this.#requested(request),
+      onEnd: (request) => this.#onRequestEnded(request),
     });
   }
 
   async connect(): Promise<void> {
-    await this.#link.connect();
+    await this.#connection.connect();
     this.#network.start();
     this.instrumentation.emit(CONSUMER_EVENTS.CONNECT, null);
   }
 
   disconnect(): Promise<void> {
-    return endFromHandler(this, () => this.#disconnect());
+    return stopWithoutDeadlock(this, () => this.#disconnect());
   }
 
   async #disconnect(): Promise<void> {
     await this.#stopOnce();
-    await mapped(() => this.#link.disconnect());
+    await withErrorMapping(() => this.#connection.disconnect());
     this.#network.stop();
     this.instrumentation.emit(CONSUMER_EVENTS.DISCONNECT, null);
   }
@@ -145,10 +145,10 @@ class FacadeConsumer {
       throw new KafkaJSNonRetriableError('Cannot subscribe to topic while consumer is running');
     const names = this.#subscriptions.add(subscription);
     // As in KafkaJS, calling `connect` first is optional.
-    if (!this.#link.connected) await this.connect();
-    const { client } = this.#link;
+    if (!this.#connection.connected) await this.connect();
+    const { client } = this.#connection;
     const autoCreate = this.#options.allowAutoTopicCreation ?? true;
-    if (names.length > 0) await mapped(() => client.cluster.topics(names, { autoCreate }));
+    if (names.length > 0) await withErrorMapping(() => client.cluster.topics(names, { autoCreate }));
   }
 
   async run(config: ConsumerRunConfig = {}): Promise<void> {
@@ -158,13 +158,13 @@ class FacadeConsumer {
     }
     this.#config = config;
     // If already connected, start synchronously, so that `seek` can follow without awaiting `run`.
-    if (!this.#link.connected) await this.connect();
+    if (!this.#connection.connected) await this.connect();
     if (this.#running !== undefined) return;
     await this.#start();
   }
 
   stop(): Promise<void> {
-    return endFromHandler(this, () => this.#stopOnce());
+    return stopWithoutDeadlock(this, () => this.#stopOnce());
   }
 
   async commitOffsets(offsets: readonly TopicPartitionOffsetAndMetadata[] = []): Promise<void> {
@@ -176,10 +176,10 @@ class FacadeConsumer {
           `Invalid offset metadata, expected string or null, received ${String(metadata)}`,
         );
     }
-    const { run } = this.#expectRunning();
-    await mapped(() =>
+    const { run } = this.#requireRunning();
+    await withErrorMapping(() =>
       run.commit({
-        topics: byTopic(offsets, ({ partition, offset, metadata }) => ({ partition, offset, metadata })),
+        topics: groupByTopic(offsets, ({ partition, offset, metadata }) => ({ partition, offset, metadata })),
       }),
     );
   }
@@ -189,35 +189,35 @@ class FacadeConsumer {
     const offset = parseOffset(text);
     if (offset < 0 && offset !== EARLIEST_OFFSET && offset !== LATEST_OFFSET)
       throw new KafkaJSNonRetriableError('Offset must not be a negative number');
-    const running = this.#expectRunning();
+    const running = this.#requireRunning();
     const at = { topic, partition, offset };
     if (this.#isAssigned(at)) this.#seekNow(running, at);
-    else if (!running.joined) running.sought.set(`${topic}:${partition}`, at);
+    else if (!running.joined) running.pendingSeeks.set(`${topic}:${partition}`, at);
   }
 
   async describeGroup(): Promise<GroupDescription> {
-    const { client } = this.#link;
-    return mapped(() => describeGroup(client, this.#options.groupId));
+    const { client } = this.#connection;
+    return withErrorMapping(() => describeGroup(client, this.#options.groupId));
   }
 
   pause(selections: readonly TopicSelection[] = []): void {
     checkSelections(selections);
-    this.#expectRunning();
+    this.#requireRunning();
     this.#paused.pause(selections);
     this.#applyPauses();
   }
 
   resume(selections: readonly TopicSelection[] = []): void {
     checkSelections(selections);
-    this.#expectRunning();
+    this.#requireRunning();
     this.#paused.resume(selections);
     this.#applyPauses();
-    this.#running?.run.resumed();
+    this.#running?.run.onResumed();
   }
 
   paused(): TopicPartitions[] {
     const paused = this.#assignment.filter(({ topic, partition }) => this.#paused.has(topic, partition));
-    return byTopic(paused, ({ partition }) => partition);
+    return groupByTopic(paused, ({ partition }) => partition);
   }
 
   get #group(): { readonly groupId: string } {
@@ -228,7 +228,7 @@ class FacadeConsumer {
     return this.#running?.consumer.assignment ?? [];
   }
 
-  #expectRunning(): Running {
+  #requireRunning(): ActiveRun {
     if (this.#running === undefined) throw new KafkaJSNonRetriableError(NOT_RUNNING);
     return this.#running;
   }
@@ -238,11 +238,11 @@ class FacadeConsumer {
   }
 
   async #start(): Promise<void> {
-    const { client } = this.#link;
+    const { client } = this.#connection;
     this.#logger.info('Starting', { ...this.#group });
     const { topics, fromBeginning } = this.#subscriptions;
     const consumer = client.consumer({
-      ...consumerOptions(this.#options),
+      ...toConsumerOptions(this.#options),
       assignors: this.#assignors,
       topics,
       // If `fromBeginning` differs by topic, start at earliest and seek the other topics to latest on
@@ -257,59 +257,59 @@ class FacadeConsumer {
       owner: this,
       logger: this.#logger.namespace('Runner'),
       instrumentation: this.instrumentation,
-      retry: this.#link.retry,
+      retry: this.#connection.retry,
       paused: this.#paused,
       pause: (selections) => this.pause(selections),
       resume: (selections) => this.resume(selections),
-      crashed: (error) => void this.#crashed(error),
+      onCrash: (error) => void this.#crashed(error),
     });
-    const running: Running = { consumer, run, sought: new Map(), joined: false, joining: Date.now() };
+    const running: ActiveRun = { consumer, run, pendingSeeks: new Map(), joined: false, joinStartedAt: Date.now() };
     this.#running = running;
     run.start();
     await this.#waitForJoin(running);
   }
 
   /** Resolves when the group has been joined, or when the run has ended or failed. */
-  async #waitForJoin(running: Running): Promise<void> {
+  async #waitForJoin(running: ActiveRun): Promise<void> {
     for (;;) {
       const { status, groupMetadata } = running.consumer;
       const { state } = status;
       if (this.#running !== running || state === 'failed' || state === 'closed') return;
       // A stalled consumer may never have joined the group.
-      const outside = state === 'stalled' && (groupMetadata?.generationId ?? -1) < 0;
-      if (running.joined || (state !== 'idle' && state !== 'joining' && !outside)) break;
-      await sleep(JOIN_LOOK);
+      const notInGroup = state === 'stalled' && (groupMetadata?.generationId ?? -1) < 0;
+      if (running.joined || (state !== 'idle' && state !== 'joining' && !notInGroup)) break;
+      await sleep(JOIN_POLL_INTERVAL_MS);
     }
-    if (!running.joined) this.#tellJoined(running);
+    if (!running.joined) this.#emitJoined(running);
   }
 
-  #onAssigned(running: Running, partitions: readonly TopicPartition[]): void {
+  #onAssigned(running: ActiveRun, partitions: readonly TopicPartition[]): void {
     this.#applyPauses();
     for (const at of partitions) {
       const key = `${at.topic}:${at.partition}`;
-      const sought = running.sought.get(key);
-      if (sought !== undefined) this.#seekNow(running, sought);
+      const pendingSeeks = running.pendingSeeks.get(key);
+      if (pendingSeeks !== undefined) this.#seekNow(running, pendingSeeks);
     }
-    let placed = Promise.resolve();
+    let positioned = Promise.resolve();
     if (this.#subscriptions.fromBeginning === undefined) {
-      const atEnd = partitions.filter(
+      const latestPartitions = partitions.filter(
         ({ topic, partition }) =>
-          !this.#subscriptions.startsAtBeginning(topic) && !running.sought.has(`${topic}:${partition}`),
+          !this.#subscriptions.startsAtBeginning(topic) && !running.pendingSeeks.has(`${topic}:${partition}`),
       );
-      if (atEnd.length > 0) placed = this.#startAtEnd(running, atEnd);
+      if (latestPartitions.length > 0) positioned = this.#startAtEnd(running, latestPartitions);
     }
-    running.sought.clear();
+    running.pendingSeeks.clear();
     // Starting at the earliest offset skips nothing, so no start offset needs to be committed.
     if (this.#subscriptions.fromBeginning !== true && partitions.length > 0)
-      running.run.keepStarts(partitions, placed);
-    this.#tellJoined(running);
+      running.run.commitStartOffsets(partitions, positioned);
+    this.#emitJoined(running);
   }
 
   /**
    * Seeks the partitions without a committed offset to latest. They are paused until the committed offsets
    * are known.
    */
-  async #startAtEnd({ consumer }: Running, partitions: readonly TopicPartition[]): Promise<void> {
+  async #startAtEnd({ consumer }: ActiveRun, partitions: readonly TopicPartition[]): Promise<void> {
     consumer.pause(partitions);
     try {
       const committed = await consumer.committed(partitions);
@@ -322,13 +322,13 @@ class FacadeConsumer {
     this.#applyPauses();
   }
 
-  #tellJoined(running: Running): void {
+  #emitJoined(running: ActiveRun): void {
     running.joined = true;
-    const { consumer, joining } = running;
+    const { consumer, joinStartedAt } = running;
     const [first] = this.#assignors;
     const memberAssignment = assignmentByTopic(consumer.assignment);
     const memberId = consumer.groupMetadata?.memberId ?? '';
-    const duration = Date.now() - joining;
+    const duration = Date.now() - joinStartedAt;
     this.#logger.info('Consumer has joined the group', {
       ...this.#group,
       memberId,
@@ -350,17 +350,17 @@ class FacadeConsumer {
     const consumer = this.#running?.consumer;
     if (consumer === undefined) return;
     const isPaused = ({ topic, partition }: TopicPartition): boolean => this.#paused.has(topic, partition);
-    const now = new Set(consumer.paused.map(({ topic, partition }) => `${topic}:${partition}`));
+    const pausedKeys = new Set(consumer.paused.map(({ topic, partition }) => `${topic}:${partition}`));
     const { assignment } = consumer;
-    consumer.pause(assignment.filter((at) => isPaused(at) && !now.has(`${at.topic}:${at.partition}`)));
-    consumer.resume(assignment.filter((at) => !isPaused(at) && now.has(`${at.topic}:${at.partition}`)));
+    consumer.pause(assignment.filter((at) => isPaused(at) && !pausedKeys.has(`${at.topic}:${at.partition}`)));
+    consumer.resume(assignment.filter((at) => !isPaused(at) && pausedKeys.has(`${at.topic}:${at.partition}`)));
   }
 
-  #seekNow({ consumer, run }: Running, at: TopicPartition & { readonly offset: number }): void {
+  #seekNow({ consumer, run }: ActiveRun, at: TopicPartition & { readonly offset: number }): void {
     const { topic, partition, offset } = at;
     const to = offset === EARLIEST_OFFSET ? 'earliest' : offset === LATEST_OFFSET ? 'latest' : offset;
     consumer.seek({ topic, partition }, to);
-    run.moved(at, offset < 0 ? undefined : offset);
+    run.onSeek(at, offset < 0 ? undefined : offset);
   }
 
   #stopOnce(): Promise<void> {
@@ -374,7 +374,7 @@ class FacadeConsumer {
     if (running !== undefined) {
       await running.run.stop();
       this.#running = undefined;
-      await mapped(() => running.consumer.close({ timeout: LEAVING }));
+      await withErrorMapping(() => running.consumer.close({ timeout: LEAVE_TIMEOUT_MS }));
       this.instrumentation.emit(CONSUMER_EVENTS.STOP, null);
     }
     this.#logger.info('Stopped', { ...this.#group });
@@ -388,24 +388,24 @@ class FacadeConsumer {
     } catch (reason) {
       this.#logger.error(`Caught error when disconnecting the consumer: ${String(reason)}`);
     }
-    const restart = mayHelp(error) && (await this.#wantsRestart(error));
+    const restart = isRestartable(error) && (await this.#shouldRestart(error));
     this.instrumentation.emit(CONSUMER_EVENTS.CRASH, { error, ...this.#group, restart });
     if (!restart) return;
-    const retryTime = (error as { retryTime?: number }).retryTime ?? this.#link.retry.initialRetryTime;
+    const retryTime = (error as { retryTime?: number }).retryTime ?? this.#connection.retry.initialRetryTime;
     this.#logger.error(`Restarting the consumer in ${retryTime}ms`, { ...this.#group, retryTime });
-    this.#restart = setTimeout(() => void this.#startAgain(), retryTime);
+    this.#restart = setTimeout(() => void this.#restartRun(), retryTime);
   }
 
-  async #startAgain(): Promise<void> {
+  async #restartRun(): Promise<void> {
     try {
       await this.connect();
       await this.#start();
     } catch (error) {
-      await this.#crashed(asFinalError(error, 0, this.#link.retry.initialRetryTime) as Error);
+      await this.#crashed(asFinalError(error, 0, this.#connection.retry.initialRetryTime) as Error);
     }
   }
 
-  async #wantsRestart(error: Error): Promise<boolean> {
+  async #shouldRestart(error: Error): Promise<boolean> {
     const { restartOnFailure } = this.#options.retry ?? {};
     if (restartOnFailure === undefined) return true;
     try {
@@ -419,7 +419,7 @@ class FacadeConsumer {
     }
   }
 
-  #requested({ context, sentAt, failed }: SeenRequest): void {
+  #onRequestEnded({ context, sentAt, failed }: CompletedRequest): void {
     if (failed) return;
     if (context.api === 'Fetch') {
       const duration = Date.now() - sentAt;

@@ -10,13 +10,13 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import { isProcessing, outsideOfHandlers } from '@moldau/client/consumer/processing-flow.ts';
+import { isInHandler, runOutsideHandlers } from '@moldau/client/consumer/processing-flow.ts';
 
 /** A handler that is still running after this long is assumed to be awaiting the shutdown. */
-const PATIENCE = 1_000;
+const HANDLER_GRACE_MS = 1_000;
 
 /** Starts `stop` for the consumer `owner`, without deadlocking if one of its handlers is the caller. */
-export function endFromHandler(owner: object, end: () => Promise<void>): Promise<void> {
-  const ending = outsideOfHandlers(end);
-  return isProcessing(owner) ? Promise.race([ending, sleep(PATIENCE, undefined, { ref: false })]) : ending;
+export function stopWithoutDeadlock(owner: object, stop: () => Promise<void>): Promise<void> {
+  const stopping = runOutsideHandlers(stop);
+  return isInHandler(owner) ? Promise.race([stopping, sleep(HANDLER_GRACE_MS, undefined, { ref: false })]) : stopping;
 }

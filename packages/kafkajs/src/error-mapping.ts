@@ -21,7 +21,7 @@ import {
   KafkaJSServerDoesNotSupportApiKey,
 } from './errors.ts';
 
-const CREDENTIALS = new Set([
+const AUTHENTICATION_ERRORS = new Set([
   'SASL_AUTHENTICATION_FAILED',
   'UNSUPPORTED_SASL_MECHANISM',
   'ILLEGAL_SASL_STATE',
@@ -31,11 +31,11 @@ const CREDENTIALS = new Set([
 export function asKafkaJSError(error: unknown): unknown {
   if (!(error instanceof KafkaError)) return error;
   const { message, code, broker } = error;
-  if (CREDENTIALS.has(code)) return new KafkaJSSASLAuthenticationError(message, { cause: error });
-  if (error.errorCode !== undefined) return new KafkaJSProtocolError(protocolError(error), { cause: error });
+  if (AUTHENTICATION_ERRORS.has(code)) return new KafkaJSSASLAuthenticationError(message, { cause: error });
+  if (error.errorCode !== undefined) return new KafkaJSProtocolError(toProtocolErrorInit(error), { cause: error });
   switch (code) {
     case 'CONNECTION_FAILED': {
-      const reason = systemCode(error);
+      const reason = findSystemCode(error);
       return new KafkaJSConnectionError(message, {
         cause: error,
         ...(broker === undefined ? {} : { broker }),
@@ -57,7 +57,7 @@ export function asKafkaJSError(error: unknown): unknown {
 }
 
 /** Returns the system error code, such as `ENOTFOUND`, at the root of the cause chain. */
-function systemCode(error: KafkaError): string | undefined {
+function findSystemCode(error: KafkaError): string | undefined {
   let cause: unknown = error;
   while (cause instanceof KafkaError) ({ cause } = cause);
   const code = (cause as { readonly code?: unknown } | undefined)?.code;
@@ -67,13 +67,13 @@ function systemCode(error: KafkaError): string | undefined {
 /** Converts the error of a call whose retries are exhausted. */
 export function asFinalError(error: unknown, retries: number, retryTime: number): unknown {
   if (!(error instanceof KafkaError)) return error;
-  const mapped = asKafkaJSError(error);
-  if (!(mapped instanceof KafkaJSError) || !mapped.retriable || mapped.name === 'KafkaJSError') return mapped;
-  return new KafkaJSNumberOfRetriesExceeded(mapped, { retryCount: retries, retryTime });
+  const converted = asKafkaJSError(error);
+  if (!(converted instanceof KafkaJSError) || !converted.retriable || converted.name === 'KafkaJSError') return converted;
+  return new KafkaJSNumberOfRetriesExceeded(converted, { retryCount: retries, retryTime });
 }
 
 /** Creates the argument for the KafkaJSProtocolError constructor, with the error's name, code and message. */
-function protocolError(error: KafkaError): Error {
+function toProtocolErrorInit(error: KafkaError): Error {
   return Object.assign(new Error(error.message), {
     type: error.code,
     code: error.errorCode,
@@ -82,7 +82,7 @@ function protocolError(error: KafkaError): Error {
 }
 
 /** Runs a client call and converts any error to a KafkaJS error. */
-export async function mapped<T>(call: () => Promise<T>): Promise<T> {
+export async function withErrorMapping<T>(call: () => Promise<T>): Promise<T> {
   try {
     return await call();
   } catch (error) {
@@ -91,9 +91,9 @@ export async function mapped<T>(call: () => Promise<T>): Promise<T> {
 }
 
 /** Returns true if restarting a consumer that crashed with this error might succeed. */
-export function mayHelp(error: Error): boolean {
+export function isRestartable(error: Error): boolean {
   if (error.name === 'KafkaJSNumberOfRetriesExceeded') return true;
-  let first: unknown = error;
-  while ((first as Error).cause !== undefined) first = (first as Error).cause;
-  return (first as { retriable?: boolean }).retriable === true;
+  let rootCause: unknown = error;
+  while ((rootCause as Error).cause !== undefined) rootCause = (rootCause as Error).cause;
+  return (rootCause as { retriable?: boolean }).retriable === true;
 }

@@ -17,7 +17,7 @@ export interface KafkaJSErrorMetadata {
   readonly cause?: unknown;
 }
 
-const textOf = (error: ErrorOrText): string => (typeof error === 'string' ? error : error.message);
+const toMessage = (error: ErrorOrText): string => (typeof error === 'string' ? error : error.message);
 
 export class KafkaJSError extends Error {
   override name = 'KafkaJSError';
@@ -27,7 +27,7 @@ export class KafkaJSError extends Error {
   override readonly cause?: Error;
 
   constructor(error: ErrorOrText, { retriable = true, cause }: KafkaJSErrorMetadata = {}) {
-    super(textOf(error));
+    super(toMessage(error));
     this.retriable = retriable;
     if (cause !== undefined) this.cause = cause as Error;
   }
@@ -259,7 +259,7 @@ export class KafkaJSAggregateError extends Error {
   readonly errors: readonly (Error | string)[];
 
   constructor(message: ErrorOrText, errors: readonly (Error | string)[]) {
-    super(textOf(message));
+    super(toMessage(message));
     this.errors = errors;
   }
 }

@@ -39,21 +39,21 @@ export type GroupDescription = {
 
 export type GroupDescriptions = { groups: GroupDescription[] };
 
-const API = { request: describeGroupsRequest, response: describeGroupsResponse };
+const DESCRIBE_GROUPS = { request: describeGroupsRequest, response: describeGroupsResponse };
 /**
  * From version 6, an unknown group is an error. Earlier versions report it as `Dead`, which KafkaJS
  * applications expect.
  */
 const MAX_VERSION = 5;
-const TRIES = 10;
-const PAUSE = 200;
+const MAX_ATTEMPTS = 10;
+const RETRY_BACKOFF_MS = 200;
 
 /** @throws KafkaJSProtocolError, KafkaError */
 export async function describeGroup(client: Client, group: string): Promise<GroupDescription> {
-  for (let tries = 1; ; tries++) {
+  for (let attempt = 1; ; attempt++) {
     const { message } = await client.cluster.request(
       { coordinator: 'group', key: group },
-      API,
+      DESCRIBE_GROUPS,
       newDescribeGroupsRequest({ groups: [group] }),
       { maxVersion: MAX_VERSION },
     );
@@ -74,17 +74,17 @@ export async function describeGroup(client: Client, group: string): Promise<Grou
         state: found.groupState as ConsumerGroupState,
       } as GroupDescription;
     }
-    if (!isRetriable(found.errorCode) || tries === TRIES) throw answered(found.errorCode);
-    client.cluster.coordinatorMoved('group', group);
-    await new Promise((resolve) => setTimeout(resolve, PAUSE));
+    if (!isRetriable(found.errorCode) || attempt === MAX_ATTEMPTS) throw createProtocolError(found.errorCode);
+    client.cluster.invalidateCoordinator('group', group);
+    await new Promise((resolve) => setTimeout(resolve, RETRY_BACKOFF_MS));
   }
 }
 
 /** Creates the KafkaJS error for a broker error code. */
-export function answered(code: number, message?: string | null): KafkaJSProtocolError {
+export function createProtocolError(code: number, message?: string | null): KafkaJSProtocolError {
   const type = errorName(code);
-  const words = message === undefined || message === null || message === '' ? errorMessage(code) : message;
+  const text = message === undefined || message === null || message === '' ? errorMessage(code) : message;
   return new KafkaJSProtocolError(
-    Object.assign(new Error(words), { type, code, retriable: isRetriable(code) }),
+    Object.assign(new Error(text), { type, code, retriable: isRetriable(code) }),
   );
 }

@@ -29,12 +29,12 @@ export class Instrumentation {
   readonly #logger: Logger;
   readonly #listeners = new Map<string, Set<Listener>>();
   /** Called when an event gets its first listener or loses its last one. */
-  watched: (name: string, listening: boolean) => void = () => {};
+  onListenersChanged: (name: string, listening: boolean) => void = () => {};
 
-  constructor(names: Readonly<Record<string, string>>, what: string, logger: Logger) {
+  constructor(names: Readonly<Record<string, string>>, ownerName: string, logger: Logger) {
     this.#names = new Set(Object.values(names));
     this.#keys = Object.keys(names)
-      .map((key) => `${what}.events.${key}`)
+      .map((key) => `${ownerName}.events.${key}`)
       .join(', ');
     this.#logger = logger;
   }
@@ -46,11 +46,11 @@ export class Instrumentation {
     let listeners = this.#listeners.get(name);
     if (listeners === undefined) this.#listeners.set(name, (listeners = new Set()));
     // Wrap the listener, so that registering the same function twice creates two registrations.
-    const own: Listener = (event) => listener(event);
-    listeners.add(own);
-    if (listeners.size === 1) this.watched(name, true);
+    const registration: Listener = (event) => listener(event);
+    listeners.add(registration);
+    if (listeners.size === 1) this.onListenersChanged(name, true);
     return () => {
-      if (listeners.delete(own) && listeners.size === 0) this.watched(name, false);
+      if (listeners.delete(registration) && listeners.size === 0) this.onListenersChanged(name, false);
     };
   }
 

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
 import { KafkaJSNonRetriableError } from './errors.ts';
-import { checkConfig, connectOptions, type KafkaConfig, type SASLOptions } from './kafka-config.ts';
+import { checkConfig, toConnectOptions, type KafkaConfig, type SASLOptions } from './kafka-config.ts';
 import { createLogger, logLevel } from './logger.ts';
 
 const brokers = ['a:9092', 'b:9092'];
-const options = (config: Partial<KafkaConfig>): ReturnType<typeof connectOptions> =>
-  connectOptions({ brokers, ...config }, { logger: createLogger({ level: logLevel.NOTHING }) });
+const options = (config: Partial<KafkaConfig>): ReturnType<typeof toConnectOptions> =>
+  toConnectOptions({ brokers, ...config }, { logger: createLogger({ level: logLevel.NOTHING }) });
 
 describe('the KafkaJS config', () => {
   it('has defaults', async () => {
@@ -53,8 +53,8 @@ describe('the KafkaJS config', () => {
   });
 
   it('rejects invalid options', () => {
-    for (const wrong of [[], [1], undefined])
-      assert.throws(() => checkConfig({ brokers: wrong as never }), KafkaJSNonRetriableError);
+    for (const invalid of [[], [1], undefined])
+      assert.throws(() => checkConfig({ brokers: invalid as never }), KafkaJSNonRetriableError);
     assert.throws(
       () => checkConfig({ brokers, sasl: { mechanism: 'none' } as never }),
       KafkaJSNonRetriableError,

@@ -4,10 +4,10 @@ import type { ConnectionOptions } from 'node:tls';
 
 import type { ConnectOptions, OauthToken, SaslOptions } from '@moldau/client';
 
-import { awsLogin, customLogin, type Mechanism } from './authentication-provider.ts';
+import { toAwsSasl, toCustomSasl, type Mechanism } from './authentication-provider.ts';
 import { KafkaJSNonRetriableError } from './errors.ts';
 import type { logCreator, Logger, logLevel } from './logger.ts';
-import { retrySettings, wholeTime, type RetryOptions } from './retry.ts';
+import { resolveRetryPolicy, totalRetryTimeMs, type RetryOptions } from './retry.ts';
 import { SocketFactoryNetwork, type ISocketFactory } from './socket-factory.ts';
 
 export type BrokersFunction = () => string[] | Promise<string[]>;
@@ -57,7 +57,7 @@ export interface KafkaConfig {
   logCreator?: logCreator;
 }
 
-const LONGEST_TIMER = 2 ** 31 - 1;
+const MAX_TIMER_MS = 2 ** 31 - 1;
 const DEFAULT_CONNECTION_TIMEOUT = 1_000;
 const DEFAULT_AUTHENTICATION_TIMEOUT = 10_000;
 const DEFAULT_REQUEST_TIMEOUT = 30_000;
@@ -70,25 +70,25 @@ export function checkConfig(config: KafkaConfig): void {
   if (typeof brokers !== 'function') checkBrokers(brokers);
   if (socketFactory !== undefined && typeof socketFactory !== 'function')
     throw new KafkaJSNonRetriableError('socketFactory is not a function');
-  saslOf(config.sasl, undefined);
+  toSaslOptions(config.sasl, undefined);
 }
 
 function checkBrokers(brokers: unknown): asserts brokers is string[] {
   if (!Array.isArray(brokers) || brokers.length === 0)
     throw new KafkaJSNonRetriableError('Failed to connect: brokers array is empty');
-  const wrong: unknown = brokers.find((broker) => typeof broker !== 'string');
-  if (wrong !== undefined)
+  const invalid: unknown = brokers.find((broker) => typeof broker !== 'string');
+  if (invalid !== undefined)
     throw new KafkaJSNonRetriableError(
-      `Failed to connect: invalid broker (${typeof wrong}): expected a string`,
+      `Failed to connect: invalid broker (${typeof invalid}): expected a string`,
     );
 }
 
 /**
  * Returns the client's connect options. Calls `brokers` if it is a function. @throws KafkaJSNonRetriableError
  */
-export async function connectOptions(
+export async function toConnectOptions(
   config: KafkaConfig,
-  more: {
+  extra: {
     readonly metadataMaxAge?: number | undefined;
     readonly retry?: RetryOptions | undefined;
     readonly logger: Logger;
@@ -96,12 +96,12 @@ export async function connectOptions(
 ): Promise<ConnectOptions> {
   const brokers = typeof config.brokers === 'function' ? await config.brokers() : config.brokers;
   checkBrokers(brokers);
-  const retry = retrySettings(config.retry, more.retry);
+  const retry = resolveRetryPolicy(config.retry, extra.retry);
   const backoff = {
     initial: Math.min(retry.initialRetryTime, 1_000),
     max: Math.min(Math.max(retry.initialRetryTime, retry.maxRetryTime), 1_000),
   };
-  const sasl = saslOf(config.sasl, more.logger);
+  const sasl = toSaslOptions(config.sasl, extra.logger);
   const { connectionTimeout = DEFAULT_CONNECTION_TIMEOUT } = config;
   const timeout =
     connectionTimeout +
@@ -112,16 +112,16 @@ export async function connectOptions(
     connectTimeout: timeout,
     requestTimeout: requestTimeout(config),
     // KafkaJS stops connecting to a broker once all retries have failed.
-    advertisedTimeout: wholeTime(retry, connectionTimeout),
+    advertisedTimeout: totalRetryTimeMs(retry, connectionTimeout),
     retryBackoff: { initial: Math.min(backoff.initial, 100), max: backoff.max },
     reconnectBackoff: backoff,
     ...(sasl === undefined ? {} : { sasl }),
-    ...transportOf(config),
-    ...(more.metadataMaxAge === undefined ? {} : { metadataMaxAge: more.metadataMaxAge }),
+    ...toTransportOptions(config),
+    ...(extra.metadataMaxAge === undefined ? {} : { metadataMaxAge: extra.metadataMaxAge }),
   };
 }
 
-function transportOf({ ssl, socketFactory }: KafkaConfig): Pick<ConnectOptions, 'tls' | 'runtime'> {
+function toTransportOptions({ ssl, socketFactory }: KafkaConfig): Pick<ConnectOptions, 'tls' | 'runtime'> {
   if (socketFactory !== undefined)
     return { runtime: { network: new SocketFactoryNetwork(socketFactory, ssl) } };
   return ssl === undefined || ssl === false ? {} : { tls: ssl };
@@ -129,19 +129,19 @@ function transportOf({ ssl, socketFactory }: KafkaConfig): Pick<ConnectOptions, 
 
 export function requestTimeout(config: KafkaConfig): number {
   return config.enforceRequestTimeout === false
-    ? LONGEST_TIMER
+    ? MAX_TIMER_MS
     : (config.requestTimeout ?? DEFAULT_REQUEST_TIMEOUT);
 }
 
 /** If `logger` is undefined, the options are only validated. */
-function saslOf(sasl: KafkaConfig['sasl'], logger: Logger | undefined): SaslOptions | undefined {
+function toSaslOptions(sasl: KafkaConfig['sasl'], logger: Logger | undefined): SaslOptions | undefined {
   if (sasl === undefined || sasl === null) return undefined;
   if ('authenticationProvider' in sasl) {
     if (typeof sasl.authenticationProvider !== 'function')
       throw new KafkaJSNonRetriableError(
         `SASL ${sasl.mechanism.toUpperCase()}: authenticationProvider is not a function`,
       );
-    return logger === undefined ? undefined : customLogin(sasl, logger);
+    return logger === undefined ? undefined : toCustomSasl(sasl, logger);
   }
   const name = sasl.mechanism.toLowerCase();
   switch (name) {
@@ -164,7 +164,7 @@ function saslOf(sasl: KafkaConfig['sasl'], logger: Logger | undefined): SaslOpti
       };
     }
     case 'aws':
-      return awsLogin(sasl as SASLMechanismOptionsMap['aws']);
+      return toAwsSasl(sasl as SASLMechanismOptionsMap['aws']);
     default:
       throw new KafkaJSNonRetriableError(
         `SASL ${name.toUpperCase()} mechanism is not supported by the client`,

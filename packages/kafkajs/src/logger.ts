@@ -43,38 +43,38 @@ export type Logger = {
 type Label = 'ERROR' | 'WARN' | 'INFO' | 'DEBUG';
 
 /** Returns the level from the environment (`KAFKAJS_LOG_LEVEL=debug`), or `fallback`. */
-function levelFromEnvironment(otherwise: logLevel): logLevel {
+function levelFromEnvironment(fallback: logLevel): logLevel {
   const name = (process.env['KAFKAJS_LOG_LEVEL'] ?? '').toUpperCase();
-  return Object.hasOwn(logLevel, name) ? logLevel[name as keyof typeof logLevel] : otherwise;
+  return Object.hasOwn(logLevel, name) ? logLevel[name as keyof typeof logLevel] : fallback;
 }
 
 export function createLogger(
   options: { readonly level?: logLevel | undefined; readonly creator?: logCreator | undefined } = {},
 ): Logger {
-  let common = levelFromEnvironment(options.level ?? logLevel.INFO);
-  const write = (options.creator ?? jsonToConsole)(common);
-  const named = (name?: string, own?: logLevel): Logger => {
+  let sharedLevel = levelFromEnvironment(options.level ?? logLevel.INFO);
+  const write = (options.creator ?? jsonToConsole)(sharedLevel);
+  const createNamespaced = (name?: string, ownLevel?: logLevel): Logger => {
     // The root logger has no namespace, although KafkaJS declares it as a string.
     const namespace = name as string;
-    const at =
+    const logAt =
       (label: Label) =>
       (message: string, extra: object = {}): void => {
         const level = logLevel[label];
-        if (level > (own ?? common)) return;
+        if (level > (ownLevel ?? sharedLevel)) return;
         const log = { timestamp: new Date().toISOString(), logger: 'kafkajs', message, ...extra };
         write({ namespace, level, label, log });
       };
     return {
-      info: at('INFO'),
-      error: at('ERROR'),
-      warn: at('WARN'),
-      debug: at('DEBUG'),
+      info: logAt('INFO'),
+      error: logAt('ERROR'),
+      warn: logAt('WARN'),
+      debug: logAt('DEBUG'),
       namespace: (inner, level) =>
-        named(inner, level === undefined ? undefined : levelFromEnvironment(level)),
-      setLogLevel: (level) => void (common = level),
+        createNamespaced(inner, level === undefined ? undefined : levelFromEnvironment(level)),
+      setLogLevel: (level) => void (sharedLevel = level),
     };
   };
-  return named();
+  return createNamespaced();
 }
 
 /** Writes each entry as one JSON line, with the console method for its level. */

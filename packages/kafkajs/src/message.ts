@@ -55,7 +55,7 @@ export interface OutgoingRecord {
   readonly timestamp: number;
 }
 
-export function outgoingRecord(
+export function toOutgoingRecord(
   topic: string,
   message: Message,
   partition: number,
@@ -63,16 +63,16 @@ export function outgoingRecord(
 ): OutgoingRecord {
   const { headers } = message;
   const record = {
-    key: bytesToSend(message.key),
-    value: bytesToSend(message.value),
+    key: toBytes(message.key),
+    value: toBytes(message.value),
     partition,
-    timestamp: timestampOf(topic, message.timestamp, now),
+    timestamp: parseTimestamp(topic, message.timestamp, now),
   };
-  return headers === undefined || headers === null ? record : { ...record, headers: headerPairs(headers) };
+  return headers === undefined || headers === null ? record : { ...record, headers: toHeaderPairs(headers) };
 }
 
 /** @throws TypeError for other types, as KafkaJS does. An object would be stored as `[object Object]`. */
-function bytesToSend(value: unknown): Uint8Array | string | null {
+function toBytes(value: unknown): Uint8Array | string | null {
   if (value === undefined || value === null) return null;
   if (typeof value === 'string' || value instanceof Uint8Array) return value;
   if (value instanceof ArrayBuffer) return new Uint8Array(value);
@@ -81,7 +81,7 @@ function bytesToSend(value: unknown): Uint8Array | string | null {
   );
 }
 
-function timestampOf(topic: string, timestamp: unknown, now: number): number {
+function parseTimestamp(topic: string, timestamp: unknown, now: number): number {
   if (timestamp === undefined || timestamp === null || timestamp === '') return now;
   const time = Number(timestamp);
   if (Number.isSafeInteger(time)) return time;
@@ -90,10 +90,10 @@ function timestampOf(topic: string, timestamp: unknown, now: number): number {
   );
 }
 
-function headerPairs(headers: IHeaders): [string, Uint8Array | string | null][] {
+function toHeaderPairs(headers: IHeaders): [string, Uint8Array | string | null][] {
   const pairs: [string, Uint8Array | string | null][] = [];
   for (const [name, value] of Object.entries(headers)) {
-    for (const one of Array.isArray(value) ? value : [value]) pairs.push([name, bytesToSend(one)]);
+    for (const item of Array.isArray(value) ? value : [value]) pairs.push([name, toBytes(item)]);
   }
   return pairs;
 }
@@ -102,7 +102,7 @@ export const asBuffer = (bytes: Uint8Array | null): Buffer | null =>
   bytes === null ? null : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 
 /** Converts a record to the message that `eachMessage` and `eachBatch` receive, always in the v2 format. */
-export function incomingMessage(
+export function toKafkaMessage(
   record: ConsumerRecord<string, Uint8Array | null, Uint8Array | null>,
 ): RecordBatchEntry {
   const message = {
@@ -112,22 +112,22 @@ export function incomingMessage(
     offset: String(record.offset),
     key: asBuffer(record.key),
     value: asBuffer(record.value),
-    headers: headersOf(record.headers),
+    headers: toHeaders(record.headers),
     isControlRecord: false,
   };
   return message;
 }
 
-function headersOf(headers: Headers): IHeaders {
-  const found: IHeaders = {};
-  if (headers.size === 0) return found;
+function toHeaders(headers: Headers): IHeaders {
+  const result: IHeaders = {};
+  if (headers.size === 0) return result;
   for (const [name, bytes] of headers) {
     // A header without a value is null, as in KafkaJS, although its types do not allow that.
     const value = asBuffer(bytes) as Buffer;
-    const before = Object.hasOwn(found, name) ? found[name] : undefined;
-    if (before === undefined && !Object.hasOwn(found, name)) found[name] = value;
-    else if (Array.isArray(before)) before.push(value);
-    else found[name] = [before as Buffer, value];
+    const existing = Object.hasOwn(result, name) ? result[name] : undefined;
+    if (existing === undefined && !Object.hasOwn(result, name)) result[name] = value;
+    else if (Array.isArray(existing)) existing.push(value);
+    else result[name] = [existing as Buffer, value];
   }
-  return found;
+  return result;
 }

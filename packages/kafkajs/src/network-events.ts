@@ -37,7 +37,7 @@ export type RequestQueueSizeEvent = InstrumentationEvent<{
 }>;
 
 /** A request that has completed, failed or timed out. */
-export interface SeenRequest {
+export interface CompletedRequest {
   readonly context: RequestContext;
   /** A Unix timestamp in ms. */
   readonly sentAt: number;
@@ -48,22 +48,22 @@ export interface SeenRequest {
 /** Reports the start and end of each request with this client id, until the returned function is called. */
 export function watchRequests(
   clientId: string,
-  ended: (request: SeenRequest) => void,
-  began: (context: RequestContext) => void = () => {},
+  onEnd: (request: CompletedRequest) => void,
+  onStart: (context: RequestContext) => void = () => {},
 ): () => void {
   const sent = new WeakMap<RequestContext, number>();
   const subscribers = {
     start(context: RequestContext): void {
       if (context.clientId !== clientId) return;
       sent.set(context, Date.now());
-      began(context);
+      onStart(context);
     },
     asyncEnd(context: RequestContext): void {
       const sentAt = sent.get(context);
       if (sentAt === undefined) return;
       const { error } = context;
       const timedOut = error instanceof KafkaError && error.code === 'TIMED_OUT';
-      ended({ context, sentAt, timedOut, failed: error !== undefined });
+      onEnd({ context, sentAt, timedOut, failed: error !== undefined });
     },
   };
   requestChannel.subscribe(subscribers);
@@ -72,15 +72,15 @@ export function watchRequests(
   };
 }
 
-export function requestPayload({ context, sentAt }: SeenRequest): RequestEvent['payload'] {
+export function toRequestPayload({ context, sentAt }: CompletedRequest): RequestEvent['payload'] {
   return {
-    ...timeoutPayload(context, sentAt),
+    ...toTimeoutPayload(context, sentAt),
     duration: Date.now() - sentAt,
     size: context.responseBytes ?? 0,
   };
 }
 
-export function timeoutPayload(context: RequestContext, sentAt: number): RequestTimeoutEvent['payload'] {
+export function toTimeoutPayload(context: RequestContext, sentAt: number): RequestTimeoutEvent['payload'] {
   return {
     apiKey: API_KEYS[context.api] ?? -1,
     apiName: context.api,
@@ -143,9 +143,9 @@ export class NetworkEvents {
   readonly #instrumentation: Instrumentation;
   readonly #names: NetworkEventNames;
   readonly #clientId: string;
-  readonly #more: ReadonlySet<string>;
-  readonly #ended: (request: SeenRequest) => void;
-  readonly #began: ((context: RequestContext) => void) | undefined;
+  readonly #extra: ReadonlySet<string>;
+  readonly #onEnd: (request: CompletedRequest) => void;
+  readonly #onStart: ((context: RequestContext) => void) | undefined;
   #started = false;
   #stop: (() => void) | undefined;
 
@@ -154,48 +154,48 @@ export class NetworkEvents {
     instrumentation: Instrumentation,
     names: NetworkEventNames,
     clientId: string,
-    more: {
+    extra: {
       readonly names: readonly string[];
-      readonly ended: (request: SeenRequest) => void;
-      readonly began: (context: RequestContext) => void;
-    } = { names: [], ended: () => {}, began: () => {} },
+      readonly onEnd: (request: CompletedRequest) => void;
+      readonly onStart: (context: RequestContext) => void;
+    } = { names: [], onEnd: () => {}, onStart: () => {} },
   ) {
     this.#instrumentation = instrumentation;
     this.#names = names;
     this.#clientId = clientId;
-    this.#more = new Set([...more.names, names.REQUEST, names.REQUEST_TIMEOUT]);
-    this.#ended = more.ended;
-    this.#began = more.began;
-    instrumentation.watched = () => this.#look();
+    this.#extra = new Set([...extra.names, names.REQUEST, names.REQUEST_TIMEOUT]);
+    this.#onEnd = extra.onEnd;
+    this.#onStart = extra.onStart;
+    instrumentation.onListenersChanged = () => this.#updateSubscription();
   }
 
   start(): void {
     this.#started = true;
-    this.#look();
+    this.#updateSubscription();
   }
 
   stop(): void {
     this.#started = false;
-    this.#look();
+    this.#updateSubscription();
   }
 
-  #look(): void {
-    const wanted = this.#started && [...this.#more].some((name) => this.#instrumentation.has(name));
+  #updateSubscription(): void {
+    const wanted = this.#started && [...this.#extra].some((name) => this.#instrumentation.has(name));
     if (wanted) {
-      this.#stop ??= watchRequests(this.#clientId, (request) => this.#seen(request), this.#began);
+      this.#stop ??= watchRequests(this.#clientId, (request) => this.#onRequest(request), this.#onStart);
     } else {
       this.#stop?.();
       this.#stop = undefined;
     }
   }
 
-  #seen(request: SeenRequest): void {
+  #onRequest(request: CompletedRequest): void {
     if (request.timedOut)
       this.#instrumentation.emit(
         this.#names.REQUEST_TIMEOUT,
-        timeoutPayload(request.context, request.sentAt),
+        toTimeoutPayload(request.context, request.sentAt),
       );
-    else if (!request.failed) this.#instrumentation.emit(this.#names.REQUEST, requestPayload(request));
-    this.#ended(request);
+    else if (!request.failed) this.#instrumentation.emit(this.#names.REQUEST, toRequestPayload(request));
+    this.#onEnd(request);
   }
 }

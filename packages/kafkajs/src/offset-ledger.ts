@@ -18,9 +18,9 @@ interface Entry extends TopicPartition {
   committed: number;
 }
 
-const keyOf = ({ topic, partition }: TopicPartition): string => `${topic}:${partition}`;
+const partitionKey = ({ topic, partition }: TopicPartition): string => `${topic}:${partition}`;
 
-export class OffsetLedger {
+export class OffsetTracker {
   readonly #entries = new Map<string, Entry>();
   #resolvedSinceCommit = 0;
   #lastCommit: number;
@@ -34,22 +34,22 @@ export class OffsetLedger {
    * Marks all offsets before `offset` as resolved. `messages` is added to the count for the commit threshold.
    */
   resolve(at: TopicPartition, offset: number, messages = 1): void {
-    const entry = this.#entries.get(keyOf(at));
+    const entry = this.#entries.get(partitionKey(at));
     if (entry === undefined) {
       const { topic, partition } = at;
-      this.#entries.set(keyOf(at), { topic, partition, offset, committed: -1 });
+      this.#entries.set(partitionKey(at), { topic, partition, offset, committed: -1 });
     } else entry.offset = offset;
     this.#resolvedSinceCommit += messages;
   }
 
   has(at: TopicPartition): boolean {
-    return this.#entries.has(keyOf(at));
+    return this.#entries.has(partitionKey(at));
   }
 
   /** Returns the uncommitted offsets of the given partitions, or of all. */
-  uncommitted(of?: readonly TopicPartition[]): ResolvedOffset[] {
+  uncommitted(partitions?: readonly TopicPartition[]): ResolvedOffset[] {
     const entries =
-      of === undefined ? [...this.#entries.values()] : of.flatMap((at) => this.#entries.get(keyOf(at)) ?? []);
+      partitions === undefined ? [...this.#entries.values()] : partitions.flatMap((at) => this.#entries.get(partitionKey(at)) ?? []);
     return entries
       .filter(({ offset, committed }) => offset !== committed)
       .map(({ topic, partition, offset }) => ({ topic, partition, offset }));
@@ -57,7 +57,7 @@ export class OffsetLedger {
 
   committed(offsets: readonly ResolvedOffset[], now: number): void {
     for (const at of offsets) {
-      const entry = this.#entries.get(keyOf(at));
+      const entry = this.#entries.get(partitionKey(at));
       if (entry !== undefined) entry.committed = at.offset;
     }
     this.#lastCommit = now;
@@ -68,17 +68,17 @@ export class OffsetLedger {
    * Returns true if the interval has elapsed or the threshold is reached since the last commit. A null limit
    * is ignored.
    */
-  due(interval: number | null, threshold: number | null, now: number): boolean {
+  isCommitDue(interval: number | null, threshold: number | null, now: number): boolean {
     if (interval !== null && now - this.#lastCommit >= interval) return true;
     return threshold !== null && this.#resolvedSinceCommit >= threshold;
   }
 
-  forget(partitions: readonly TopicPartition[]): void {
-    for (const at of partitions) this.#entries.delete(keyOf(at));
+  remove(partitions: readonly TopicPartition[]): void {
+    for (const at of partitions) this.#entries.delete(partitionKey(at));
   }
 }
 
 /** Converts offsets to strings, as KafkaJS reports them. */
-export function asTexts(offsets: readonly ResolvedOffset[]): TopicPartitionOffset[] {
+export function toStringOffsets(offsets: readonly ResolvedOffset[]): TopicPartitionOffset[] {
   return offsets.map((at) => ({ topic: at.topic, partition: at.partition, offset: String(at.offset) }));
 }

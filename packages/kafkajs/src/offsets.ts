@@ -46,7 +46,7 @@ export function checkPartition(topic: unknown, partition: unknown): void {
 }
 
 /** Groups items by topic, in order of first appearance. */
-export function byTopic<Item extends { readonly topic: string }, Value>(
+export function groupByTopic<Item extends { readonly topic: string }, Value>(
   items: Iterable<Item>,
   value: (item: Item) => Value,
 ): { topic: string; partitions: Value[] }[] {

@@ -28,13 +28,13 @@ export type ICustomPartitioner = () => (args: PartitionerArgs) => number;
 export type DefaultPartitioner = ICustomPartitioner;
 export type LegacyPartitioner = ICustomPartitioner;
 
-function byKey(hash: (key: Uint8Array) => number): ICustomPartitioner {
+function createKeyPartitioner(hash: (key: Uint8Array) => number): ICustomPartitioner {
   return () => {
-    const turns = new Map<string, number>();
-    const next = (topic: string, among: number): number => {
-      const turn = turns.get(topic) ?? Math.floor(Math.random() * among);
-      turns.set(topic, (turn + 1) % 2 ** 31);
-      return turn % among;
+    const counters = new Map<string, number>();
+    const next = (topic: string, count: number): number => {
+      const counter = counters.get(topic) ?? Math.floor(Math.random() * count);
+      counters.set(topic, (counter + 1) % 2 ** 31);
+      return counter % count;
     };
     return ({ topic, partitionMetadata, message }) => {
       if (message.partition !== null && message.partition !== undefined) return message.partition;
@@ -44,13 +44,13 @@ function byKey(hash: (key: Uint8Array) => number): ICustomPartitioner {
         return (hash(bytes) & 0x7fff_ffff) % partitionMetadata.length;
       }
       const available = partitionMetadata.filter(({ leader }) => leader >= 0);
-      const among = available.length > 0 ? available : partitionMetadata;
-      return among[next(topic, among.length)]!.partitionId;
+      const candidates = available.length > 0 ? available : partitionMetadata;
+      return candidates[next(topic, candidates.length)]!.partitionId;
     };
   };
 }
 
-const defaultPartitioner: DefaultPartitioner = byKey(murmur2);
+const defaultPartitioner: DefaultPartitioner = createKeyPartitioner(murmur2);
 
 export const Partitioners: {
   DefaultPartitioner: DefaultPartitioner;
@@ -59,6 +59,6 @@ export const Partitioners: {
   JavaCompatiblePartitioner: DefaultPartitioner;
 } = {
   DefaultPartitioner: defaultPartitioner,
-  LegacyPartitioner: byKey(legacyHash),
+  LegacyPartitioner: createKeyPartitioner(legacyHash),
   JavaCompatiblePartitioner: defaultPartitioner,
 };

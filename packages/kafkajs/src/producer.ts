@@ -8,19 +8,19 @@
 import { KafkaError, type Producer as ClientProducer, type TransactionalProducer } from '@moldau/client';
 import { waitAtMost } from '@moldau/client/cluster/close-options.ts';
 
-import { ClientLink } from './client-link.ts';
-import { asFinalError, mapped } from './error-mapping.ts';
+import { ClientConnection } from './client-link.ts';
+import { asFinalError, withErrorMapping } from './error-mapping.ts';
 import { KafkaJSNonRetriableError } from './errors.ts';
 import { Instrumentation } from './instrumentation.ts';
 import type { KafkaConfig } from './kafka-config.ts';
 import type { Logger } from './logger.ts';
 import {
-  acksOf,
-  checkedMessages,
-  codecOf,
+  resolveAcks,
+  validateMessages,
+  toCodecName,
   sendMessages,
   type CodecName,
-  type SendsMany,
+  type BatchSender,
 } from './message-sending.ts';
 import { NetworkEvents } from './network-events.ts';
 import { Partitioners, type PartitionerArgs } from './partitioners.ts';
@@ -32,7 +32,7 @@ import type {
   RecordMetadata,
   Transaction,
 } from './producer-api.ts';
-import { wholeTime } from './retry.ts';
+import { totalRetryTimeMs } from './retry.ts';
 import { beginTransaction } from './transaction.ts';
 
 const EVENTS: ProducerEvents = {
@@ -51,10 +51,10 @@ const MAX_IN_FLIGHT_IDEMPOTENT = 5;
  * How long `disconnect` waits for sends that are still fetching metadata. The client then has 8 s to flush,
  * so the total fits within a container's usual shutdown grace period.
  */
-const LAST_SENDS = 1_000;
+const PENDING_SENDS_TIMEOUT_MS = 1_000;
 
 export function createProducer(config: KafkaConfig, options: ProducerConfig, logger: Logger): Producer {
-  const producer = new FacadeProducer(config, options, logger);
+  const producer = new KafkaJSProducer(config, options, logger);
   return {
     connect: () => producer.connect(),
     disconnect: () => producer.disconnect(),
@@ -62,17 +62,17 @@ export function createProducer(config: KafkaConfig, options: ProducerConfig, log
     events: EVENTS,
     on: (name: string, listener: (event: never) => unknown) =>
       producer.instrumentation.on(name, listener as never),
-    send: async ({ topic, messages, ...how }) =>
-      producer.sendBatch({ ...how, topicMessages: [{ topic, messages }] }),
+    send: async ({ topic, messages, ...sendOptions }) =>
+      producer.sendBatch({ ...sendOptions, topicMessages: [{ topic, messages }] }),
     sendBatch: (batch) => producer.sendBatch(batch),
     transaction: () => producer.transaction(),
     logger: () => logger,
   };
 }
 
-class FacadeProducer {
+class KafkaJSProducer {
   readonly #options: ProducerConfig;
-  readonly #link: ClientLink;
+  readonly #connection: ClientConnection;
   readonly instrumentation: Instrumentation;
   readonly #network: NetworkEvents;
   readonly idempotent: boolean;
@@ -92,30 +92,30 @@ class FacadeProducer {
     this.#options = options;
     this.idempotent = idempotent;
     this.#partitioner = createPartitioner();
-    this.#link = new ClientLink({ config, ...options, logger, what: 'producer' });
+    this.#connection = new ClientConnection({ config, ...options, logger, ownerName: 'producer' });
     this.instrumentation = new Instrumentation(EVENTS, 'producer', logger);
     this.#network = new NetworkEvents(this.instrumentation, EVENTS, config.clientId ?? 'kafkajs');
   }
 
   async connect(): Promise<void> {
-    await this.#link.connect();
+    await this.#connection.connect();
     this.#network.start();
     this.instrumentation.emit(EVENTS.CONNECT, null);
   }
 
   async disconnect(): Promise<void> {
     // A recent send may still be fetching metadata, so the client's producer may not have its messages yet.
-    await this.#sendsEnded();
+    await this.#waitForPendingSends();
     this.#producers.clear();
     this.#transactional = undefined;
-    await mapped(() => this.#link.disconnect());
+    await withErrorMapping(() => this.#connection.disconnect());
     this.#network.stop();
     this.instrumentation.emit(EVENTS.DISCONNECT, null);
   }
 
-  async #sendsEnded(): Promise<void> {
-    if (this.#sends.size === 0 || !this.#link.connected) return;
-    await waitAtMost(this.#link.client.cluster.clock, LAST_SENDS, Promise.allSettled(this.#sends));
+  async #waitForPendingSends(): Promise<void> {
+    if (this.#sends.size === 0 || !this.#connection.connected) return;
+    await waitAtMost(this.#connection.client.cluster.clock, PENDING_SENDS_TIMEOUT_MS, Promise.allSettled(this.#sends));
   }
 
   async sendBatch(batch: ProducerBatch): Promise<RecordMetadata[]> {
@@ -129,12 +129,12 @@ class FacadeProducer {
   }
 
   async #sendBatch(batch: ProducerBatch): Promise<RecordMetadata[]> {
-    const topics = checkedMessages(batch);
-    const acks = acksOf(batch.acks, this.idempotent);
-    const codec = codecOf(batch.compression);
-    const { client } = this.#link;
+    const topics = validateMessages(batch);
+    const acks = resolveAcks(batch.acks, this.idempotent);
+    const codec = toCodecName(batch.compression);
+    const { client } = this.#connection;
     const producer = this.#producer(acks, codec);
-    const sent = await this.#final(() => sendMessages(client, producer as SendsMany, topics, this.#sending));
+    const sent = await this.#withFinalError(() => sendMessages(client, producer as BatchSender, topics, this.#sendOptions));
     // With acks=0 the broker reports no offsets.
     return acks === 0 ? [] : sent;
   }
@@ -147,17 +147,17 @@ class FacadeProducer {
       throw new KafkaJSNonRetriableError(
         'There is already an ongoing transaction for this producer. Please end the transaction before beginning another.',
       );
-    const { client } = this.#link;
+    const { client } = this.#connection;
     this.#inTransaction = true;
-    return this.#final(async () => {
+    return this.#withFinalError(async () => {
       try {
         return await beginTransaction(this.#transactional?.codec ?? 'none', {
-          producer: (codec) => this.#transactionalWith(codec, transactionalId),
+          producer: (codec) => this.#getTransactionalProducer(codec, transactionalId),
           send: async (sends, batch) => {
-            acksOf(batch.acks, true);
-            return sendMessages(client, sends, checkedMessages(batch), this.#sending);
+            resolveAcks(batch.acks, true);
+            return sendMessages(client, sends, validateMessages(batch), this.#sendOptions);
           },
-          ended: () => (this.#inTransaction = false),
+          onEnded: () => (this.#inTransaction = false),
         });
       } catch (error) {
         // A producer that never reached its coordinator has failed permanently. The next transaction creates
@@ -172,61 +172,61 @@ class FacadeProducer {
   /**
    * Keeps one transactional producer at a time, because a new one with the same id fences the previous one.
    */
-  async #transactionalWith(codec: CodecName, transactionalId: string): Promise<TransactionalProducer> {
-    const before = this.#transactional;
-    if (before?.codec === codec) return before.producer;
+  async #getTransactionalProducer(codec: CodecName, transactionalId: string): Promise<TransactionalProducer> {
+    const existing = this.#transactional;
+    if (existing?.codec === codec) return existing.producer;
     this.#transactional = undefined;
-    await before?.producer.close();
-    const options = { ...this.#common, ...this.#transactions(transactionalId), compression: codec };
-    const producer = this.#link.client.producer(options);
+    await existing?.producer.close();
+    const options = { ...this.#commonOptions, ...this.#transactionOptions(transactionalId), compression: codec };
+    const producer = this.#connection.client.producer(options);
     this.#transactional = { codec, producer };
     return producer;
   }
 
-  get #sending(): Parameters<typeof sendMessages>[3] {
+  get #sendOptions(): Parameters<typeof sendMessages>[3] {
     return {
       partitioner: this.#partitioner,
       allowAutoTopicCreation: this.#options.allowAutoTopicCreation ?? true,
-      timeout: wholeTime(this.#link.retry, this.#link.requestTimeout),
+      timeout: totalRetryTimeMs(this.#connection.retry, this.#connection.requestTimeout),
     };
   }
 
   #producer(acks: -1 | 0 | 1, codec: CodecName): ClientProducer {
     const key = `${acks} ${codec}`;
-    const before = this.#producers.get(key);
-    if (before !== undefined) return before;
+    const existing = this.#producers.get(key);
+    if (existing !== undefined) return existing;
     const idempotent = acks === -1 && this.#options.idempotent !== false;
-    const made = this.#link.client.producer({ ...this.#common, acks, compression: codec, idempotent });
-    this.#producers.set(key, made);
-    return made;
+    const created = this.#connection.client.producer({ ...this.#commonOptions, acks, compression: codec, idempotent });
+    this.#producers.set(key, created);
+    return created;
   }
 
-  get #common(): Parameters<ClientLink['client']['producer']>[0] & { transactionalId?: undefined } {
-    const { requestTimeout, retry } = this.#link;
+  get #commonOptions(): Parameters<ClientConnection['client']['producer']>[0] & { transactionalId?: undefined } {
+    const { requestTimeout, retry } = this.#connection;
     const { allowAutoTopicCreation = true, maxInFlightRequests, idempotent } = this.#options;
-    const most = idempotent === false ? Infinity : MAX_IN_FLIGHT_IDEMPOTENT;
+    const limit = idempotent === false ? Infinity : MAX_IN_FLIGHT_IDEMPOTENT;
     return {
       autoCreateTopics: allowAutoTopicCreation,
       requestTimeout,
-      deliveryTimeout: wholeTime(retry, requestTimeout),
+      deliveryTimeout: totalRetryTimeMs(retry, requestTimeout),
       maxRequestSize: MAX_REQUEST_SIZE,
       bufferMemory: BUFFER_MEMORY,
       ...(maxInFlightRequests === undefined || maxInFlightRequests === null
         ? {}
-        : { maxInFlight: Math.max(1, Math.min(maxInFlightRequests, most)) }),
+        : { maxInFlight: Math.max(1, Math.min(maxInFlightRequests, limit)) }),
     };
   }
 
-  #transactions(transactionalId: string): { transactionalId: string; transactionTimeout?: number } {
+  #transactionOptions(transactionalId: string): { transactionalId: string; transactionTimeout?: number } {
     const { transactionTimeout } = this.#options;
     return { transactionalId, ...(transactionTimeout === undefined ? {} : { transactionTimeout }) };
   }
 
-  async #final<T>(call: () => Promise<T>): Promise<T> {
+  async #withFinalError<T>(call: () => Promise<T>): Promise<T> {
     try {
       return await call();
     } catch (error) {
-      const { retries, initialRetryTime } = this.#link.retry;
+      const { retries, initialRetryTime } = this.#connection.retry;
       throw asFinalError(error, retries, initialRetryTime);
     }
   }

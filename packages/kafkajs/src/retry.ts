@@ -23,7 +23,7 @@ export interface RetryOptions {
   restartOnFailure?: (error: Error) => Promise<boolean>;
 }
 
-export interface RetrySettings {
+export interface RetryPolicy {
   readonly maxRetryTime: number;
   readonly initialRetryTime: number;
   readonly factor: number;
@@ -31,33 +31,33 @@ export interface RetrySettings {
   readonly retries: number;
 }
 
-export function retrySettings(...options: readonly (RetryOptions | undefined)[]): RetrySettings {
-  const given = Object.assign({}, ...options) as RetryOptions;
+export function resolveRetryPolicy(...options: readonly (RetryOptions | undefined)[]): RetryPolicy {
+  const merged = Object.assign({}, ...options) as RetryOptions;
   return {
-    maxRetryTime: least('maxRetryTime', given.maxRetryTime ?? 30_000),
-    initialRetryTime: least('initialRetryTime', given.initialRetryTime ?? 300),
-    factor: least('factor', given.factor ?? 0.2),
-    multiplier: least('multiplier', given.multiplier ?? 2),
-    retries: least('retries', given.retries ?? 5),
+    maxRetryTime: nonNegative('maxRetryTime', merged.maxRetryTime ?? 30_000),
+    initialRetryTime: nonNegative('initialRetryTime', merged.initialRetryTime ?? 300),
+    factor: nonNegative('factor', merged.factor ?? 0.2),
+    multiplier: nonNegative('multiplier', merged.multiplier ?? 2),
+    retries: nonNegative('retries', merged.retries ?? 5),
   };
 }
 
-function least(name: string, value: number): number {
+function nonNegative(name: string, value: number): number {
   if (typeof value === 'number' && value >= 0) return value;
   throw new KafkaJSNonRetriableError(`retry.${name} must be a non-negative number, but is ${String(value)}`);
 }
 
 /** Returns the backoff in ms after `failures` consecutive failures (at least 1). */
-export function retryPause(settings: RetrySettings, failures: number, random: () => number): number {
-  const { initialRetryTime, multiplier, factor, maxRetryTime } = settings;
-  const exact = initialRetryTime * multiplier ** (failures - 1);
-  return Math.min(Math.ceil(exact * (1 - factor + 2 * factor * random())), maxRetryTime);
+export function retryBackoffMs(policy: RetryPolicy, failures: number, random: () => number): number {
+  const { initialRetryTime, multiplier, factor, maxRetryTime } = policy;
+  const base = initialRetryTime * multiplier ** (failures - 1);
+  return Math.min(Math.ceil(base * (1 - factor + 2 * factor * random())), maxRetryTime);
 }
 
 /** Returns the total time in ms for a call with all its retries, if each attempt takes `timeout`. */
-export function wholeTime(settings: RetrySettings, timeout: number): number {
+export function totalRetryTimeMs(policy: RetryPolicy, timeout: number): number {
   let time = timeout;
-  for (let failures = 1; failures <= Math.min(settings.retries, 1_000); failures++)
-    time += timeout + retryPause(settings, failures, () => 0.5);
+  for (let failures = 1; failures <= Math.min(policy.retries, 1_000); failures++)
+    time += timeout + retryBackoffMs(policy, failures, () => 0.5);
   return Math.min(Math.ceil(time), 2 ** 31 - 1);
 }

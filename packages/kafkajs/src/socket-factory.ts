@@ -8,7 +8,7 @@ import type net from 'node:net';
 import type tls from 'node:tls';
 
 import type { Address, Connection, ConnectionHandler, Dialer } from '@moldau/runtime';
-import { abandonWith } from '@moldau/runtime/node/abandon-socket.ts';
+import { destroyOnAbort } from '@moldau/runtime/node/abandon-socket.ts';
 import { NodeConnection } from '@moldau/runtime/node/node-connection.ts';
 
 export interface ISocketFactoryArgs {
@@ -40,7 +40,7 @@ export class SocketFactoryNetwork implements Dialer {
     // KafkaJS passes `ssl` through unchanged, although it declares it as an object.
     const ssl = this.#ssl as tls.ConnectionOptions;
     const socket = this.#factory({ host, port, ssl, onConnect: connected.resolve });
-    const settled = abandonWith(socket, signal);
+    const stopWatchingAbort = destroyOnAbort(socket, signal);
     socket.once('error', connected.reject);
     socket.once('close', () => connected.reject(new Error('the socket was closed before it was connected')));
     try {
@@ -51,7 +51,7 @@ export class SocketFactoryNetwork implements Dialer {
       socket.destroy();
       throw error;
     }
-    settled();
+    stopWatchingAbort();
     const connection = new NodeConnection();
     connection.attach(socket);
     socket.off('error', connected.reject);

@@ -7,49 +7,49 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import type { BytesConsumer } from './consumer-surroundings.ts';
-import type { OffsetLedger } from './offset-ledger.ts';
+import type { OffsetTracker } from './offset-ledger.ts';
 import type { TopicPartition } from './offsets.ts';
 
-const LOOK = 50;
+const POSITION_POLL_INTERVAL_MS = 50;
 
-const keyOf = ({ topic, partition }: TopicPartition): string => `${topic}:${partition}`;
+const partitionKey = ({ topic, partition }: TopicPartition): string => `${topic}:${partition}`;
 
-export class StartOffsets {
+export class StartOffsetCommitter {
   readonly #consumer: BytesConsumer;
-  readonly #ledger: OffsetLedger;
+  readonly #tracker: OffsetTracker;
   readonly #commit: () => Promise<void>;
   /** The first fetched offset of each partition. */
   readonly #firstOffsets = new Map<string, number>();
 
-  constructor(consumer: BytesConsumer, ledger: OffsetLedger, commit: () => Promise<void>) {
+  constructor(consumer: BytesConsumer, tracker: OffsetTracker, commit: () => Promise<void>) {
     this.#consumer = consumer;
-    this.#ledger = ledger;
+    this.#tracker = tracker;
     this.#commit = commit;
   }
 
-  taken(at: TopicPartition, offset: number): void {
-    const key = keyOf(at);
+  onFetched(at: TopicPartition, offset: number): void {
+    const key = partitionKey(at);
     if (!this.#firstOffsets.has(key)) this.#firstOffsets.set(key, offset);
   }
 
   /** Called after a revocation or a seek. */
-  forget(partitions: readonly TopicPartition[]): void {
-    for (const at of partitions) this.#firstOffsets.delete(keyOf(at));
+  remove(partitions: readonly TopicPartition[]): void {
+    for (const at of partitions) this.#firstOffsets.delete(partitionKey(at));
   }
 
   /**
    * Commits the start offset of each partition that has none, as soon as its position is known. @throws
    * KafkaError if the committed offsets cannot be fetched
    */
-  async keep(partitions: readonly TopicPartition[], signal: AbortSignal): Promise<void> {
+  async commitStartOffsets(partitions: readonly TopicPartition[], signal: AbortSignal): Promise<void> {
     const committed = await this.#consumer.committed(partitions, { signal });
-    const known = new Set(committed.map(keyOf));
-    let open = partitions.filter((at) => !known.has(keyOf(at)));
-    while (open.length > 0 && !signal.aborted) {
-      const found = open.filter((at) => this.#isFound(at));
+    const known = new Set(committed.map(partitionKey));
+    let pending = partitions.filter((at) => !known.has(partitionKey(at)));
+    while (pending.length > 0 && !signal.aborted) {
+      const found = pending.filter((at) => this.#tryResolve(at));
       if (found.length > 0) await this.#commit();
-      open = open.filter((at) => !found.includes(at));
-      if (open.length > 0) await sleep(LOOK);
+      pending = pending.filter((at) => !found.includes(at));
+      if (pending.length > 0) await sleep(POSITION_POLL_INTERVAL_MS);
     }
   }
 
@@ -57,12 +57,12 @@ export class StartOffsets {
    * Records the partition's start offset if it is known. Returns true if it did, or if none is needed any
    * more.
    */
-  #isFound(at: TopicPartition): boolean {
-    const key = keyOf(at);
-    if (!this.#consumer.assignment.some((own) => keyOf(own) === key) || this.#ledger.has(at)) return true;
+  #tryResolve(at: TopicPartition): boolean {
+    const key = partitionKey(at);
+    if (!this.#consumer.assignment.some((assigned) => partitionKey(assigned) === key) || this.#tracker.has(at)) return true;
     const start = this.#firstOffsets.get(key) ?? this.#consumer.position(at);
     if (start === undefined) return false;
-    this.#ledger.resolve(at, start, 0);
+    this.#tracker.resolve(at, start, 0);
     return true;
   }
 }

@@ -18,13 +18,13 @@ export class Subscriptions {
     if (topics !== undefined && !Array.isArray(topics))
       throw new KafkaJSNonRetriableError('Argument "topics" must be an array');
     const added = topics ?? [topic!];
-    const wrong = added.find((one) => (typeof one !== 'string' || one === '') && !(one instanceof RegExp));
-    if (wrong !== undefined)
+    const invalid = added.find((entry) => (typeof entry !== 'string' || entry === '') && !(entry instanceof RegExp));
+    if (invalid !== undefined)
       throw new KafkaJSNonRetriableError(
-        `Invalid topic ${String(wrong)} (${typeof wrong}), the topic name has to be a String or a RegExp`,
+        `Invalid topic ${String(invalid)} (${typeof invalid}), the topic name has to be a String or a RegExp`,
       );
-    for (const one of added) this.#subscribed.push({ topic: one, fromBeginning });
-    return added.filter((one) => typeof one === 'string');
+    for (const entry of added) this.#subscribed.push({ topic: entry, fromBeginning });
+    return added.filter((entry) => typeof entry === 'string');
   }
 
   get topics(): (string | RegExp)[] {

@@ -15,28 +15,28 @@
 import type { TransactionalProducer } from '@moldau/client';
 import type { Transaction as ClientTransaction } from '@moldau/client';
 
-import { asKafkaJSError, mapped } from './error-mapping.ts';
+import { asKafkaJSError, withErrorMapping } from './error-mapping.ts';
 import { KafkaJSNonRetriableError } from './errors.ts';
-import { codecOf, type CodecName, type SendsMany } from './message-sending.ts';
+import { toCodecName, type CodecName, type BatchSender } from './message-sending.ts';
 import { parseOffset } from './offsets.ts';
 import type { ProducerBatch, RecordMetadata, Transaction } from './producer-api.ts';
 
 /** Thrown in the client's callback to abort the transaction. */
-class Aborted extends Error {
+class AbortRequested extends Error {
   override name = 'Aborted';
 }
 
 export interface TransactionHooks {
   /** Returns a producer with this compression, replacing the previous one if necessary. */
   producer(codec: CodecName): Promise<TransactionalProducer>;
-  send(sends: SendsMany, batch: ProducerBatch): Promise<RecordMetadata[]>;
-  readonly ended: () => void;
+  send(sender: BatchSender, batch: ProducerBatch): Promise<RecordMetadata[]>;
+  readonly onEnded: () => void;
 }
 
 /** An open client transaction. */
-interface Under {
+interface OpenTransaction {
   readonly tx: ClientTransaction;
-  readonly over: Promise<void>;
+  readonly completed: Promise<void>;
   readonly end: PromiseWithResolvers<void>;
 }
 
@@ -48,91 +48,91 @@ export async function beginTransaction(codec: CodecName, hooks: TransactionHooks
   try {
     return openTransaction(await begin(await hooks.producer(codec)), codec, hooks);
   } catch (error) {
-    hooks.ended();
+    hooks.onEnded();
     throw error;
   }
 }
 
-async function begin(producer: TransactionalProducer): Promise<Under> {
+async function begin(producer: TransactionalProducer): Promise<OpenTransaction> {
   const begun = Promise.withResolvers<ClientTransaction>();
   const end = Promise.withResolvers<void>();
   end.promise.catch(() => {});
-  const over = producer.transaction(
+  const completed = producer.transaction(
     async (tx) => {
       begun.resolve(tx);
       await end.promise;
     },
     { retries: 0 },
   );
-  over.catch(begun.reject);
-  return { tx: await begun.promise, over, end };
+  completed.catch(begun.reject);
+  return { tx: await begun.promise, completed, end };
 }
 
-function openTransaction(first: Under, codec: CodecName, hooks: TransactionHooks): Transaction {
+function openTransaction(first: OpenTransaction, codec: CodecName, hooks: TransactionHooks): Transaction {
   let active = true;
   let used = false;
-  let under = Promise.resolve(first);
+  let current = Promise.resolve(first);
   /** Returns the client transaction for an operation. The first operation determines the compression. */
-  const using = (wanted: CodecName): Promise<Under> => {
-    if (!used && wanted !== codec) {
-      under = under.then(async ({ over, end }) => {
+  const acquire = (requested: CodecName): Promise<OpenTransaction> => {
+    if (!used && requested !== codec) {
+      current = current.then(async ({ completed, end }) => {
         end.resolve();
-        await over;
-        return begin(await hooks.producer(wanted));
+        await completed;
+        return begin(await hooks.producer(requested));
       });
-      under.catch(() => {});
+      current.catch(() => {});
     }
     used = true;
-    return under;
+    return current;
   };
-  const guard = (): void => {
+  const assertActive = (): void => {
     if (!active) throw new KafkaJSNonRetriableError('Cannot continue to use transaction once ended');
   };
   const sendBatch = async (batch: ProducerBatch): Promise<RecordMetadata[]> => {
-    guard();
-    return mapped(async () => {
-      const { tx } = await using(codecOf(batch.compression));
+    assertActive();
+    return withErrorMapping(async () => {
+      const { tx } = await acquire(toCodecName(batch.compression));
       return hooks.send(tx, batch);
     });
   };
   return {
     sendBatch,
-    send: async ({ topic, messages, ...how }) => sendBatch({ ...how, topicMessages: [{ topic, messages }] }),
+    send: async ({ topic, messages, ...sendOptions }) => sendBatch({ ...sendOptions, topicMessages: [{ topic, messages }] }),
     sendOffsets: async ({ consumerGroupId, topics }) => {
-      guard();
+      assertActive();
       const offsets = topics.flatMap(({ topic, partitions }) =>
         partitions.map(({ partition, offset }) => ({ topic, partition, offset: parseOffset(offset) })),
       );
       // KafkaJS passes only the group id, so the coordinator cannot verify that this member still owns the
       // partitions.
       const group = { groupId: consumerGroupId, generationId: -1, memberId: '', groupInstanceId: null };
-      await mapped(async () => (await using(codec)).tx.sendOffsets(group, offsets));
+      await withErrorMapping(async () => (await acquire(codec)).tx.sendOffsets(group, offsets));
     },
     commit: async () => {
-      guard();
+      assertActive();
       active = false;
       try {
-        await mapped(async () => {
-          const { over, end } = await under;
+        await withErrorMapping(async () => {
+          const { completed, end } = await current;
           end.resolve();
-          await over;
+          await completed;
         });
       } finally {
-        hooks.ended();
+        hooks.onEnded();
       }
     },
     abort: async () => {
-      guard();
+      assertActive();
       active = false;
-      const aborted = new Aborted('the transaction was aborted');
+      const aborted = new AbortRequested('the transaction was aborted');
       try {
-        const { over, end } = await under;
+        const { completed, end } = await current;
         end.reject(aborted);
-        await over;
+        await completed;
       } catch (error) {
         if (error !== aborted) throw asKafkaJSError(error);
       } finally {
-        hooks.ended();
+        hooks.onEnded();
       }
     },
     isActive: () => active,

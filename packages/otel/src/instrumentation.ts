@@ -62,16 +62,16 @@ const NAME = '@moldau/otel';
 const VERSION = '0.1.0';
 
 /** The context of the record being processed, for `inProcessSpan`. */
-const processing = new AsyncLocalStorage<Context | undefined>();
+const processContextStore = new AsyncLocalStorage<Context | undefined>();
 /**
  * The same storage, cast for `bindStore`. Node's types say that a bound store holds the message, but it holds
  * the transform's result.
  */
-const stored = processing as AsyncLocalStorage<unknown> as AsyncLocalStorage<ProcessContext>;
+const boundStore = processContextStore as AsyncLocalStorage<unknown> as AsyncLocalStorage<ProcessContext>;
 
-interface Begun {
+interface ActiveSpan {
   readonly span: Span;
-  readonly at: number;
+  readonly startedAt: number;
   readonly attributes: Attributes;
 }
 
@@ -81,9 +81,9 @@ interface Begun {
  *     const stop = instrument();
  */
 export function instrument(options: InstrumentationOptions = {}): () => void {
-  const running = new Instrumentation(options);
-  running.subscribe();
-  return () => running.unsubscribe();
+  const instrumentation = new Instrumentation(options);
+  instrumentation.subscribe();
+  return () => instrumentation.unsubscribe();
 }
 
 /**
@@ -95,13 +95,13 @@ export function instrument(options: InstrumentationOptions = {}): () => void {
 export function inProcessSpan<Args extends unknown[], Result>(
   handler: (...args: Args) => Result,
 ): (...args: Args) => Result {
-  return (...args) => context.with(processing.getStore() ?? context.active(), () => handler(...args));
+  return (...args) => context.with(processContextStore.getStore() ?? context.active(), () => handler(...args));
 }
 
 class Instrumentation {
   readonly #tracer: Tracer;
   readonly #options: InstrumentationOptions;
-  readonly #begun = new WeakMap<object, Begun>();
+  readonly #active = new WeakMap<object, ActiveSpan>();
   readonly #operationDuration;
   readonly #processDuration;
   readonly #sent;
@@ -133,23 +133,23 @@ class Instrumentation {
   readonly #send = {
     start: (sent: SendContext) => this.#sendStart(sent),
     asyncEnd: (sent: SendContext) => this.#sendEnd(sent),
-    error: (sent: SendContext) => this.#failed(sent, sent.error),
+    error: (sent: SendContext) => this.#recordError(sent, sent.error),
   };
   readonly #process = {
     start: (processed: ProcessContext) => void this.#processStart(processed),
     asyncEnd: (processed: ProcessContext) => this.#processEnd(processed),
-    error: (processed: ProcessContext) => this.#failed(processed, processed.error),
+    error: (processed: ProcessContext) => this.#recordError(processed, processed.error),
   };
   readonly #commit = {
     start: (commit: CommitContext) => this.#commitStart(commit),
     asyncEnd: (commit: CommitContext) => this.#end(commit, this.#operationDuration),
-    error: (commit: CommitContext) => this.#failed(commit, commit.error),
+    error: (commit: CommitContext) => this.#recordError(commit, commit.error),
   };
-  readonly #fetch = (message: unknown) => this.#fetched(message as FetchedMessage);
+  readonly #fetch = (message: unknown) => this.#recordFetch(message as FetchedMessage);
 
   subscribe(): void {
     sendChannel.subscribe(this.#send);
-    processChannel.start.bindStore(stored, ((processed: ProcessContext) =>
+    processChannel.start.bindStore(boundStore, ((processed: ProcessContext) =>
       this.#processStart(processed)) as unknown as (processed: ProcessContext) => ProcessContext);
     processChannel.subscribe(this.#process);
     commitChannel.subscribe(this.#commit);
@@ -158,7 +158,7 @@ class Instrumentation {
 
   unsubscribe(): void {
     sendChannel.unsubscribe(this.#send);
-    processChannel.start.unbindStore(stored);
+    processChannel.start.unbindStore(boundStore);
     processChannel.unsubscribe(this.#process);
     commitChannel.unsubscribe(this.#commit);
     fetchChannel.unsubscribe(this.#fetch);
@@ -174,16 +174,16 @@ class Instrumentation {
       attributes: { ...attributes, ...this.#messageAttributes(sent), [conventions.BODY_SIZE]: sent.bytes },
     });
     propagation.inject(trace.setSpan(context.active(), span), sent.headers, headerSetter);
-    this.#begun.set(sent, { span, at: performance.now(), attributes });
+    this.#active.set(sent, { span, startedAt: performance.now(), attributes });
   }
 
   #sendEnd(sent: SendContext): void {
-    const begun = this.#begun.get(sent);
-    if (begun === undefined) return;
-    if (sent.partition !== undefined) begun.span.setAttribute(conventions.PARTITION, String(sent.partition));
+    const active = this.#active.get(sent);
+    if (active === undefined) return;
+    if (sent.partition !== undefined) active.span.setAttribute(conventions.PARTITION, String(sent.partition));
     if (sent.offset !== undefined && sent.offset >= 0)
-      begun.span.setAttribute(conventions.OFFSET, sent.offset);
-    this.#sent.add(1, begun.attributes);
+      active.span.setAttribute(conventions.OFFSET, sent.offset);
+    this.#sent.add(1, active.attributes);
     this.#end(sent, this.#operationDuration);
   }
 
@@ -191,8 +191,8 @@ class Instrumentation {
    * Both the bound store and the subscription may call this, in either order. It starts the span only once.
    */
   #processStart(processed: ProcessContext): Context {
-    const known = this.#begun.get(processed);
-    if (known !== undefined) return trace.setSpan(context.active(), known.span);
+    const existing = this.#active.get(processed);
+    if (existing !== undefined) return trace.setSpan(context.active(), existing.span);
     const group = processed.group === undefined ? {} : { [conventions.GROUP]: processed.group };
     const attributes = {
       ...this.#attributes('process', 'process', processed.clientId),
@@ -217,7 +217,7 @@ class Instrumentation {
       },
       parent,
     );
-    this.#begun.set(processed, { span, at: performance.now(), attributes });
+    this.#active.set(processed, { span, startedAt: performance.now(), attributes });
     return trace.setSpan(parent, span);
   }
 
@@ -231,10 +231,10 @@ class Instrumentation {
       [conventions.GROUP]: commit.group,
     };
     const span = this.#tracer.startSpan('commit', { kind: SpanKind.CLIENT, attributes });
-    this.#begun.set(commit, { span, at: performance.now(), attributes });
+    this.#active.set(commit, { span, startedAt: performance.now(), attributes });
   }
 
-  #fetched(message: FetchedMessage): void {
+  #recordFetch(message: FetchedMessage): void {
     const group = message.group === undefined ? {} : { [conventions.GROUP]: message.group };
     this.#consumed.add(message.records, {
       ...this.#attributes('poll', 'receive', message.clientId),
@@ -244,25 +244,25 @@ class Instrumentation {
     });
   }
 
-  #failed(key: object, error: unknown): void {
-    const begun = this.#begun.get(key);
-    if (begun === undefined) return;
+  #recordError(key: object, error: unknown): void {
+    const active = this.#active.get(key);
+    if (active === undefined) return;
     const type = errorType(error);
-    begun.attributes[conventions.ERROR_TYPE] = type;
-    begun.span.setAttribute(conventions.ERROR_TYPE, type);
-    begun.span.recordException(error instanceof Error ? error : String(error));
-    begun.span.setStatus({
+    active.attributes[conventions.ERROR_TYPE] = type;
+    active.span.setAttribute(conventions.ERROR_TYPE, type);
+    active.span.recordException(error instanceof Error ? error : String(error));
+    active.span.setStatus({
       code: SpanStatusCode.ERROR,
       message: error instanceof Error ? error.message : String(error),
     });
   }
 
   #end(key: object, duration: ReturnType<Meter['createHistogram']>): void {
-    const begun = this.#begun.get(key);
-    if (begun === undefined) return;
-    this.#begun.delete(key);
-    duration.record((performance.now() - begun.at) / 1000, begun.attributes);
-    begun.span.end();
+    const active = this.#active.get(key);
+    if (active === undefined) return;
+    this.#active.delete(key);
+    duration.record((performance.now() - active.startedAt) / 1000, active.attributes);
+    active.span.end();
   }
 
   #attributes(name: string, type: string, clientId: string): Attributes {
@@ -275,7 +275,7 @@ class Instrumentation {
   }
 
   #messageAttributes({ key, tombstone }: SendContext | ProcessContext): Attributes {
-    const text = this.#options.keys === true ? keyText(key) : undefined;
+    const text = this.#options.keys === true ? keyToString(key) : undefined;
     return {
       ...(text === undefined ? {} : { [conventions.KEY]: text }),
       ...(tombstone ? { [conventions.TOMBSTONE]: true } : {}),
@@ -284,7 +284,7 @@ class Instrumentation {
 }
 
 /** Returns the key as a string, or undefined if it has no unambiguous text form. */
-function keyText(key: unknown): string | undefined {
+function keyToString(key: unknown): string | undefined {
   if (typeof key === 'string') return key;
   if (typeof key === 'number' || typeof key === 'bigint') return String(key);
   if (!(key instanceof Uint8Array)) return undefined;

@@ -3,7 +3,7 @@
 import type { TextMapGetter, TextMapSetter } from '@opentelemetry/api';
 
 type HeaderList = { key: string; value: Uint8Array | null }[];
-type HeadersRead = Iterable<readonly [string, Uint8Array | null]>;
+type ReadonlyHeaders = Iterable<readonly [string, Uint8Array | null]>;
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -17,7 +17,7 @@ export const headerSetter: TextMapSetter<HeaderList> = {
   },
 };
 
-export const headerGetter: TextMapGetter<HeadersRead> = {
+export const headerGetter: TextMapGetter<ReadonlyHeaders> = {
   keys: (headers) => Array.from(headers, ([key]) => key),
   get(headers, key) {
     let found: string | undefined;

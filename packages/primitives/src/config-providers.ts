@@ -97,9 +97,9 @@ export function envProvider(environment: Environment, allowed?: RegExp): ConfigP
 export function fileProvider(allowedPaths?: readonly string[]): ConfigProvider {
   return (reference) => {
     const { path, key } = splitReference(reference);
-    const { entries, problems } = parseProperties(readSmallFile(path, allowedPaths));
+    const { entries, errors } = parseProperties(readSmallFile(path, allowedPaths));
     // Do not pass on the parser's messages, because they quote the file.
-    if (problems.length > 0) fail(`${path} contains a malformed \\u escape`);
+    if (errors.length > 0) fail(`${path} contains a malformed \\u escape`);
     return entries.findLast((entry) => entry.key === key)?.value ?? fail(`${path} has no property "${key}"`);
   };
 }

@@ -38,12 +38,12 @@ describe('a .properties file', () => {
     ['ignores a backslash at the end of the file', 'a=1\\', { a: '1' }],
     ['uses the last value of a repeated key', 'a=1\na=2', { a: '2' }],
   ];
-  for (const [what, text, expected] of cases) {
-    it(what, () => assert.deepEqual(entries(text), expected));
+  for (const [description, text, expected] of cases) {
+    it(description, () => assert.deepEqual(entries(text), expected));
   }
 
   it('reports a malformed unicode escape with its line number', () => {
-    assert.deepEqual(parseProperties('a=1\nb=\\u12x4').problems, [
+    assert.deepEqual(parseProperties('a=1\nb=\\u12x4').errors, [
       'line 2: "\\u12x4" is not a unicode escape (a backslash, u and four hexadecimal digits)',
     ]);
   });

@@ -17,25 +17,25 @@ export interface PropertiesEntry {
 export interface ParsedProperties {
   /** In file order. If a key is repeated, its last value applies. */
   readonly entries: readonly PropertiesEntry[];
-  readonly problems: readonly string[];
+  readonly errors: readonly string[];
 }
 
 export function parseProperties(text: string): ParsedProperties {
   const entries: PropertiesEntry[] = [];
-  const problems: string[] = [];
+  const errors: string[] = [];
   for (const { content, line } of logicalLines(text)) {
     const keyEnd = endOfKey(content);
     const separator = /^[ \t\f]*[=:]?[ \t\f]*/.exec(content.slice(keyEnd)) as RegExpExecArray;
-    const bad = (escape: string): void => {
-      problems.push(
+    const onBadEscape = (escape: string): void => {
+      errors.push(
         `line ${line}: "${escape}" is not a unicode escape (a backslash, u and four hexadecimal digits)`,
       );
     };
-    const key = unescape(content.slice(0, keyEnd), bad);
-    const value = unescape(content.slice(keyEnd + separator[0].length), bad);
+    const key = unescape(content.slice(0, keyEnd), onBadEscape);
+    const value = unescape(content.slice(keyEnd + separator[0].length), onBadEscape);
     entries.push({ key, value, line });
   }
-  return { entries, problems };
+  return { entries, errors };
 }
 
 /** Joins continued lines, and drops comments, empty lines and leading whitespace. */
@@ -72,22 +72,22 @@ function isContinued(line: string): boolean {
 
 /** Returns the index of the first unescaped `=`, `:` or whitespace character. */
 function endOfKey(content: string): number {
-  let at = 0;
-  while (at < content.length && !/[=: \t\f]/.test(content[at] as string)) {
-    at += content[at] === '\\' ? 2 : 1;
+  let index = 0;
+  while (index < content.length && !/[=: \t\f]/.test(content[index] as string)) {
+    index += content[index] === '\\' ? 2 : 1;
   }
-  return Math.min(at, content.length);
+  return Math.min(index, content.length);
 }
 
 const ESCAPES: Readonly<Record<string, string>> = { t: '\t', n: '\n', r: '\r', f: '\f' };
 
-function unescape(text: string, bad: (escape: string) => void): string {
-  return text.replace(/\\(u[\da-fA-F]{4}|[^]|$)/g, (all, escape: string, at: number) => {
+function unescape(text: string, onBadEscape: (escape: string) => void): string {
+  return text.replace(/\\(u[\da-fA-F]{4}|[^]|$)/g, (all, escape: string, index: number) => {
     if (escape.length === 5) {
       return String.fromCharCode(Number.parseInt(escape.slice(1), 16));
     }
     if (escape === 'u') {
-      bad(text.slice(at, at + 6));
+      onBadEscape(text.slice(index, index + 6));
       return all;
     }
     return ESCAPES[escape] ?? escape;

@@ -16,17 +16,17 @@ import {
   type PrimitiveName,
   type StructSchema,
 } from './schema.ts';
-import { smallestElement } from './smallest-size.ts';
+import { minElementSize } from './smallest-size.ts';
 import { chooseExpression, chooseStatement, type Condition, inRange } from './version-condition.ts';
 
 /** @param incremental also reads long string and UUID arrays incrementally (see emit-in-steps.ts) */
-export function emitRead(message: MessageSchema, struct: StructSchema, inSteps = false): string {
+export function emitRead(message: MessageSchema, struct: StructSchema, incremental = false): string {
   const name = struct.typeName;
   const flexible = isFlexible(message, struct.versions);
   const literal = struct.fields.map((field) => {
     if (field.tag !== null) return `    ${field.name}: ${defaultExpression(field)},`;
     const present = inRange(field.versions, struct.versions);
-    return `    ${field.name}: ${chooseExpression(present, readExpression(message, struct, field, inSteps), defaultExpression(field))},`;
+    return `    ${field.name}: ${chooseExpression(present, readExpression(message, struct, field, incremental), defaultExpression(field))},`;
   });
   const body =
     flexible === false
@@ -35,7 +35,7 @@ export function emitRead(message: MessageSchema, struct: StructSchema, inSteps =
           `  const m: ${name} = {`,
           ...literal,
           '  };',
-          `  ${chooseStatement(flexible, readTags(message, struct, inSteps), '')}`,
+          `  ${chooseStatement(flexible, readTags(message, struct, incremental), '')}`,
           '  return m;',
         ];
   return functionText(`read${name}`, 'r: Reader', ': ' + name, body);
@@ -86,7 +86,7 @@ function readExpression(
   message: MessageSchema,
   struct: StructSchema,
   field: FieldSchema,
-  inSteps: boolean,
+  incremental: boolean,
 ): string {
   const known = intersect(field.versions, struct.versions);
   const flexible = field.rigid ? false : isFlexible(message, known);
@@ -106,7 +106,7 @@ function readExpression(
     return chooseExpression(nullable, `(r.${present}(${name}) ? ${read} : null)`, read);
   }
   const length = (compact: boolean): string => {
-    const size = smallestElement(message, type.element, known, compact);
+    const size = minElementSize(message, type.element, known, compact);
     const method = (orNull: boolean): string => `r.${lengthMethod(compact, orNull)}(${name}, ${size})`;
     return chooseExpression(nullable, method(true), method(false));
   };
@@ -120,13 +120,13 @@ function readExpression(
   if (typeof type.element !== 'string')
     return `read${type.element.typeName}${suffix}(r, v, ${lengths}, ${name})`;
   const compact = type.element === 'string' ? `, ${String(flexible)}` : '';
-  if (inSteps && (type.element === 'string' || type.element === 'uuid'))
+  if (incremental && (type.element === 'string' || type.element === 'uuid'))
     return `yield* readElements${isNullable(field) ? 'OrNull' : ''}(${lengths}, (n) => r.${type.element}Array(n, ${name}${compact}))`;
   return `r.${type.element}${suffix}(${lengths}, ${name}${compact})`;
 }
 
 /** Emits the statements that read the tagged fields into `m`. */
-function readTags(message: MessageSchema, struct: StructSchema, inSteps: boolean): string {
+function readTags(message: MessageSchema, struct: StructSchema, incremental: boolean): string {
   const tagged = struct.fields.filter((field) => field.tag !== null);
   if (tagged.length === 0) {
     return `const unknown = r.unknownTags();\n    if (unknown !== undefined) m.unknownTaggedFields = unknown;`;
@@ -138,7 +138,7 @@ function readTags(message: MessageSchema, struct: StructSchema, inSteps: boolean
     const check =
       missing === true ? '' : `if (!(${String(missing)})) throw r.misplacedTag(${name}, v);\n          `;
     return `        case ${field.tag}:
-          ${check}m.${field.name} = ${readExpression(message, struct, field, inSteps)};
+          ${check}m.${field.name} = ${readExpression(message, struct, field, incremental)};
           r.expectTagEnd(end, ${name});
           break;`;
   });

@@ -10,14 +10,14 @@ import { type FieldSchema, intersect, type MessageSchema, type StructSchema } fr
 import { chooseStatement, inRange } from './version-condition.ts';
 
 /** @param incremental see `emitRead` */
-export function emitWrite(message: MessageSchema, struct: StructSchema, inSteps = false): string {
+export function emitWrite(message: MessageSchema, struct: StructSchema, incremental = false): string {
   const body: string[] = [];
   for (const field of struct.fields) {
     const present = inRange(field.versions, struct.versions);
-    const refuse = `if (${differsFromDefault(field)}) throw notInVersion(${quote(field.name)});`;
+    const rejectNonDefault = `if (${differsFromDefault(field)}) throw notInVersion(${quote(field.name)});`;
     if (field.tag === null) {
       body.push(
-        `  ${chooseStatement(present, writeStatement(message, struct, field, inSteps), field.ignorable ? '' : refuse)}`,
+        `  ${chooseStatement(present, writeStatement(message, struct, field, incremental), field.ignorable ? '' : rejectNonDefault)}`,
       );
     } else if (present !== true && !field.ignorable) {
       body.push(
@@ -28,7 +28,7 @@ export function emitWrite(message: MessageSchema, struct: StructSchema, inSteps 
   const flexible = isFlexible(message, struct.versions);
   if (flexible !== false) {
     body.push(
-      `  ${chooseStatement(flexible, writeTags(message, struct, inSteps), 'rejectUnknownTags(m.unknownTaggedFields);')}`,
+      `  ${chooseStatement(flexible, writeTags(message, struct, incremental), 'rejectUnknownTags(m.unknownTaggedFields);')}`,
     );
   }
   return functionText(`write${struct.typeName}`, `w: Writer, m: ${struct.typeName}`, ': void', body);
@@ -61,7 +61,7 @@ function writeStatement(
   message: MessageSchema,
   struct: StructSchema,
   field: FieldSchema,
-  inSteps: boolean,
+  incremental: boolean,
 ): string {
   const known = intersect(field.versions, struct.versions);
   const flexible = field.rigid ? false : isFlexible(message, known);
@@ -94,13 +94,13 @@ function writeStatement(
   const elements =
     typeof type.element !== 'string'
       ? `write${type.element.typeName}Array(w, ${value}, v, ${name});`
-      : inSteps && (type.element === 'string' || type.element === 'uuid')
+      : incremental && (type.element === 'string' || type.element === 'uuid')
         ? `yield* writeElements(${value}, (chunk) => w.${type.element}Array(chunk, ${name}${compact}));`
         : `w.${type.element}Array(${value}, ${name}${compact});`;
   return `${length} ${isNullable(field) ? `if (${value} !== null) ${elements}` : elements}`;
 }
 
-function writeTags(message: MessageSchema, struct: StructSchema, inSteps: boolean): string {
+function writeTags(message: MessageSchema, struct: StructSchema, incremental: boolean): string {
   const tagged = struct.fields.filter((field) => field.tag !== null).sort((a, b) => a.tag! - b.tag!);
   if (tagged.length === 0) return 'w.unknownTags(m.unknownTaggedFields);';
   const known = intersect(struct.versions, { from: message.flexibleFrom, to: Infinity });
@@ -121,7 +121,7 @@ function writeTags(message: MessageSchema, struct: StructSchema, inSteps: boolea
   for (const field of tagged) {
     lines.push(
       `if (unknown !== undefined) w.unknownTagsBetween(unknown, ${previous}, ${field.tag});`,
-      `if (has${field.tag}) { const tag = w.beginTag(${field.tag}); ${writeStatement(message, struct, field, inSteps)} w.endTag(tag); }`,
+      `if (has${field.tag}) { const tag = w.beginTag(${field.tag}); ${writeStatement(message, struct, field, incremental)} w.endTag(tag); }`,
     );
     previous = field.tag!;
   }

@@ -8,7 +8,7 @@ import { quote } from './names.ts';
 interface ErrorRow {
   readonly code: number;
   readonly name: string;
-  readonly reaction: string;
+  readonly action: string;
   readonly message: string;
 }
 
@@ -36,11 +36,11 @@ ${rows.map((row) => `  [${row.code}, ${quote(row.message)}],`).join('\n')}
 ]);
 
 const RETRIABLE: ReadonlySet<number> = new Set([
-${wrap(rows.filter((row) => row.reaction !== '-'))}
+${wrap(rows.filter((row) => row.action !== '-'))}
 ]);
 
 const REFRESHING: ReadonlySet<number> = new Set([
-${wrap(rows.filter((row) => row.reaction === 'refresh'))}
+${wrap(rows.filter((row) => row.action === 'refresh'))}
 ]);
 
 /** Returns Kafka's name for the error code, or \`ERROR_n\` for an unknown code. */
@@ -70,8 +70,8 @@ export function parseErrors(text: string): ErrorRow[] {
   return lines.map((line) => {
     const match = /^ *(-?\d+) +(\w+) +(-|retry|refresh) +(\S.*)$/.exec(line);
     if (match === null) throw new Error(`errors.txt: invalid line: ${line}`);
-    const [, code, name, reaction, message] = match;
-    return { code: Number(code), name: name!, reaction: reaction!, message: message! };
+    const [, code, name, action, message] = match;
+    return { code: Number(code), name: name!, action: action!, message: message! };
   });
 }
 

@@ -10,10 +10,10 @@ const IMPORTS: readonly (readonly [file: string, type: boolean, names: readonly 
   ['codec', true, ['Codec']],
   ['reader', true, ['Reader', 'UnknownTaggedField']],
   ['writer', true, ['Writer']],
-  ['codec', false, ['EMPTY_BYTES', 'countUnknownTags', 'defineCodec', 'notInVersion', 'refuseUnknownTags']],
+  ['codec', false, ['EMPTY_BYTES', 'countUnknownTags', 'defineCodec', 'notInVersion', 'rejectUnknownTags']],
   ['protocol-error', false, ['within']],
-  ['in-steps', true, ['ApiInSteps']],
-  ['in-steps', false, ['readElements', 'readElementsOrNull', 'writeElements']],
+  ['incremental', true, ['IncrementalCodec']],
+  ['incremental', false, ['readElements', 'readElementsOrNull', 'writeElements']],
   ['uuid', false, ['ZERO_UUID', 'isZeroUuid']],
 ];
 
@@ -91,12 +91,12 @@ export function prune(parts: readonly string[]): string[] {
   }
 }
 
-export function emitImports(body: string, up: string): string {
+export function emitImports(body: string, rootPath: string): string {
   const lines = IMPORTS.map(([file, type, names]) => {
     const used = names.filter((name) => new RegExp(`\\b${name}\\b`).test(body));
     return used.length === 0
       ? ''
-      : `import ${type ? 'type ' : ''}{ ${used.join(', ')} } from '${up}${file}.ts';`;
+      : `import ${type ? 'type ' : ''}{ ${used.join(', ')} } from '${rootPath}${file}.ts';`;
   });
   return lines.filter((line) => line !== '').join('\n');
 }

@@ -12,17 +12,17 @@ import { lowerCamel } from './names.ts';
 import type { NamedSchema } from './load-schemas.ts';
 import type { ApiSchema, MessageSchema } from './schema.ts';
 
-export function emitInSteps(path: string, { name, messages }: ApiSchema): string {
+export function emitIncremental(path: string, { name, messages }: ApiSchema): string {
   const request = messages.find((message) => message.name === `${name}Request`) as MessageSchema;
   const response = messages.find((message) => message.name === `${name}Response`) as MessageSchema;
   const functions = [
-    ...structsOf(request).flatMap((struct) => [
+    ...listStructs(request).flatMap((struct) => [
       emitRead(request, struct, true),
       emitReadArray(struct),
       emitReadArrayOrNull(struct),
       emitReadField(struct),
     ]),
-    ...structsOf(response).flatMap((struct) => [
+    ...listStructs(response).flatMap((struct) => [
       emitWrite(response, struct, true),
       emitWriteArray(struct),
       emitWriteField(struct),
@@ -30,13 +30,13 @@ export function emitInSteps(path: string, { name, messages }: ApiSchema): string
     ]),
   ];
   const roots = [`read${request.name}`, `write${response.name}`];
-  const generators = generatorsAmong(functions);
+  const generators = findGenerators(functions);
   const [readRequest, writeResponse] = roots.map((root) => (generators.has(root) ? root : 'undefined'));
   const table = `export const ${lowerCamel(name)}Incremental: IncrementalCodec = { readRequest: ${readRequest}, ` + `writeResponse: ${writeResponse} };`;
-  const parts = prune([table, ...functions.map((text) => inSteps(text, generators))]);
+  const parts = prune([table, ...functions.map((text) => toGenerator(text, generators))]);
   const body = parts.join('\n\n');
   const uses = (word: string): boolean => new RegExp(`\\b${word}\\b`).test(body);
-  const structs = [...structsOf(request), ...structsOf(response)].map(({ typeName }) => typeName);
+  const structs = [...listStructs(request), ...listStructs(response)].map(({ typeName }) => typeName);
   const imports = [
     ...structs.filter(uses).map((type) => `type ${type}`),
     ...structs.map((type) => `new${type}`).filter(uses),
@@ -54,7 +54,7 @@ ${body}
 `;
 }
 
-export function emitInStepsTable(named: readonly NamedSchema[]): string {
+export function emitIncrementalTable(named: readonly NamedSchema[]): string {
   const rows = named.flatMap(({ path, schema }) =>
     schema.kind === 'api' && schema.messages.length > 0 && schema.listeners.includes('broker')
       ? [
@@ -76,19 +76,19 @@ ${rows.join('\n')}
 `;
 }
 
-function structsOf(message: MessageSchema): MessageSchema['structs'] {
+function listStructs(message: MessageSchema): MessageSchema['structs'] {
   return [message.root, ...message.structs.filter((struct) => struct !== message.root)];
 }
 
 /** Returns the names of the functions that iterate over an array, and of their transitive callers. */
-function generatorsAmong(functions: readonly string[]): ReadonlySet<string> {
+function findGenerators(functions: readonly string[]): ReadonlySet<string> {
   const generators = new Set(
-    functions.filter((text) => LOOP.test(text) || text.includes('yield* ')).map(nameOf),
+    functions.filter((text) => LOOP.test(text) || text.includes('yield* ')).map(functionName),
   );
   for (let before = 0; before < generators.size;) {
     before = generators.size;
     for (const text of functions) {
-      if (calls(text).some((name) => generators.has(name))) generators.add(nameOf(text));
+      if (findCalls(text).some((name) => generators.has(name))) generators.add(functionName(text));
     }
   }
   return generators;
@@ -97,18 +97,18 @@ function generatorsAmong(functions: readonly string[]): ReadonlySet<string> {
 /** Matches a single-line loop over array elements. */
 const LOOP = /^( +for \([^)]*i\+\+\)) (.*)$/m;
 
-function nameOf(text: string): string {
+function functionName(text: string): string {
   return /^function (\w+)/.exec(text)?.[1] as string;
 }
 
-function calls(text: string): string[] {
+function findCalls(text: string): string[] {
   return [...text.slice(text.indexOf('(')).matchAll(/\b((?:read|write)\w+)\(/g)].map(
     ([, name]) => name as string,
   );
 }
 
-function inSteps(text: string, generators: ReadonlySet<string>): string {
-  if (!generators.has(nameOf(text))) return text;
+function toGenerator(text: string, generators: ReadonlySet<string>): string {
+  if (!generators.has(functionName(text))) return text;
   const body = text.indexOf('{\n');
   const head = text
     .slice(0, body)

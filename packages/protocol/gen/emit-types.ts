@@ -7,7 +7,7 @@ import {
   type MessageSchema,
   type PrimitiveName,
   type StructSchema,
-  structOf,
+  getStruct,
 } from './schema.ts';
 
 const TYPES: Record<PrimitiveName, string> = {
@@ -55,10 +55,10 @@ export function emitInterface(message: MessageSchema, struct: StructSchema): str
 export function emitNew(message: MessageSchema, struct: StructSchema): string {
   const name = struct.typeName;
   const fields = struct.fields.map((field) => {
-    const given = `init.${field.name}`;
-    const absent = defaultExpression(field);
+    const provided = `init.${field.name}`;
+    const defaultValue = defaultExpression(field);
     const keepsNull = isNullable(field) && field.default !== null;
-    const value = keepsNull ? `${given} === undefined ? ${absent} : ${given}` : `${given} ?? ${absent}`;
+    const value = keepsNull ? `${provided} === undefined ? ${defaultValue} : ${provided}` : `${provided} ?? ${defaultValue}`;
     return `    ${field.name}: ${value},`;
   });
   return [
@@ -90,7 +90,7 @@ export function defaultExpression(field: FieldSchema): string {
       case 'empty-array':
         return '[]';
       case 'new-struct':
-        return `new${structOf(field.type)!.typeName}()`;
+        return `new${getStruct(field.type)!.typeName}()`;
     }
   }
   if (typeof field.default === 'bigint') return `${field.default}n`;

@@ -3,16 +3,16 @@ import { test } from 'node:test';
 import { DecodeError } from '../src/protocol-error.ts';
 import { Reader } from '../src/reader.ts';
 import { Writer } from '../src/writer.ts';
-import { type CodecUnderTest, generatedCodecs } from './generated-codecs.ts';
+import { type CodecUnderTest, loadGeneratedCodecs } from './generated-codecs.ts';
 import { type RandomBelow, randomBelow, randomMessage } from './random-message.ts';
 
 /** The number of corrupted inputs per message type and version. */
 const RUNS = 60;
 
-const codecs = await generatedCodecs();
+const codecs = await loadGeneratedCodecs();
 
 /** Returns whether the bytes decode. Any error other than a DecodeError fails the test. */
-function survives({ codec }: CodecUnderTest, bytes: Uint8Array, version: number): boolean {
+function tryDecode({ codec }: CodecUnderTest, bytes: Uint8Array, version: number): boolean {
   try {
     const reader = new Reader(bytes);
     codec.decode(reader, version);
@@ -31,26 +31,26 @@ function encode({ message, codec }: CodecUnderTest, version: number, random: Ran
 }
 
 /** Truncates the bytes, flips a bit, writes boundary values, or inserts or deletes bytes. */
-function damage(bytes: Uint8Array, random: RandomBelow): Uint8Array {
-  const damaged = Buffer.from(bytes);
-  if (damaged.length === 0) return Buffer.from([random(256)]);
-  const at = random(damaged.length);
+function corrupt(bytes: Uint8Array, random: RandomBelow): Uint8Array {
+  const corrupted = Buffer.from(bytes);
+  if (corrupted.length === 0) return Buffer.from([random(256)]);
+  const at = random(corrupted.length);
   switch (random(6)) {
     case 0:
-      return damaged.subarray(0, at);
+      return corrupted.subarray(0, at);
     case 1:
-      damaged[at] = damaged[at]! ^ (1 << random(8));
-      return damaged;
+      corrupted[at] = corrupted[at]! ^ (1 << random(8));
+      return corrupted;
     case 2:
-      damaged.fill([0x00, 0x7f, 0x80, 0xff][random(4)]!, at, Math.min(at + 1 + random(8), damaged.length));
-      return damaged;
+      corrupted.fill([0x00, 0x7f, 0x80, 0xff][random(4)]!, at, Math.min(at + 1 + random(8), corrupted.length));
+      return corrupted;
     case 3:
-      return Buffer.concat([damaged.subarray(0, at), damaged.subarray(at + 1 + random(4))]);
+      return Buffer.concat([corrupted.subarray(0, at), corrupted.subarray(at + 1 + random(4))]);
     case 4:
       return Buffer.concat([
-        damaged.subarray(0, at),
+        corrupted.subarray(0, at),
         randomBytes(random, 1 + random(8)),
-        damaged.subarray(at),
+        corrupted.subarray(at),
       ]);
     default:
       return randomBytes(random, random(200));
@@ -62,39 +62,39 @@ function randomBytes(random: RandomBelow, length: number): Buffer {
 }
 
 test('decoding corrupt or random bytes returns a message or throws DecodeError', () => {
-  let refused = 0;
+  let rejected = 0;
   let accepted = 0;
-  for (const under of codecs) {
-    for (const version of under.versions) {
-      const random = randomBelow(version * 31 + under.codec.name.length);
+  for (const subject of codecs) {
+    for (const version of subject.versions) {
+      const random = randomBelow(version * 31 + subject.codec.name.length);
       for (let run = 0; run < RUNS; run++) {
-        const ok = survives(under, damage(encode(under, version, random), random), version);
+        const ok = tryDecode(subject, corrupt(encode(subject, version, random), random), version);
         if (ok) accepted++;
-        else refused++;
+        else rejected++;
       }
     }
   }
-  assert.ok(refused > 1000 && accepted > 1000, `${refused} rejected, ${accepted} accepted`);
+  assert.ok(rejected > 1000 && accepted > 1000, `${rejected} rejected, ${accepted} accepted`);
 });
 
 test('rejects every message that is truncated at any byte', () => {
-  for (const under of codecs) {
-    const version = under.versions.at(-1)!;
-    const bytes = encode(under, version, randomBelow(under.codec.name.length));
+  for (const subject of codecs) {
+    const version = subject.versions.at(-1)!;
+    const bytes = encode(subject, version, randomBelow(subject.codec.name.length));
     for (let end = 0; end < bytes.length && end < 400; end++) {
       assert.equal(
-        survives(under, bytes.subarray(0, end), version),
+        tryDecode(subject, bytes.subarray(0, end), version),
         false,
-        `${under.codec.name} truncated at ${end}`,
+        `${subject.codec.name} truncated at ${end}`,
       );
     }
   }
 });
 
 test('rejects huge declared lengths before allocating memory', () => {
-  for (const under of codecs) {
-    for (const version of under.versions) {
-      for (const byte of [0x00, 0x01, 0x7f, 0xff]) survives(under, Buffer.alloc(300, byte), version);
+  for (const subject of codecs) {
+    for (const version of subject.versions) {
+      for (const byte of [0x00, 0x01, 0x7f, 0xff]) tryDecode(subject, Buffer.alloc(300, byte), version);
     }
   }
 });

@@ -4,22 +4,22 @@ import fc from 'fast-check';
 import { EncodeError } from '../src/protocol-error.ts';
 import { Reader } from '../src/reader.ts';
 import { Writer } from '../src/writer.ts';
-import { type CodecUnderTest, generatedCodecs } from './generated-codecs.ts';
+import { type CodecUnderTest, loadGeneratedCodecs } from './generated-codecs.ts';
 import { interpretDecode, interpretEncode, type StructValue } from './interpreter.ts';
 import { randomBelow, randomMessage } from './random-message.ts';
 
 /** The number of random messages per message type and version. */
 const RUNS = 12;
 
-const codecs = await generatedCodecs();
+const codecs = await loadGeneratedCodecs();
 
 function encode({ codec }: CodecUnderTest, message: StructValue, version: number): Uint8Array {
   const writer = new Writer(64);
   codec.encode(writer, message, version);
   assert.equal(writer.length, Buffer.concat(writer.finish()).length);
-  const again = new Writer();
-  codec.encode(again, message, version);
-  return again.toBytes();
+  const secondWriter = new Writer();
+  codec.encode(secondWriter, message, version);
+  return secondWriter.toBytes();
 }
 
 function decode({ codec }: CodecUnderTest, bytes: Uint8Array, version: number): StructValue {
@@ -37,17 +37,17 @@ function plain(value: unknown): unknown {
   return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, plain(item)]));
 }
 
-for (const under of codecs) {
-  test(`${under.codec.name}: generated codec and interpreter agree in every version`, () => {
-    for (const version of under.versions) {
+for (const subject of codecs) {
+  test(`${subject.codec.name}: generated codec and interpreter agree in every version`, () => {
+    for (const version of subject.versions) {
       fc.assert(
         fc.property(fc.integer(), (seed) => {
-          const message = randomMessage(under.message, version, randomBelow(seed));
-          const bytes = encode(under, message, version);
-          assert.deepEqual(Buffer.from(bytes), interpretEncode(under.message, message, version));
-          const decoded = decode(under, bytes, version);
-          assert.deepEqual(plain(decoded), plain(interpretDecode(under.message, bytes, version)));
-          assert.deepEqual(encode(under, decoded, version), bytes);
+          const message = randomMessage(subject.message, version, randomBelow(seed));
+          const bytes = encode(subject, message, version);
+          assert.deepEqual(Buffer.from(bytes), interpretEncode(subject.message, message, version));
+          const decoded = decode(subject, bytes, version);
+          assert.deepEqual(plain(decoded), plain(interpretDecode(subject.message, bytes, version)));
+          assert.deepEqual(encode(subject, decoded, version), bytes);
         }),
         { numRuns: RUNS },
       );
@@ -56,23 +56,23 @@ for (const under of codecs) {
 }
 
 test('the codecs and the interpreter reject the same values for each version', () => {
-  let refused = 0;
-  for (const under of codecs) {
-    for (const version of under.versions) {
+  let rejected = 0;
+  for (const subject of codecs) {
+    for (const version of subject.versions) {
       for (let seed = 0; seed < 6; seed++) {
-        const message = randomMessage(under.message, version, randomBelow(seed * 7919 + version), true);
+        const message = randomMessage(subject.message, version, randomBelow(seed * 7919 + version), true);
         let expected: Buffer | undefined;
         try {
-          expected = interpretEncode(under.message, message, version);
+          expected = interpretEncode(subject.message, message, version);
         } catch {
-          refused++;
+          rejected++;
         }
-        if (expected === undefined) assert.throws(() => encode(under, message, version), EncodeError);
-        else assert.deepEqual(Buffer.from(encode(under, message, version)), expected);
+        if (expected === undefined) assert.throws(() => encode(subject, message, version), EncodeError);
+        else assert.deepEqual(Buffer.from(encode(subject, message, version)), expected);
       }
     }
   }
-  assert.ok(refused > 100, `${refused} rejected`);
+  assert.ok(rejected > 100, `${rejected} rejected`);
 });
 
 test('a new message has the schema defaults', async () => {

@@ -4,7 +4,7 @@ import type { Codec } from '../src/codec.ts';
 import { codecName } from './emit-types.ts';
 import type { StructValue } from './interpreter.ts';
 import { loadSchemas } from './load-schemas.ts';
-import { type MessageSchema, versionsOf } from './schema.ts';
+import { type MessageSchema, listVersions } from './schema.ts';
 
 export interface CodecUnderTest {
   readonly message: MessageSchema;
@@ -12,13 +12,13 @@ export interface CodecUnderTest {
   readonly versions: readonly number[];
 }
 
-export async function generatedCodecs(): Promise<CodecUnderTest[]> {
+export async function loadGeneratedCodecs(): Promise<CodecUnderTest[]> {
   const all: CodecUnderTest[] = [];
   for (const { path, schema } of loadSchemas()) {
     if (schema.messages.length === 0) continue;
     const module = (await import(`../src/generated/${path}.ts`)) as Record<string, Codec<StructValue>>;
     for (const message of schema.messages) {
-      all.push({ message, codec: module[codecName(message)]!, versions: versionsOf(message.versions) });
+      all.push({ message, codec: module[codecName(message)]!, versions: listVersions(message.versions) });
     }
   }
   return all;

@@ -5,19 +5,19 @@ import { APIS_IN_STEPS } from '../src/generated/apis-in-steps.ts';
 import { deleteRecordsRequest, newDeleteRecordsRequest } from '../src/generated/delete-records.ts';
 import { Reader } from '../src/reader.ts';
 import { Writer } from '../src/writer.ts';
-import { generatedCodecs } from './generated-codecs.ts';
+import { loadGeneratedCodecs } from './generated-codecs.ts';
 import { randomBelow, randomMessage } from './random-message.ts';
 
-function finished<Result>(steps: Generator<undefined, Result>): { result: Result; pauses: number } {
-  for (let pauses = 0; ; pauses++) {
+function runToEnd<Result>(steps: Generator<undefined, Result>): { result: Result; yields: number } {
+  for (let yields = 0; ; yields++) {
     const step = steps.next();
-    if (step.done === true) return { result: step.value, pauses };
+    if (step.done === true) return { result: step.value, yields };
   }
 }
 
 test('incremental codecs produce the same result as the normal codecs', async () => {
   let compared = 0;
-  for (const { message, codec, versions } of await generatedCodecs()) {
+  for (const { message, codec, versions } of await loadGeneratedCodecs()) {
     const steps = await APIS_IN_STEPS[message.apiKey]?.();
     const { readRequest, writeResponse } = steps ?? {};
     const isRequest = message.name.endsWith('Request');
@@ -30,12 +30,12 @@ test('incremental codecs produce the same result as the normal codecs', async ()
           codec.encode(writer, value, version);
           const bytes = writer.toBytes();
           if (isRequest) {
-            const { result } = finished(readRequest!(new Reader(bytes), version));
+            const { result } = runToEnd(readRequest!(new Reader(bytes), version));
             assert.deepEqual(result, codec.decode(new Reader(bytes), version));
           } else {
-            const again = new Writer();
-            finished(writeResponse!(again, value as never, version));
-            assert.deepEqual(again.toBytes(), bytes);
+            const incrementalWriter = new Writer();
+            runToEnd(writeResponse!(incrementalWriter, value as never, version));
+            assert.deepEqual(incrementalWriter.toBytes(), bytes);
           }
           compared++;
         }),
@@ -51,8 +51,8 @@ test('yields repeatedly for a large nested array', async () => {
   const writer = new Writer();
   deleteRecordsRequest.encode(writer, newDeleteRecordsRequest({ topics: [{ name: 't', partitions }] }), 2);
   const { readRequest, writeResponse } = await APIS_IN_STEPS[deleteRecordsRequest.apiKey]!();
-  assert.ok(finished(readRequest!(new Reader(writer.toBytes()), 2)).pauses > 10);
-  const answers = partitions.map(({ partitionIndex }) => ({ partitionIndex, lowWatermark: 1, errorCode: 0 }));
-  const response = { throttleTimeMs: 0, topics: [{ name: 't', partitions: answers }] } as never;
-  assert.ok(finished(writeResponse!(new Writer(), response, 2)).pauses > 10);
+  assert.ok(runToEnd(readRequest!(new Reader(writer.toBytes()), 2)).yields > 10);
+  const responses = partitions.map(({ partitionIndex }) => ({ partitionIndex, lowWatermark: 1, errorCode: 0 }));
+  const response = { throttleTimeMs: 0, topics: [{ name: 't', partitions: responses }] } as never;
+  assert.ok(runToEnd(writeResponse!(new Writer(), response, 2)).yields > 10);
 });

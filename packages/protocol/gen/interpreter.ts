@@ -97,10 +97,10 @@ function encodeField(message: MessageSchema, field: FieldSchema, item: Value, ve
   const { element } = type;
   return Buffer.concat([
     flexible ? uvarint(array.length + 1) : fixed('int32', array.length),
-    ...array.map((one) =>
+    ...array.map((candidate) =>
       typeof element === 'string'
-        ? encodePrimitive(element, one, flexible)
-        : encodeStruct(message, element, one as StructValue, version),
+        ? encodePrimitive(element, candidate, flexible)
+        : encodeStruct(message, element, candidate as StructValue, version),
     ),
   ]);
 }
@@ -156,16 +156,16 @@ interface Source {
   at: number;
 }
 
-function take(source: Source, length: number): Buffer {
+function readBytes(source: Source, length: number): Buffer {
   if (length < 0 || source.at + length > source.bytes.length) throw new Error('unexpected end of input');
   source.at += length;
   return source.bytes.subarray(source.at - length, source.at);
 }
 
-function takeUvarint(source: Source): number {
+function readUvarint(source: Source): number {
   let value = 0n;
   for (let i = 0n; i < 5n; i++) {
-    const byte = BigInt(take(source, 1)[0]!);
+    const byte = BigInt(readBytes(source, 1)[0]!);
     value += (byte % 128n) * 128n ** i;
     if (byte < 128n) return Number(value);
   }
@@ -179,16 +179,16 @@ function decodeStruct(
   version: number,
 ): StructValue {
   const value = newStruct(struct);
-  const here = struct.fields.filter((field) => contains(field.versions, version));
-  for (const field of here) {
+  const presentFields = struct.fields.filter((field) => contains(field.versions, version));
+  for (const field of presentFields) {
     if (field.tag === null) value[field.name] = decodeField(message, field, source, version);
   }
   if (version < message.flexibleFrom) return value;
   const unknown: Tagged[] = [];
-  for (let count = takeUvarint(source); count > 0; count--) {
-    const tag = takeUvarint(source);
-    const bytes = take(source, takeUvarint(source));
-    const field = here.find((one) => one.tag === tag);
+  for (let count = readUvarint(source); count > 0; count--) {
+    const tag = readUvarint(source);
+    const bytes = readBytes(source, readUvarint(source));
+    const field = presentFields.find((candidate) => candidate.tag === tag);
     if (field === undefined) {
       unknown.push({ tag, bytes });
     } else {
@@ -204,11 +204,11 @@ function decodeField(message: MessageSchema, field: FieldSchema, source: Source,
   const nullable = contains(field.nullable, version);
   const { type } = field;
   if (type.kind === 'struct') {
-    const mark = nullable ? take(source, 1).readInt8() : 1;
+    const mark = nullable ? readBytes(source, 1).readInt8() : 1;
     if (mark < 0 || (mark === 0 && field.tag !== null)) return null;
     return decodeStruct(message, type.struct, source, version);
   }
-  const length = lengthOf(type, source, flexible);
+  const length = readLength(type, source, flexible);
   if (length !== undefined && length < 0) {
     if (!nullable) throw new Error(`${field.name} is null`);
     return null;
@@ -217,45 +217,45 @@ function decodeField(message: MessageSchema, field: FieldSchema, source: Source,
   const { element } = type;
   return Array.from({ length: length! }, () => {
     if (typeof element !== 'string') return decodeStruct(message, element, source, version);
-    return decodePrimitive(element, source, lengthOf({ kind: 'primitive', name: element }, source, flexible));
+    return decodePrimitive(element, source, readLength({ kind: 'primitive', name: element }, source, flexible));
   });
 }
 
 /** Reads the length prefix of a value. Returns undefined for fixed-size types. */
-function lengthOf(type: FieldType, source: Source, flexible: boolean): number | undefined {
+function readLength(type: FieldType, source: Source, flexible: boolean): number | undefined {
   if (type.kind === 'primitive' && !['string', 'bytes', 'records'].includes(type.name)) return undefined;
-  if (flexible) return takeUvarint(source) - 1;
+  if (flexible) return readUvarint(source) - 1;
   const short = type.kind === 'primitive' && type.name === 'string';
-  return short ? take(source, 2).readInt16BE() : take(source, 4).readInt32BE();
+  return short ? readBytes(source, 2).readInt16BE() : readBytes(source, 4).readInt32BE();
 }
 
 function decodePrimitive(name: PrimitiveName, source: Source, length: number | undefined): Value {
   switch (name) {
     case 'bool':
-      return take(source, 1)[0] !== 0;
+      return readBytes(source, 1)[0] !== 0;
     case 'int8':
-      return take(source, 1).readInt8();
+      return readBytes(source, 1).readInt8();
     case 'int16':
-      return take(source, 2).readInt16BE();
+      return readBytes(source, 2).readInt16BE();
     case 'uint16':
-      return take(source, 2).readUInt16BE();
+      return readBytes(source, 2).readUInt16BE();
     case 'int32':
-      return take(source, 4).readInt32BE();
+      return readBytes(source, 4).readInt32BE();
     case 'uint32':
-      return take(source, 4).readUInt32BE();
+      return readBytes(source, 4).readUInt32BE();
     case 'bits64':
-      return take(source, 8).readBigInt64BE();
+      return readBytes(source, 8).readBigInt64BE();
     case 'float64':
-      return take(source, 8).readDoubleBE();
+      return readBytes(source, 8).readDoubleBE();
     case 'uuid':
-      return take(source, 16);
+      return readBytes(source, 16);
     case 'string':
-      return take(source, length!).toString();
+      return readBytes(source, length!).toString();
     case 'bytes':
     case 'records':
-      return take(source, length!);
+      return readBytes(source, length!);
     default: {
-      const value = Number(take(source, 8).readBigInt64BE());
+      const value = Number(readBytes(source, 8).readBigInt64BE());
       if (Number.isSafeInteger(value)) return value;
       return value < 0 ? Number.MIN_SAFE_INTEGER : Number.MAX_SAFE_INTEGER;
     }

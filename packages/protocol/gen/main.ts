@@ -10,19 +10,19 @@ import { emitApiCodecs } from './emit-api-codecs.ts';
 import { emitApis } from './emit-apis.ts';
 import { emitErrors } from './emit-errors.ts';
 import { emitFile } from './emit-file.ts';
-import { emitInSteps, emitInStepsTable } from './emit-in-steps.ts';
+import { emitIncremental, emitIncrementalTable } from './emit-in-steps.ts';
 import { formatCode } from './format-code.ts';
 import { apiSchemas, loadSchemas } from './load-schemas.ts';
 
 const output = fileURLToPath(new URL('../src/generated/', import.meta.url));
 const check = process.argv.includes('--check');
 
-const wanted = await generate();
-const present = new Set(filesBelow(output));
-const stale = [...wanted].filter(
+const expected = await generate();
+const present = new Set(listFiles(output));
+const stale = [...expected].filter(
   ([path, text]) => !present.has(path) || readFileSync(output + path, 'utf8') !== text,
 );
-const orphans = [...present].filter((path) => !wanted.has(path));
+const orphans = [...present].filter((path) => !expected.has(path));
 
 if (check) {
   for (const [path] of stale) console.error(`src/generated/${path} is out of date. Run npm run gen.`);
@@ -34,7 +34,7 @@ if (check) {
     writeFileSync(output + path, text);
   }
   for (const path of orphans) rmSync(output + path);
-  console.log(`${wanted.size} files, ${stale.length} written, ${orphans.length} removed`);
+  console.log(`${expected.size} files, ${stale.length} written, ${orphans.length} removed`);
 }
 
 /** Returns the content of each file by its path relative to src/generated/. */
@@ -45,19 +45,19 @@ async function generate(): Promise<Map<string, string>> {
     if (schema.messages.length === 0) continue;
     files.set(`${path}.ts`, emitFile(path, schema));
     if (schema.kind === 'api' && schema.listeners.includes('broker'))
-      files.set(`incremental/${path}.ts`, emitInSteps(path, schema));
+      files.set(`incremental/${path}.ts`, emitIncremental(path, schema));
   }
   files.set('apis.ts', emitApis(apiSchemas(schemas)));
   files.set('api-codecs.ts', emitApiCodecs(schemas));
-  files.set('apis-in-steps.ts', emitInStepsTable(schemas));
+  files.set('incremental-codecs.ts', emitIncrementalTable(schemas));
   files.set('errors.ts', emitErrors(readFileSync(new URL('../schemas/errors.txt', import.meta.url), 'utf8')));
   await Promise.all([...files].map(async ([path, text]) => files.set(path, await formatCode(path, text))));
   return files;
 }
 
-function filesBelow(folder: string): string[] {
-  mkdirSync(folder, { recursive: true });
-  const entries = readdirSync(folder, { recursive: true, withFileTypes: true });
+function listFiles(directory: string): string[] {
+  mkdirSync(directory, { recursive: true });
+  const entries = readdirSync(directory, { recursive: true, withFileTypes: true });
   return entries
     .filter((entry) => entry.isFile())
     .map((entry) =>

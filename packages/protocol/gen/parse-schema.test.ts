@@ -64,7 +64,7 @@ test('prefixes duplicate and reserved struct names with the message name', () =>
 });
 
 test('rejects invalid syntax and reports the line', () => {
-  const mistakes: [string, RegExp][] = [
+  const invalidCases: [string, RegExp][] = [
     ['  a int32', /x:2: not a field/],
     ['  a: Unknown', /no fields for Unknown/],
     ['  a: int32 1-9', /versions outside/],
@@ -77,7 +77,7 @@ test('rejects invalid syntax and reports the line', () => {
     ['  a: int8\n    b: int8', /indented too deep/],
     ['  a: [int8', /unbalanced brackets/],
   ];
-  for (const [text, message] of mistakes) {
+  for (const [text, message] of invalidCases) {
     assert.throws(
       () => fields(text),
       (error) => error instanceof SchemaError && message.test(error.message),

@@ -34,22 +34,22 @@ export function randomMessage(
   message: MessageSchema,
   version: number,
   random: RandomBelow,
-  careless = false,
+  allowInvalid = false,
 ): StructValue {
-  return randomStruct({ message, version, random, careless }, message.root, 0);
+  return randomStruct({ message, version, random, allowInvalid }, message.root, 0);
 }
 
 interface Context {
   readonly message: MessageSchema;
   readonly version: number;
   readonly random: RandomBelow;
-  readonly careless: boolean;
+  readonly allowInvalid: boolean;
 }
 
 function randomStruct(context: Context, struct: StructSchema, depth: number): StructValue {
   const value: StructValue = {};
   for (const field of struct.fields) {
-    const set = contains(field.versions, context.version) || (context.careless && context.random(16) === 0);
+    const set = contains(field.versions, context.version) || (context.allowInvalid && context.random(16) === 0);
     const item = set && context.random(8) > 0 ? randomField(context, field, depth) : interpretDefault(field);
     value[field.name] = item === null && !mayBeNull(context, field) ? interpretNonNull(field) : item;
   }
@@ -67,7 +67,7 @@ function mayBeNull(context: Context, field: FieldSchema): boolean {
   return (
     contains(field.nullable, context.version) ||
     !contains(field.versions, context.version) ||
-    context.careless
+    context.allowInvalid
   );
 }
 
@@ -82,15 +82,15 @@ function randomField(context: Context, field: FieldSchema, depth: number): Value
   const { type } = field;
   if (
     random(5) === 0 &&
-    (contains(field.nullable, context.version) || (context.careless && field.nullable.to >= 0))
+    (contains(field.nullable, context.version) || (context.allowInvalid && field.nullable.to >= 0))
   ) {
     return null;
   }
   if (type.kind === 'primitive') return randomPrimitive(type.name, random);
   if (type.kind === 'struct') return randomStruct(context, type.struct, depth + 1);
   const { element } = type;
-  const most = depth === 0 ? 4 : 3;
-  return Array.from({ length: random(most) }, () =>
+  const lengthBound = depth === 0 ? 4 : 3;
+  return Array.from({ length: random(lengthBound) }, () =>
     typeof element === 'string'
       ? randomPrimitive(element, random)
       : randomStruct(context, element, depth + 1),

@@ -108,14 +108,14 @@ export interface RecordSchema {
   readonly messages: readonly MessageSchema[];
 }
 
-export interface SoloSchema {
+export interface StandaloneSchema {
   readonly kind: 'data' | 'header';
   readonly name: string;
   readonly note: string;
   readonly messages: readonly MessageSchema[];
 }
 
-export type SchemaFile = ApiSchema | RecordSchema | SoloSchema;
+export type SchemaFile = ApiSchema | RecordSchema | StandaloneSchema;
 
 export const NEVER: VersionRange = { from: 0, to: -1 };
 
@@ -132,14 +132,14 @@ export function intersect(a: VersionRange, b: VersionRange): VersionRange {
   return isEmptyRange(range) ? NEVER : range;
 }
 
-export function versionsOf(range: VersionRange): number[] {
+export function listVersions(range: VersionRange): number[] {
   const versions: number[] = [];
   for (let version = range.from; version <= range.to; version++) versions.push(version);
   return versions;
 }
 
 /** Returns the struct type of a field or of its array elements. Returns null for primitive types. */
-export function structOf(type: FieldType): StructSchema | null {
+export function getStruct(type: FieldType): StructSchema | null {
   if (type.kind === 'struct') return type.struct;
   return type.kind === 'array' && typeof type.element !== 'string' ? type.element : null;
 }

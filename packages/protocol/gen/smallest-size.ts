@@ -6,12 +6,12 @@ import {
   type MessageSchema,
   type PrimitiveName,
   type StructSchema,
-  structOf,
+  getStruct,
   type VersionRange,
-  versionsOf,
+  listVersions,
 } from './schema.ts';
 
-const FIXED: Partial<Record<PrimitiveName, number>> = {
+const FIXED_SIZES: Partial<Record<PrimitiveName, number>> = {
   bool: 1,
   int8: 1,
   int16: 2,
@@ -31,13 +31,13 @@ const FIXED: Partial<Record<PrimitiveName, number>> = {
  * Decoders reject an array length that cannot fit into the remaining bytes at this size. So the result must
  * be positive and must never exceed the size of a valid element.
  */
-export function smallestElement(
+export function minElementSize(
   message: MessageSchema,
   element: PrimitiveName | StructSchema,
   known: VersionRange,
   flexible: boolean,
 ): number {
-  const sizes = versionsOf(known)
+  const sizes = listVersions(known)
     .filter((version) => version >= message.flexibleFrom === flexible)
     .map((version) =>
       typeof element === 'string' ? primitiveSize(element, flexible) : structSize(message, element, version),
@@ -49,7 +49,7 @@ export function smallestElement(
 }
 
 function primitiveSize(name: PrimitiveName, flexible: boolean): number {
-  return FIXED[name] ?? (flexible ? 1 : name === 'string' ? 2 : 4);
+  return FIXED_SIZES[name] ?? (flexible ? 1 : name === 'string' ? 2 : 4);
 }
 
 function structSize(message: MessageSchema, struct: StructSchema, version: number): number {
@@ -65,5 +65,5 @@ function structSize(message: MessageSchema, struct: StructSchema, version: numbe
 function fieldSize(message: MessageSchema, field: FieldSchema, version: number, flexible: boolean): number {
   if (field.type.kind === 'array') return flexible ? 1 : 4;
   if (field.type.kind === 'primitive') return primitiveSize(field.type.name, flexible && !field.rigid);
-  return contains(field.nullable, version) ? 1 : structSize(message, structOf(field.type)!, version);
+  return contains(field.nullable, version) ? 1 : structSize(message, getStruct(field.type)!, version);
 }

@@ -17,7 +17,7 @@ import { DecodeError, EncodeError } from './protocol-error.ts';
 import { Reader } from './reader.ts';
 import { Writer } from './writer.ts';
 
-function bytesOf<T>(
+function encode<T>(
   codec: { encode(writer: Writer, message: T, version: number): void },
   message: T,
   version: number,
@@ -41,7 +41,7 @@ const produce = newProduceRequest({
 });
 
 test('a decode error includes the message name, version, path, reason and position', () => {
-  const bytes = bytesOf(produceRequest, produce, 8);
+  const bytes = encode(produceRequest, produce, 8);
   assert.throws(
     () => produceRequest.decode(new Reader(bytes, 0, bytes.length - 1), 8),
     (error) =>
@@ -58,7 +58,7 @@ test('an encode error includes the message name, version, path and reason', () =
     topicData: [newTopicProduceData({ partitionData: [newPartitionProduceData({ index: 0.5 })] })],
   });
   assert.throws(
-    () => bytesOf(produceRequest, broken, 9),
+    () => encode(produceRequest, broken, 9),
     (error) =>
       error instanceof EncodeError &&
       error.code === 'ERR_PROTOCOL_ENCODE' &&
@@ -69,7 +69,7 @@ test('an encode error includes the message name, version, path and reason', () =
 test('rejects an unsupported version in both encode and decode', () => {
   for (const version of [2, 14, Number.NaN]) {
     assert.throws(() => produceRequest.decode(new Reader(new Uint8Array(100)), version), DecodeError);
-    assert.throws(() => bytesOf(produceRequest, produce, version), /versions 3 to 13 are supported/);
+    assert.throws(() => encode(produceRequest, produce, version), /versions 3 to 13 are supported/);
   }
 });
 
@@ -78,11 +78,11 @@ test('omits an ignorable field and rejects a non-ignorable field that the versio
   const response = newProduceResponse({
     responses: [newTopicProduceResponse({ partitionResponses: [partition] })],
   });
-  const decoded = produceResponse.decode(new Reader(bytesOf(produceResponse, response, 7)), 7);
+  const decoded = produceResponse.decode(new Reader(encode(produceResponse, response, 7)), 7);
   assert.equal(decoded.responses[0]?.partitionResponses[0]?.errorMessage, null);
   partition.currentLeader.leaderId = 3;
   assert.throws(
-    () => bytesOf(produceResponse, response, 9),
+    () => encode(produceResponse, response, 9),
     /ProduceResponse v9: responses\[0\].partitionResponses\[0\].currentLeader: has a value, but this version/,
   );
 });
@@ -92,20 +92,20 @@ test('round-trips unknown tagged fields alongside known ones', () => {
     clusterId: 'c',
     unknownTaggedFields: [{ tag: 7, bytes: Uint8Array.of(1, 2) }],
   });
-  const bytes = bytesOf(fetchRequest, request, 13);
+  const bytes = encode(fetchRequest, request, 13);
   const decoded = fetchRequest.decode(new Reader(bytes), 13);
   assert.deepEqual(
     decoded.unknownTaggedFields?.map(({ tag, bytes: content }) => [tag, [...content]]),
     [[7, [1, 2]]],
   );
-  assert.deepEqual(bytesOf(fetchRequest, decoded, 13), bytes);
-  assert.throws(() => bytesOf(fetchRequest, decoded, 11), EncodeError);
+  assert.deepEqual(encode(fetchRequest, decoded, 13), bytes);
+  assert.throws(() => encode(fetchRequest, decoded, 11), EncodeError);
   const collision = newFetchRequest({ unknownTaggedFields: [{ tag: 0, bytes: new Uint8Array(1) }] });
-  assert.throws(() => bytesOf(fetchRequest, collision, 13), /tag 0 is a known field or occurs twice/);
+  assert.throws(() => encode(fetchRequest, collision, 13), /tag 0 is a known field or occurs twice/);
 });
 
 test('a message without unknown tagged fields has no such property', () => {
-  const decoded = fetchRequest.decode(new Reader(bytesOf(fetchRequest, newFetchRequest(), 13)), 13);
+  const decoded = fetchRequest.decode(new Reader(encode(fetchRequest, newFetchRequest(), 13)), 13);
   assert.ok(!('unknownTaggedFields' in decoded));
 });
 
@@ -113,7 +113,7 @@ test('rejects a tagged field with a wrong size', () => {
   const request = newFetchRequest({
     topics: [newFetchTopic({ partitions: [newFetchPartition({ highWatermark: 5 })] })],
   });
-  const bytes = bytesOf(fetchRequest, request, 18);
+  const bytes = encode(fetchRequest, request, 18);
   const at = Buffer.from(bytes).indexOf(Buffer.from([1, 1, 8, 0, 0, 0, 0, 0, 0, 0, 5]));
   bytes[at + 2] = 7;
   assert.throws(() => fetchRequest.decode(new Reader(bytes), 18), /highWatermark: tagged field ends at byte/);
@@ -128,7 +128,7 @@ test('encodes Number.MAX_SAFE_INTEGER as the maximum int64', () => {
       },
     ],
   });
-  const bytes = bytesOf(listOffsetsRequest, request, 5);
+  const bytes = encode(listOffsetsRequest, request, 5);
   assert.ok(Buffer.from(bytes).includes(Buffer.from('7fffffffffffffff', 'hex')));
   assert.deepEqual(listOffsetsRequest.decode(new Reader(bytes), 5), request);
 });

@@ -8,7 +8,7 @@
  * - int64 fields are numbers. Values outside the safe integer range are clamped to it.
  */
 
-import { DecodeError, EncodeError, inMessage } from './protocol-error.ts';
+import { DecodeError, EncodeError, withMessageName } from './protocol-error.ts';
 import type { Reader, UnknownTaggedField } from './reader.ts';
 import type { Writer } from './writer.ts';
 
@@ -61,7 +61,7 @@ export function defineCodec<T>(
         }
         return read(reader, version);
       } catch (error) {
-        throw inMessage(error, name, version);
+        throw withMessageName(error, name, version);
       }
     },
     encode(writer, message, version) {
@@ -69,7 +69,7 @@ export function defineCodec<T>(
         if (!(version >= lowestVersion && version <= highestVersion)) throw new EncodeError('', supported);
         write(writer, message, version);
       } catch (error) {
-        throw inMessage(error, name, version);
+        throw withMessageName(error, name, version);
       }
     },
   };
@@ -101,6 +101,6 @@ export function countUnknownTags(fields: readonly UnknownTaggedField[], known: r
  * For generated code: throws if there are unknown tagged fields, which a non-flexible version cannot
  * represent.
  */
-export function refuseUnknownTags(fields: readonly UnknownTaggedField[] | undefined): void {
+export function rejectUnknownTags(fields: readonly UnknownTaggedField[] | undefined): void {
   if (fields !== undefined && fields.length > 0) throw notInVersion('unknownTaggedFields');
 }

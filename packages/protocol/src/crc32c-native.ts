@@ -10,13 +10,13 @@ import { crc32cEngine as tableCrc32c } from './crc32c-table.ts';
 /** Inputs shorter than this many bytes are faster in JavaScript. */
 export const NATIVE_CRC_MIN_SIZE = 192;
 /** Inputs shorter than this many bytes (about 4 µs in JavaScript) do not trigger loading the library. */
-export const NATIVE_CRC_LOADED_FROM = 4096;
+export const NATIVE_CRC_LOAD_THRESHOLD = 4096;
 
 type Crc32c = (bytes: Uint8Array, previous: number) => number;
 
 let nativeCrc32c: Crc32c | undefined;
 
-function withoutLibrary(bytes: Uint8Array, previous: number): number {
+function fallbackCrc32c(bytes: Uint8Array, previous: number): number {
   return tableCrc32c(bytes, 0, bytes.length, previous);
 }
 
@@ -24,9 +24,9 @@ export function crc32cEngine(bytes: Uint8Array, start: number, end: number, prev
   const size = end - start;
   if (size < NATIVE_CRC_MIN_SIZE) return tableCrc32c(bytes, start, end, previous);
   if (nativeCrc32c === undefined) {
-    if (size < NATIVE_CRC_LOADED_FROM) return tableCrc32c(bytes, start, end, previous);
-    nativeCrc32c = crc32Library()?.crc32c ?? withoutLibrary;
+    if (size < NATIVE_CRC_LOAD_THRESHOLD) return tableCrc32c(bytes, start, end, previous);
+    nativeCrc32c = crc32Library()?.crc32c ?? fallbackCrc32c;
   }
-  const whole = start === 0 && end === bytes.length;
-  return nativeCrc32c(whole ? bytes : bytes.subarray(start, end), previous);
+  const isFullRange = start === 0 && end === bytes.length;
+  return nativeCrc32c(isFullRange ? bytes : bytes.subarray(start, end), previous);
 }

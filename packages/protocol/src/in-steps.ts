@@ -14,10 +14,10 @@ import type { Reader } from './reader.ts';
 import type { Writer } from './writer.ts';
 
 /** The maximum number of array elements to process without yielding. This many take about 2 ms. */
-export const AT_ONCE_ELEMENTS = 5000;
+export const MAX_SYNC_ELEMENTS = 5000;
 
 /** The server-side incremental codec of one API. A function is undefined if its message has no arrays. */
-export interface ApiInSteps {
+export interface IncrementalCodec {
   readonly readRequest: ((reader: Reader, version: number) => Generator<undefined, object>) | undefined;
   readonly writeResponse:
     | ((writer: Writer, response: never, version: number) => Generator<undefined, void>)
@@ -31,7 +31,7 @@ export function* readElements<Element>(
 ): Generator<undefined, Element[]> {
   const array: Element[] = [];
   while (array.length < length) {
-    for (const element of read(Math.min(STEP, length - array.length))) array.push(element);
+    for (const element of read(Math.min(ELEMENTS_PER_CHUNK, length - array.length))) array.push(element);
     if (array.length < length) yield;
   }
   return array;
@@ -49,10 +49,10 @@ export function* writeElements<Element>(
   array: readonly Element[],
   write: (array: readonly Element[]) => void,
 ): Generator<undefined, void> {
-  for (let from = 0; from < array.length; from += STEP) {
-    write(array.slice(from, from + STEP));
+  for (let from = 0; from < array.length; from += ELEMENTS_PER_CHUNK) {
+    write(array.slice(from, from + ELEMENTS_PER_CHUNK));
     yield;
   }
 }
 
-const STEP = 500;
+const ELEMENTS_PER_CHUNK = 500;

@@ -24,4 +24,4 @@ export { requestHeaderVersion, responseHeaderVersion } from './header-version.ts
 export { DecodeError, EncodeError, TooManyElements } from './protocol-error.ts';
 export { DEFAULT_MAX_ELEMENTS, MAX_STRING_LENGTH, Reader, type UnknownTaggedField } from './reader.ts';
 export { isZeroUuid, UUID_LENGTH, uuidEquals, uuidFromString, uuidToString, ZERO_UUID } from './uuid.ts';
-export { SPLICE_FROM, Writer } from './writer.ts';
+export { ZERO_COPY_MIN_BYTES, Writer } from './writer.ts';

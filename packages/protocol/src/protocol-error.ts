@@ -9,7 +9,7 @@
 
 abstract class FieldError extends Error {
   /** The message name and version. Empty until the error leaves the codec. */
-  where = '';
+  messageLabel = '';
   /** The field path, for example `topics[3].partitions[0].fetchOffset`. */
   path: string;
   /** The reason, without the path. */
@@ -19,11 +19,11 @@ abstract class FieldError extends Error {
     super();
     this.path = path;
     this.reason = reason;
-    this.describe();
+    this.updateMessage();
   }
 
-  describe(): void {
-    this.message = [this.where, this.path, this.reason].filter((part) => part !== '').join(': ');
+  updateMessage(): void {
+    this.message = [this.messageLabel, this.path, this.reason].filter((part) => part !== '').join(': ');
   }
 }
 
@@ -64,16 +64,16 @@ export function within(error: unknown, field: string, index = -1): unknown {
   if (error instanceof FieldError) {
     const element = index < 0 ? field : `${field}[${index}]`;
     error.path = error.path === '' ? element : `${element}.${error.path}`;
-    error.describe();
+    error.updateMessage();
   }
   return error;
 }
 
 /** Adds the message name and version to an error as it leaves the codec. */
-export function inMessage(error: unknown, name: string, version: number): unknown {
-  if (error instanceof FieldError && error.where === '') {
-    error.where = `${name} v${version}`;
-    error.describe();
+export function withMessageName(error: unknown, name: string, version: number): unknown {
+  if (error instanceof FieldError && error.messageLabel === '') {
+    error.messageLabel = `${name} v${version}`;
+    error.updateMessage();
   }
   return error;
 }

@@ -46,7 +46,7 @@ export class Reader {
   /** The index after the last readable byte. */
   readonly end: number;
   #elementsLeft: number;
-  #inStep = 0;
+  #elementsSinceYield = 0;
 
   constructor(
     bytes: Uint8Array,
@@ -64,9 +64,9 @@ export class Reader {
   }
 
   /** Counts one element and returns whether an incremental codec should yield now. */
-  longStep(): boolean {
-    this.#inStep = (this.#inStep + 1) % ELEMENTS_PER_STEP;
-    return this.#inStep === 0;
+  shouldYield(): boolean {
+    this.#elementsSinceYield = (this.#elementsSinceYield + 1) % ELEMENTS_PER_STEP;
+    return this.#elementsSinceYield === 0;
   }
 
   get remaining(): number {

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { heartbeatRequest, newHeartbeatRequest } from './generated/heartbeat.ts';
 import { requestHeader } from './generated/request-header.ts';
 import { Reader } from './reader.ts';
-import { requestFrame } from './request-frame.ts';
+import { encodeRequestFrame } from './request-frame.ts';
 
 const message = newHeartbeatRequest({ groupId: 'readers', generationId: 3, memberId: 'm' });
 
@@ -12,7 +12,7 @@ for (const [version, headerVersion] of [
   [4, 2],
 ] as const) {
   test(`a version ${version} frame contains the length, a v${headerVersion} header and the message`, () => {
-    const frame = requestFrame(heartbeatRequest, message, version, 7, 'test-client');
+    const frame = encodeRequestFrame(heartbeatRequest, message, version, 7, 'test-client');
     const reader = new Reader(frame);
     assert.equal(reader.int32('length'), frame.length - 4);
     const header = requestHeader.decode(reader, headerVersion);

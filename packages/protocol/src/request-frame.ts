@@ -13,7 +13,7 @@ const LENGTH_SIZE = 4;
  *
  * @throws EncodeError if `version` cannot represent the message
  */
-export function requestFrame<Request>(
+export function encodeRequestFrame<Request>(
   codec: Codec<Request>,
   message: Request,
   version: number,

@@ -20,12 +20,12 @@ const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 const encoder = new TextEncoder();
 
 /** Up to this many bytes, decoding in JavaScript is faster than a native call. */
-const SHORT = 12;
+const SHORT_STRING_BYTES = 12;
 
 export function decodeUtf8(bytes: Uint8Array, start: number, end: number): string {
   const length = end - start;
   if (length === 0) return '';
-  if (length <= SHORT) {
+  if (length <= SHORT_STRING_BYTES) {
     const text = decodeShort(bytes, start, end);
     if (text !== undefined) return text;
   }

@@ -29,20 +29,20 @@ export function uuidEquals(a: Uint8Array, b: Uint8Array): boolean {
 export function uuidToString(uuid: Uint8Array): string {
   if (uuid.length !== UUID_LENGTH)
     throw new RangeError(`a uuid has ${UUID_LENGTH} bytes, not ${uuid.length}`);
-  if (!uuidEquals(uuid, latest.uuid)) {
-    latest.uuid.set(uuid);
-    latest.text = textOf(uuid);
+  if (!uuidEquals(uuid, lastConverted.uuid)) {
+    lastConverted.uuid.set(uuid);
+    lastConverted.text = formatUuid(uuid);
   }
-  return latest.text;
+  return lastConverted.text;
 }
 
 /**
  * Caches the last conversion. Consecutive requests usually name the same topic, and reusing the string speeds
  * up map lookups.
  */
-const latest = { uuid: new Uint8Array(UUID_LENGTH), text: 'A'.repeat(TEXT_LENGTH) };
+const lastConverted = { uuid: new Uint8Array(UUID_LENGTH), text: 'A'.repeat(TEXT_LENGTH) };
 
-function textOf(uuid: Uint8Array): string {
+function formatUuid(uuid: Uint8Array): string {
   let text = '';
   for (let i = 0; i < 15; i += 3) {
     const bits = (uuid[i]! << 16) | (uuid[i + 1]! << 8) | uuid[i + 2]!;

@@ -2,15 +2,15 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { EncodeError } from './protocol-error.ts';
 import { Reader } from './reader.ts';
-import { SPLICE_FROM, Writer } from './writer.ts';
+import { ZERO_COPY_MIN_BYTES, Writer } from './writer.ts';
 
 test('passes large byte fields by reference as separate chunks', () => {
-  const records = new Uint8Array(SPLICE_FROM).fill(7);
+  const records = new Uint8Array(ZERO_COPY_MIN_BYTES).fill(7);
   const writer = new Writer();
   writer.int16(1, 'a');
   writer.byteString(records, 'records');
   writer.int16(2, 'b');
-  assert.equal(writer.length, 2 + 4 + SPLICE_FROM + 2);
+  assert.equal(writer.length, 2 + 4 + ZERO_COPY_MIN_BYTES + 2);
   const chunks = writer.finish();
   assert.equal(chunks.length, 3);
   assert.equal(chunks[1], records);
@@ -20,13 +20,13 @@ test('passes large byte fields by reference as separate chunks', () => {
 
 test('copies small byte fields', () => {
   const writer = new Writer(1);
-  writer.byteString(new Uint8Array(SPLICE_FROM - 1), 'records');
+  writer.byteString(new Uint8Array(ZERO_COPY_MIN_BYTES - 1), 'records');
   assert.equal(writer.finish().length, 1);
 });
 
 test('toBytes() equals the concatenated chunks', () => {
   const write = (writer: Writer): Writer => {
-    for (let i = 0; i < 5; i++) writer.byteString(new Uint8Array(SPLICE_FROM * (i % 2) + 3).fill(i), 'b');
+    for (let i = 0; i < 5; i++) writer.byteString(new Uint8Array(ZERO_COPY_MIN_BYTES * (i % 2) + 3).fill(i), 'b');
     return writer;
   };
   assert.deepEqual(Buffer.from(write(new Writer(1)).toBytes()), Buffer.concat(write(new Writer()).finish()));
@@ -36,7 +36,7 @@ test('toBytes() equals the concatenated chunks', () => {
 test('patches an int32 in any chunk', () => {
   const writer = new Writer(4);
   writer.int32(0, 'size');
-  writer.byteString(new Uint8Array(SPLICE_FROM), 'records');
+  writer.byteString(new Uint8Array(ZERO_COPY_MIN_BYTES), 'records');
   writer.int32(0, 'late');
   const late = writer.length - 4;
   writer.patchInt32(0, writer.length - 4);
@@ -82,7 +82,7 @@ test('unknown tagged fields are written in ascending order', () => {
 
 test('rejects a value that does not fit its type and names the field', () => {
   const writer = new Writer();
-  const refused: [() => void, RegExp][] = [
+  const invalidWrites: [() => void, RegExp][] = [
     [() => writer.int8(128, 'f'), /^f: 128 is not a valid int8/],
     [() => writer.int16(1.5, 'f'), /is not a valid int16/],
     [() => writer.uint16(-1, 'f'), /is not a valid uint16/],
@@ -98,7 +98,7 @@ test('rejects a value that does not fit its type and names the field', () => {
     [() => writer.byteString(null, 'f'), /^f: null/],
     [() => writer.compactArrayLength(null, 'f'), /^f: null/],
   ];
-  for (const [write, message] of refused) {
+  for (const [write, message] of invalidWrites) {
     assert.throws(write, (error) => error instanceof EncodeError && message.test(error.message));
   }
 });

@@ -15,16 +15,16 @@ import { allocate, encodeUtf8, utf8Length } from './text.ts';
 import { UUID_LENGTH } from './uuid.ts';
 
 /** Byte fields of at least this size become separate chunks. Smaller fields are cheaper to copy. */
-export const SPLICE_FROM = 1024;
+export const ZERO_COPY_MIN_BYTES = 1024;
 
 /** Strings below this length are first written as ASCII, which makes their byte length known in advance. */
-const SHORT = 64;
+const SHORT_STRING_LENGTH = 64;
 
 /**
  * The maximum length of an error message, in characters. At three bytes per character, it still fits into a
  * protocol string.
  */
-const MESSAGE_LENGTH = 10_000;
+const MAX_ERROR_MESSAGE_LENGTH = 10_000;
 
 const TWO_TO_32 = 2 ** 32;
 
@@ -35,11 +35,11 @@ export class Writer {
   #position = 0;
   readonly #chunks: Uint8Array[] = [];
   /** The total size of `#chunks`. */
-  #chunked = 0;
+  #chunkedBytes = 0;
   /** The number of open tagged fields. Their content must stay contiguous. */
   #openTags = 0;
   #elementsLeft: number;
-  #inStep = 0;
+  #elementsSinceYield = 0;
 
   /** @param maxElements the limit on array elements in total. Exceeding it throws TooManyElements. */
   constructor(initialSize = 512, maxElements = Infinity) {
@@ -48,14 +48,14 @@ export class Writer {
   }
 
   /** Counts one element and returns whether an incremental codec should yield now. */
-  longStep(): boolean {
-    this.#inStep = (this.#inStep + 1) % ELEMENTS_PER_STEP;
-    return this.#inStep === 0;
+  shouldYield(): boolean {
+    this.#elementsSinceYield = (this.#elementsSinceYield + 1) % ELEMENTS_PER_STEP;
+    return this.#elementsSinceYield === 0;
   }
 
   /** The number of bytes written so far. */
   get length(): number {
-    return this.#chunked + this.#position - this.#start;
+    return this.#chunkedBytes + this.#position - this.#start;
   }
 
   /** Returns the output as a list of chunks. The writer must not be used afterwards. */
@@ -68,7 +68,7 @@ export class Writer {
   toBytes(): Uint8Array {
     this.#closeChunk();
     if (this.#chunks.length === 1) return this.#chunks[0]!;
-    const bytes = allocate(this.#chunked);
+    const bytes = allocate(this.#chunkedBytes);
     let at = 0;
     for (const chunk of this.#chunks) {
       bytes.set(chunk, at);
@@ -80,8 +80,8 @@ export class Writer {
   /** Overwrites four bytes at `offset` in the output. Use it for sizes that are known only later. */
   patchInt32(offset: number, value: number): void {
     let bytes = this.#bytes;
-    let at = offset - this.#chunked + this.#start;
-    if (offset < this.#chunked) {
+    let at = offset - this.#chunkedBytes + this.#start;
+    if (offset < this.#chunkedBytes) {
       at = offset;
       for (const chunk of this.#chunks) {
         bytes = chunk;
@@ -135,8 +135,8 @@ export class Writer {
   int64(value: number, field: string): void {
     if (!Number.isSafeInteger(value)) throw outOfRange(value, 'safe integer', field);
     this.#reserve(8);
-    if (value === Number.MAX_SAFE_INTEGER) this.#putEnd(0x7fff_ffff, 0xffff_ffff);
-    else if (value === Number.MIN_SAFE_INTEGER) this.#putEnd(0x8000_0000, 0);
+    if (value === Number.MAX_SAFE_INTEGER) this.#put64(0x7fff_ffff, 0xffff_ffff);
+    else if (value === Number.MIN_SAFE_INTEGER) this.#put64(0x8000_0000, 0);
     else {
       this.#put32(Math.floor(value / TWO_TO_32));
       this.#put32(value);
@@ -184,7 +184,7 @@ export class Writer {
   string(value: string | null, field: string): void {
     const at = this.#shortText(value, field, 2);
     if (at < 0) {
-      const text = cutMessage(value!, field);
+      const text = truncateErrorMessage(value!, field);
       const length = this.#longLength(text, field);
       this.#reserve(2 + length);
       this.#put16(length);
@@ -204,7 +204,7 @@ export class Writer {
   compactString(value: string | null, field: string): void {
     const at = this.#shortText(value, field, 1);
     if (at < 0) {
-      const text = cutMessage(value!, field);
+      const text = truncateErrorMessage(value!, field);
       const length = this.#longLength(text, field);
       this.#reserve(5 + length);
       this.uvarint(length + 1);
@@ -221,8 +221,8 @@ export class Writer {
 
   /** This and the following methods write an array of buffers as their concatenation. */
   byteString(value: Uint8Array | readonly Uint8Array[] | null, field: string): void {
-    if (value === null) throw isNull(field);
-    this.int32(lengthOf(value), field);
+    if (value === null) throw nullError(field);
+    this.int32(totalLength(value), field);
     this.#appendAll(value);
   }
 
@@ -232,8 +232,8 @@ export class Writer {
   }
 
   compactByteString(value: Uint8Array | readonly Uint8Array[] | null, field: string): void {
-    if (value === null) throw isNull(field);
-    this.uvarint(lengthOf(value) + 1);
+    if (value === null) throw nullError(field);
+    this.uvarint(totalLength(value) + 1);
     this.#appendAll(value);
   }
 
@@ -243,7 +243,7 @@ export class Writer {
   }
 
   arrayLength(array: readonly unknown[] | null, field: string): void {
-    if (array === null) throw isNull(field);
+    if (array === null) throw nullError(field);
     this.#charge(array, field);
     this.int32(array.length, field);
   }
@@ -254,7 +254,7 @@ export class Writer {
   }
 
   compactArrayLength(array: readonly unknown[] | null, field: string): void {
-    if (array === null) throw isNull(field);
+    if (array === null) throw nullError(field);
     this.#charge(array, field);
     this.uvarint(array.length + 1);
   }
@@ -350,15 +350,15 @@ export class Writer {
 
   #appendAll(value: Uint8Array | readonly Uint8Array[]): void {
     if (value instanceof Uint8Array) this.#append(value);
-    else for (const piece of value) this.#append(piece);
+    else for (const buffer of value) this.#append(buffer);
   }
 
   #append(value: Uint8Array): void {
     const length = value.length;
-    if (length >= SPLICE_FROM && this.#openTags === 0) {
+    if (length >= ZERO_COPY_MIN_BYTES && this.#openTags === 0) {
       this.#closeChunk();
       this.#chunks.push(value);
-      this.#chunked += length;
+      this.#chunkedBytes += length;
       return;
     }
     this.#reserve(length);
@@ -371,10 +371,10 @@ export class Writer {
    * Returns -1 without advancing if the string is long or not ASCII.
    */
   #shortText(value: string | null, field: string, prefix: number): number {
-    if (value === null) throw isNull(field);
+    if (value === null) throw nullError(field);
     if (typeof value !== 'string') throw new EncodeError(field, `${String(value)} is not a string`);
     const length = value.length;
-    if (length >= SHORT) return -1;
+    if (length >= SHORT_STRING_LENGTH) return -1;
     this.#reserve(prefix + length);
     const bytes = this.#bytes;
     const at = this.#position;
@@ -418,7 +418,7 @@ export class Writer {
     this.#position = at + 4;
   }
 
-  #putEnd(high: number, low: number): void {
+  #put64(high: number, low: number): void {
     this.#put32(high);
     this.#put32(low);
   }
@@ -438,10 +438,10 @@ export class Writer {
   }
 
   #closeChunk(): void {
-    if (this.#position === this.#start && this.#chunked > 0) return;
+    if (this.#position === this.#start && this.#chunkedBytes > 0) return;
     const chunk = this.#bytes.subarray(this.#start, this.#position);
     this.#chunks.push(chunk);
-    this.#chunked += chunk.length;
+    this.#chunkedBytes += chunk.length;
     this.#start = this.#position;
   }
 }
@@ -450,11 +450,11 @@ export class Writer {
  * Truncates an error message. It may quote a maximum-length name from the client, which would otherwise make
  * the response impossible to encode.
  */
-function cutMessage(value: string, field: string): string {
-  return field === 'errorMessage' && value.length > MESSAGE_LENGTH ? value.slice(0, MESSAGE_LENGTH) : value;
+function truncateErrorMessage(value: string, field: string): string {
+  return field === 'errorMessage' && value.length > MAX_ERROR_MESSAGE_LENGTH ? value.slice(0, MAX_ERROR_MESSAGE_LENGTH) : value;
 }
 
-function isNull(field: string): EncodeError {
+function nullError(field: string): EncodeError {
   return new EncodeError(field, 'null is not allowed in this version');
 }
 
@@ -462,9 +462,9 @@ function outOfRange(value: unknown, type: string, field: string): EncodeError {
   return new EncodeError(field, `${String(value)} is not a valid ${type}`);
 }
 
-function lengthOf(value: Uint8Array | readonly Uint8Array[]): number {
+function totalLength(value: Uint8Array | readonly Uint8Array[]): number {
   if (value instanceof Uint8Array) return value.length;
   let length = 0;
-  for (const piece of value) length += piece.length;
+  for (const buffer of value) length += buffer.length;
   return length;
 }

@@ -14,12 +14,12 @@ import { NodeDisk } from './node/node-disk.ts';
 import { SimulatedDisk } from './simulated/simulated-disk.ts';
 
 describe('NodeDisk', () => {
-  let folder = '';
+  let directory = '';
   before(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'moldau-disk-'));
+    directory = await mkdtemp(join(tmpdir(), 'moldau-disk-'));
   });
-  after(() => rm(folder, { recursive: true, force: true }));
-  conformance(new NodeDisk(), () => folder);
+  after(() => rm(directory, { recursive: true, force: true }));
+  conformance(new NodeDisk(), () => directory);
 });
 
 describe('SimulatedDisk', () => {
@@ -28,12 +28,12 @@ describe('SimulatedDisk', () => {
   conformance(disk, () => '/data/disk');
 });
 
-function conformance(disk: Disk, folder: () => string): void {
+function conformance(disk: Disk, directory: () => string): void {
   let counter = 0;
-  const fresh = (): string => `${folder()}/case-${counter++}`;
+  const uniquePath = (): string => `${directory()}/case-${counter++}`;
 
   const withFile = async (work: (file: DiskFile, path: string) => Promise<void>): Promise<void> => {
-    const path = fresh();
+    const path = uniquePath();
     const file = await disk.open(path, { mode: 'create' });
     try {
       await work(file, path);
@@ -49,7 +49,7 @@ function conformance(disk: Disk, folder: () => string): void {
         assert.equal(await file.read(new Uint8Array(4), 0), 0);
         await file.write([bytes(1, 2), bytes(), bytes(3)], 0);
         await file.writeDurably([bytes(4), bytes(5, 6)], 3);
-        assert.deepEqual(await content(file), [1, 2, 3, 4, 5, 6]);
+        assert.deepEqual(await readAll(file), [1, 2, 3, 4, 5, 6]);
       }));
 
     it('reads holes as zeros and returns a short read at the end of the file', () =>
@@ -66,7 +66,7 @@ function conformance(disk: Disk, folder: () => string): void {
         const buffers = Array.from({ length: 2500 }, (_, at) => bytes(at & 255, at >> 8));
         await file.writeDurably(buffers, 0);
         assert.deepEqual(
-          await content(file),
+          await readAll(file),
           buffers.flatMap((buffer) => [...buffer]),
         );
       }));
@@ -83,7 +83,7 @@ function conformance(disk: Disk, folder: () => string): void {
         await file.write([bytes(1, 2, 3, 4)], 0);
         await file.truncate(2);
         await file.truncate(4);
-        assert.deepEqual(await content(file), [1, 2, 0, 0]);
+        assert.deepEqual(await readAll(file), [1, 2, 0, 0]);
       }));
 
     it('grows on allocate without changing existing bytes', () =>
@@ -93,7 +93,7 @@ function conformance(disk: Disk, folder: () => string): void {
         assert.equal(await file.size(), 3);
         await file.allocate(3_000_000);
         assert.equal(await file.size(), 3_000_000);
-        assert.deepEqual((await content(file)).slice(0, 5), [1, 2, 3, 0, 0]);
+        assert.deepEqual((await readAll(file)).slice(0, 5), [1, 2, 3, 0, 0]);
         await file.sync();
       }));
 
@@ -103,25 +103,25 @@ function conformance(disk: Disk, folder: () => string): void {
         await file.close();
         await Promise.all(writes);
         await file.close();
-        await rejects(file.read(new Uint8Array(1), 0), 'OTHER', /closed/);
-        const again = await disk.open(path, { mode: 'read' });
-        assert.deepEqual(await content(again), [1, 2, 3, 4]);
-        await again.close();
+        await assertDiskError(file.read(new Uint8Array(1), 0), 'OTHER', /closed/);
+        const reopened = await disk.open(path, { mode: 'read' });
+        assert.deepEqual(await readAll(reopened), [1, 2, 3, 4]);
+        await reopened.close();
       }));
 
     it('rejects writes when opened read-only', () =>
       withFile(async (_, path) => {
         const file = await disk.open(path, { mode: 'read' });
-        await rejects(file.write([bytes(1)], 0), 'OTHER', /Cannot write/);
-        await rejects(file.writeDurably([bytes(1)], 0), 'OTHER', /Cannot write/);
+        await assertDiskError(file.write([bytes(1)], 0), 'OTHER', /Cannot write/);
+        await assertDiskError(file.writeDurably([bytes(1)], 0), 'OTHER', /Cannot write/);
         await file.close();
       }));
 
     it('must exist unless opened in create mode', async () => {
-      const path = fresh();
-      await rejects(disk.open(path, { mode: 'read' }), 'NOT_FOUND', /Cannot open/);
-      await rejects(disk.open(path, { mode: 'write' }), 'NOT_FOUND', /Cannot open/);
-      await rejects(disk.open(`${path}/within`, { mode: 'create' }), 'NOT_FOUND', /Cannot open/);
+      const path = uniquePath();
+      await assertDiskError(disk.open(path, { mode: 'read' }), 'NOT_FOUND', /Cannot open/);
+      await assertDiskError(disk.open(path, { mode: 'write' }), 'NOT_FOUND', /Cannot open/);
+      await assertDiskError(disk.open(`${path}/within`, { mode: 'create' }), 'NOT_FOUND', /Cannot open/);
     });
 
     it('stays usable through an open handle after it is renamed or removed', () =>
@@ -129,15 +129,15 @@ function conformance(disk: Disk, folder: () => string): void {
         await disk.rename(path, `${path}-moved`);
         await file.writeDurably([bytes(1)], 0);
         const moved = await disk.open(`${path}-moved`, { mode: 'write' });
-        assert.deepEqual(await content(moved), [1]);
+        assert.deepEqual(await readAll(moved), [1]);
         await moved.close();
         await disk.remove(`${path}-moved`);
-        assert.deepEqual(await content(file), [1]);
+        assert.deepEqual(await readAll(file), [1]);
       }));
 
     it('behaves like an array of bytes', () =>
       fc.assert(
-        fc.asyncProperty(fc.array(change(), { maxLength: 12 }), (changes) =>
+        fc.asyncProperty(fc.array(arbitraryChange(), { maxLength: 12 }), (changes) =>
           withFile(async (file) => {
             let model: number[] = [];
             for (const { kind, at, data } of changes) {
@@ -153,32 +153,32 @@ function conformance(disk: Disk, folder: () => string): void {
                 data.forEach((value, index) => (model[at + index] = value));
               }
             }
-            assert.deepEqual(await content(file), model);
+            assert.deepEqual(await readAll(file), model);
           }),
         ),
         { numRuns: 30 },
       ));
   });
 
-  describe('folders', () => {
+  describe('directories', () => {
     it('are created with their parents and can be listed', async () => {
-      const path = fresh();
+      const path = uniquePath();
       await disk.makeDirectory(`${path}/a/b`);
       await disk.makeDirectory(`${path}/a/b`);
       await (await disk.open(`${path}/file`, { mode: 'create' })).close();
       const entries = await disk.list(path);
       assert.deepEqual(
-        entries.sort((one, other) => (one.name < other.name ? -1 : 1)),
+        entries.sort((a, b) => (a.name < b.name ? -1 : 1)),
         [
           { name: 'a', kind: 'directory' },
           { name: 'file', kind: 'file' },
         ],
       );
-      await rejects(disk.list(`${path}/none`), 'NOT_FOUND', /Cannot list/);
+      await assertDiskError(disk.list(`${path}/none`), 'NOT_FOUND', /Cannot list/);
     });
 
     it('report whether a path exists', async () => {
-      const path = fresh();
+      const path = uniquePath();
       assert.equal(await disk.exists(path), false);
       await disk.makeDirectory(path);
       assert.equal(await disk.exists(path), true);
@@ -186,14 +186,14 @@ function conformance(disk: Disk, folder: () => string): void {
     });
 
     it('can be synced only if they exist', async () => {
-      const path = fresh();
+      const path = uniquePath();
       await disk.makeDirectory(path);
       await disk.syncDirectory(path);
-      await rejects(disk.syncDirectory(`${path}/none`), 'NOT_FOUND', /Cannot/);
+      await assertDiskError(disk.syncDirectory(`${path}/none`), 'NOT_FOUND', /Cannot/);
     });
 
     it('support renaming over a file and renaming a directory with its contents', async () => {
-      const path = fresh();
+      const path = uniquePath();
       await disk.makeDirectory(`${path}/from/deep`);
       await write(`${path}/from/deep/old`, 1);
       await write(`${path}/from/deep/new`, 2);
@@ -202,17 +202,17 @@ function conformance(disk: Disk, folder: () => string): void {
       assert.equal(await disk.exists(`${path}/from`), false);
       assert.deepEqual(await disk.list(`${path}/to/deep`), [{ name: 'old', kind: 'file' }]);
       const file = await disk.open(`${path}/to/deep/old`, { mode: 'read' });
-      assert.deepEqual(await content(file), [2]);
+      assert.deepEqual(await readAll(file), [2]);
       await file.close();
-      await rejects(disk.rename(`${path}/none`, `${path}/other`), 'NOT_FOUND', /Cannot rename/);
-      await rejects(disk.rename(`${path}/to`, `${path}/to/deep/inside`), 'OTHER', /Cannot rename/);
+      await assertDiskError(disk.rename(`${path}/none`, `${path}/other`), 'NOT_FOUND', /Cannot rename/);
+      await assertDiskError(disk.rename(`${path}/to`, `${path}/to/deep/inside`), 'OTHER', /Cannot rename/);
     });
 
     it('support removing a file, a tree and a missing path', async () => {
-      const path = fresh();
+      const path = uniquePath();
       await disk.makeDirectory(`${path}/a/b`);
       await write(`${path}/a/b/file`, 1);
-      await rejects(disk.remove(`${path}/a`), 'OTHER', /Cannot remove/);
+      await assertDiskError(disk.remove(`${path}/a`), 'OTHER', /Cannot remove/);
       await disk.remove(`${path}/a/b/none`);
       await disk.remove(`${path}/a/b/file`);
       assert.deepEqual(await disk.list(`${path}/a/b`), []);
@@ -224,49 +224,49 @@ function conformance(disk: Disk, folder: () => string): void {
   });
 
   it('creates a hard link that shares the bytes and outlives the original name', async () => {
-    const path = fresh();
+    const path = uniquePath();
     await write(`${path}-one`, 1);
     await disk.link(`${path}-one`, `${path}-two`);
-    await rejects(disk.link(`${path}-one`, `${path}-two`), 'OTHER', /Cannot link/);
-    await rejects(disk.link(`${path}-none`, `${path}-three`), 'NOT_FOUND', /Cannot link/);
+    await assertDiskError(disk.link(`${path}-one`, `${path}-two`), 'OTHER', /Cannot link/);
+    await assertDiskError(disk.link(`${path}-none`, `${path}-three`), 'NOT_FOUND', /Cannot link/);
     await write(`${path}-two`, 2);
     const file = await disk.open(`${path}-one`, { mode: 'read' });
-    assert.deepEqual(await content(file), [2]);
+    assert.deepEqual(await readAll(file), [2]);
     await file.close();
     await disk.remove(`${path}-one`);
-    const other = await disk.open(`${path}-two`, { mode: 'read' });
-    assert.deepEqual(await content(other), [2]);
-    await other.close();
+    const b = await disk.open(`${path}-two`, { mode: 'read' });
+    assert.deepEqual(await readAll(b), [2]);
+    await b.close();
   });
 
   it('makes shared and exclusive locks exclude each other', async () => {
-    const path = fresh();
-    await rejects(disk.lockShared(path), 'NOT_FOUND', /Cannot/);
+    const path = uniquePath();
+    await assertDiskError(disk.lockShared(path), 'NOT_FOUND', /Cannot/);
     await (await disk.lock(path)).release();
     const reader = await disk.lockShared(path);
     assert.equal(await disk.exists(`${path}.owner`), false, 'a shared lock must not write an owner file');
-    await rejects(disk.lock(path), 'LOCKED', /holds it/);
+    await assertDiskError(disk.lock(path), 'LOCKED', /holds it/);
     await reader.release();
     const owner = await disk.lock(path);
-    await rejects(disk.lockShared(path), 'LOCKED', /holds it/);
+    await assertDiskError(disk.lockShared(path), 'LOCKED', /holds it/);
     await owner.release();
   });
 
   it('reports free and total space', async () => {
-    const { free, total } = await disk.space(folder());
+    const { free, total } = await disk.space(directory());
     assert.ok(free > 0 && free <= total, `${free} of ${total}`);
   });
 
   it('grants an exclusive lock to one holder at a time', async () => {
-    const path = fresh();
+    const path = uniquePath();
     const lock = await disk.lock(path);
-    await rejects(disk.lock(path), 'LOCKED', /another process .* holds it/);
-    await rejects(disk.lock(path), 'LOCKED', /another process .* holds it/);
+    await assertDiskError(disk.lock(path), 'LOCKED', /another process .* holds it/);
+    await assertDiskError(disk.lock(path), 'LOCKED', /another process .* holds it/);
     await lock.release();
     await lock.release();
-    const again = await disk.lock(path);
-    await again.release();
-    await rejects(disk.lock(`${path}-none/lock`), 'NOT_FOUND', /none/);
+    const reopened = await disk.lock(path);
+    await reopened.release();
+    await assertDiskError(disk.lock(`${path}-none/lock`), 'NOT_FOUND', /none/);
   });
 
   const write = async (path: string, value: number): Promise<void> => {
@@ -282,7 +282,7 @@ interface FileChange {
   readonly data: number[];
 }
 
-function change(): fc.Arbitrary<FileChange> {
+function arbitraryChange(): fc.Arbitrary<FileChange> {
   return fc.record({
     kind: fc.constantFrom('write', 'writeDurably', 'truncate'),
     at: fc.nat(40),
@@ -294,13 +294,13 @@ function bytes(...values: number[]): Uint8Array {
   return Uint8Array.from(values);
 }
 
-async function content(file: DiskFile): Promise<number[]> {
+async function readAll(file: DiskFile): Promise<number[]> {
   const target = new Uint8Array(await file.size());
   assert.equal(await file.read(target, 0), target.length);
   return [...target];
 }
 
-async function rejects(promise: Promise<unknown>, code: DiskErrorCode, message: RegExp): Promise<void> {
+async function assertDiskError(promise: Promise<unknown>, code: DiskErrorCode, message: RegExp): Promise<void> {
   await assert.rejects(promise, (error) => {
     assert.ok(error instanceof DiskError, `not a DiskError: ${String(error)}`);
     assert.equal(error.code, code, error.message);

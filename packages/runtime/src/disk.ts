@@ -92,7 +92,7 @@ export interface Disk {
    * @throws DiskError with code `LOCKED` if the lock is still held. The message names the owner if it is
    *   known.
    */
-  lock(path: string, options?: { readonly patience?: number }): Promise<DiskLock>;
+  lock(path: string, options?: { readonly timeoutMs?: number }): Promise<DiskLock>;
   /**
    * Acquires a shared lock on the existing file at `path`, which prevents exclusive locks. Writes nothing, so
    * it is safe for reading the directory of another program. Throws the same errors as `lock`.

@@ -11,7 +11,7 @@ export type {
   Dialer,
   Listener,
   ListenerTls,
-  SecuredPeer,
+  TlsPeer,
   Network,
 } from './network.ts';
 export { assertObjectKey, ObjectStoreError } from './object-store.ts';

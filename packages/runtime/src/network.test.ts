@@ -9,7 +9,7 @@ import type { Address, Connection, ConnectionHandler, Network } from './network.
 import { NodeNetwork } from './node/node-network.ts';
 import { SimulatedNetwork } from './simulated/simulated-network.ts';
 import { SimulatedScheduler } from './simulated/simulated-scheduler.ts';
-import { testAuthority } from './testing/test-certificates.ts';
+import { createTestCa } from './testing/test-certificates.ts';
 
 /** Runs `work` to completion. For the simulated network, this drives the scheduler. */
 type Run = <T>(work: Promise<T>) => Promise<T>;
@@ -18,15 +18,15 @@ describe('NodeNetwork', () => {
   conformance(() => ({ network: new NodeNetwork(), run: (work) => work }));
 });
 
-const authority = testAuthority();
-describe('NodeNetwork over TLS', { skip: authority === undefined && 'needs openssl' }, () => {
-  const context = createSecureContext(authority?.sign('/CN=server') ?? {});
+const ca = createTestCa();
+describe('NodeNetwork over TLS', { skip: ca === undefined && 'needs openssl' }, () => {
+  const context = createSecureContext(ca?.sign('/CN=server') ?? {});
   const network = new NodeNetwork();
   const secured: Network = {
     listen: (address, accept) =>
       network.listen(address, accept, { context: () => context, clientAuth: 'none' }),
-    connect: (address, open, signal) => network.secured(() => context).connect(address, open, signal),
-    secured: () => secured,
+    connect: (address, open, signal) => network.tlsDialer(() => context).connect(address, open, signal),
+    tlsDialer: () => secured,
   };
   conformance(() => ({ network: secured, run: (work) => work }), true);
 });
@@ -49,8 +49,8 @@ class Recorder implements ConnectionHandler {
   error: Error | undefined;
   length = 0;
   onData: (bytes: Uint8Array) => void = () => {};
-  room: () => Uint8Array | undefined = () => undefined;
-  readonly #waiting: { until: () => boolean; resolve: () => void }[] = [];
+  readBuffer: () => Uint8Array | undefined = () => undefined;
+  readonly #waiters: { until: () => boolean; resolve: () => void }[] = [];
 
   data(bytes: Uint8Array): void {
     // Copy explicitly, because Buffer#slice returns a view.
@@ -77,13 +77,13 @@ class Recorder implements ConnectionHandler {
 
   until(condition: (self: this) => boolean): Promise<void> {
     return new Promise((resolve) => {
-      this.#waiting.push({ until: () => condition(this), resolve });
+      this.#waiters.push({ until: () => condition(this), resolve });
       this.#check();
     });
   }
 
   #check(): void {
-    for (const { until, resolve } of this.#waiting) {
+    for (const { until, resolve } of this.#waiters) {
       if (until()) {
         resolve();
       }
@@ -92,87 +92,87 @@ class Recorder implements ConnectionHandler {
 }
 
 /** @param hasHandshake whether a handshake must complete before a connection is open */
-function conformance(world: () => { network: Network; run: Run }, shakesHands = false): void {
+function conformance(createFixture: () => { network: Network; run: Run }, hasHandshake = false): void {
   /** Runs `work` with both ends of a connection. */
   const withPair = async (
     work: (ends: {
       client: Connection;
       server: Connection;
-      atClient: Recorder;
-      atServer: Recorder;
+      clientHandler: Recorder;
+      serverHandler: Recorder;
     }) => Promise<void>,
   ): Promise<void> => {
-    const { network, run } = world();
+    const { network, run } = createFixture();
     await run(
       (async () => {
-        const atClient = new Recorder();
-        const atServer = new Recorder();
+        const clientHandler = new Recorder();
+        const serverHandler = new Recorder();
         const accepted = Promise.withResolvers<Connection>();
         const listener = await network.listen(ANY_PORT, (connection) => {
           accepted.resolve(connection);
-          return atServer;
+          return serverHandler;
         });
-        const client = await network.connect(listener.address, () => atClient);
+        const client = await network.connect(listener.address, () => clientHandler);
         const server = await accepted.promise;
         try {
-          await work({ client, server, atClient, atServer });
+          await work({ client, server, clientHandler, serverHandler });
         } finally {
           client.destroy();
           server.destroy();
           await listener.close();
         }
-        await atClient.until((end) => end.closes > 0);
-        await atServer.until((end) => end.closes > 0);
-        assert.deepEqual([atClient.closes, atServer.closes], [1, 1]);
+        await clientHandler.until((end) => end.closes > 0);
+        await serverHandler.until((end) => end.closes > 0);
+        assert.deepEqual([clientHandler.closes, serverHandler.closes], [1, 1]);
       })(),
     );
   };
 
   it('delivers bytes in order in both directions, regardless of write boundaries', () =>
-    withPair(async ({ client, server, atClient, atServer }) => {
+    withPair(async ({ client, server, clientHandler, serverHandler }) => {
       client.write([Buffer.from('a'), Buffer.from(''), Buffer.from('bc')]);
       client.write([Buffer.from('def')]);
       client.write([]);
-      await atServer.until((end) => end.length === 6);
-      assert.equal(atServer.bytes.toString(), 'abcdef');
+      await serverHandler.until((end) => end.length === 6);
+      assert.equal(serverHandler.bytes.toString(), 'abcdef');
       server.write(Array.from({ length: 2000 }, (_, at) => Buffer.from([at & 255])));
-      await atClient.until((end) => end.length === 2000);
+      await clientHandler.until((end) => end.length === 2000);
       assert.deepEqual(
-        [...atClient.bytes],
+        [...clientHandler.bytes],
         Array.from({ length: 2000 }, (_, at) => at & 255),
       );
     }));
 
   it('reads into the buffer that the handler supplies until it is full', () =>
-    withPair(async ({ client, atServer }) => {
-      const room = new Uint8Array(3000);
+    withPair(async ({ client, serverHandler }) => {
+      const buffer = new Uint8Array(3000);
       const sent = Buffer.from(Array.from({ length: 5000 }, (_, at) => at % 251));
       let filled = 0;
-      atServer.room = () => (filled > 0 && filled < room.length ? room.subarray(filled) : undefined);
-      atServer.onData = (bytes) => {
+      serverHandler.readBuffer = () => (filled > 0 && filled < buffer.length ? buffer.subarray(filled) : undefined);
+      serverHandler.onData = (bytes) => {
         // The first bytes arrive before the handler supplies a buffer.
-        if (filled === 0) room.set(bytes);
-        else if (filled < room.length && bytes.buffer === room.buffer) assert.equal(bytes.byteOffset, filled);
-        else if (filled < room.length) room.set(bytes.subarray(0, room.length - filled), filled);
+        if (filled === 0) buffer.set(bytes);
+        else if (filled < buffer.length && bytes.buffer === buffer.buffer) assert.equal(bytes.byteOffset, filled);
+        else if (filled < buffer.length) buffer.set(bytes.subarray(0, buffer.length - filled), filled);
         filled += bytes.length;
       };
       client.write([sent.subarray(0, 1000)]);
-      await atServer.until((end) => end.length === 1000);
+      await serverHandler.until((end) => end.length === 1000);
       client.write([sent.subarray(1000)]);
-      await atServer.until((end) => end.length === sent.length);
-      assert.ok(atServer.bytes.equals(sent));
-      assert.ok(Buffer.from(room).equals(sent.subarray(0, room.length)));
+      await serverHandler.until((end) => end.length === sent.length);
+      assert.ok(serverHandler.bytes.equals(sent));
+      assert.ok(Buffer.from(buffer).equals(sent.subarray(0, buffer.length)));
     }));
 
   it('reads directly into the supplied buffer when the data fits', () =>
-    withPair(async ({ client, atServer }) => {
-      const room = new Uint8Array(10);
-      atServer.room = () => room;
+    withPair(async ({ client, serverHandler }) => {
+      const buffer = new Uint8Array(10);
+      serverHandler.readBuffer = () => buffer;
       for (const length of [1, 2]) {
         client.write([Buffer.from([length])]);
-        await atServer.until((end) => end.length === length);
+        await serverHandler.until((end) => end.length === length);
       }
-      assert.equal(room[0], 2);
+      assert.equal(buffer[0], 2);
     }));
 
   it('reports the local and remote addresses', () =>
@@ -185,107 +185,107 @@ function conformance(world: () => { network: Network; run: Run }, shakesHands = 
     }));
 
   it('applies backpressure while the receiver is paused and drains after it resumes', () =>
-    withPair(async ({ client, server, atClient, atServer }) => {
+    withPair(async ({ client, server, clientHandler, serverHandler }) => {
       server.pause();
       const chunk = Buffer.alloc(1 << 20, 7);
       const total = 32 * chunk.length;
-      let room = true;
+      let buffer = true;
       // Write far more than the kernel socket buffers can hold.
       for (let written = 0; written < total; written += chunk.length) {
-        room = client.write([chunk]);
+        buffer = client.write([chunk]);
       }
-      assert.equal(room, false);
-      assert.ok(client.unsent > 0);
-      assert.equal(atClient.drains, 0);
+      assert.equal(buffer, false);
+      assert.ok(client.unsentBytes > 0);
+      assert.equal(clientHandler.drains, 0);
       server.resume();
-      await atServer.until((end) => end.length >= total);
-      await atClient.until((end) => end.drains > 0);
-      assert.deepEqual([client.unsent, atServer.length], [0, total]);
+      await serverHandler.until((end) => end.length >= total);
+      await clientHandler.until((end) => end.drains > 0);
+      assert.deepEqual([client.unsentBytes, serverHandler.length], [0, total]);
     }));
 
   it('delivers no data after pause()', () =>
-    withPair(async ({ client, server, atClient, atServer }) => {
-      atServer.onData = () => server.pause();
+    withPair(async ({ client, server, clientHandler, serverHandler }) => {
+      serverHandler.onData = () => server.pause();
       client.write([Buffer.alloc(300_000, 1)]);
-      await atServer.until((end) => end.length > 0);
-      const before = atServer.chunks.length;
+      await serverHandler.until((end) => end.length > 0);
+      const before = serverHandler.chunks.length;
       // A round trip gives the network time to deliver more data.
       server.write([Buffer.from('x')]);
-      await atClient.until((end) => end.length === 1);
-      assert.equal(atServer.chunks.length, before);
-      atServer.onData = () => {};
+      await clientHandler.until((end) => end.length === 1);
+      assert.equal(serverHandler.chunks.length, before);
+      serverHandler.onData = () => {};
       server.resume();
-      await atServer.until((end) => end.length === 300_000);
+      await serverHandler.until((end) => end.length === 300_000);
     }));
 
   it('delivers all data in order before closing when the receiver pauses repeatedly', () =>
-    withPair(async ({ client, server, atClient, atServer }) => {
+    withPair(async ({ client, server, clientHandler, serverHandler }) => {
       // Wait for the final handshake messages. Otherwise they would arrive at a closed socket.
       server.write([Buffer.from('x')]);
-      await atClient.until((end) => end.length === 1);
+      await clientHandler.until((end) => end.length === 1);
       const sent = Buffer.from(Array.from({ length: 500_000 }, (_, at) => at % 251));
-      atServer.onData = () => server.pause();
+      serverHandler.onData = () => server.pause();
       client.write([sent]);
       client.end();
-      while (atServer.closes === 0) {
-        const { length } = atServer;
+      while (serverHandler.closes === 0) {
+        const { length } = serverHandler;
         server.resume();
-        await atServer.until((end) => end.length > length || end.closes > 0);
+        await serverHandler.until((end) => end.length > length || end.closes > 0);
       }
-      assert.ok(atServer.bytes.equals(sent));
+      assert.ok(serverHandler.bytes.equals(sent));
     }));
 
   it('flushes queued bytes on end() and closes both ends without an error', () =>
-    withPair(async ({ client, server, atClient, atServer }) => {
+    withPair(async ({ client, server, clientHandler, serverHandler }) => {
       const large = Buffer.alloc(1_000_000, 3);
       server.write([large]);
       server.end();
       assert.equal(server.write([Buffer.from('too late')]), false);
-      await atClient.until((end) => end.closes === 1);
-      await atServer.until((end) => end.closes === 1);
-      assert.equal(atClient.length, large.length);
-      assert.deepEqual([atClient.error, atServer.error], [undefined, undefined]);
+      await clientHandler.until((end) => end.closes === 1);
+      await serverHandler.until((end) => end.closes === 1);
+      assert.equal(clientHandler.length, large.length);
+      assert.deepEqual([clientHandler.error, serverHandler.error], [undefined, undefined]);
       assert.equal(client.write([Buffer.from('too late')]), false);
     }));
 
   it('delivers no data after end()', () =>
-    withPair(async ({ client, server, atServer }) => {
+    withPair(async ({ client, server, serverHandler }) => {
       server.pause();
       client.write([Buffer.alloc(100_000)]);
       server.end();
-      await atServer.until((end) => end.closes === 1);
-      assert.equal(atServer.length, 0);
+      await serverHandler.until((end) => end.closes === 1);
+      assert.equal(serverHandler.length, 0);
     }));
 
   it('discards unsent bytes on destroy() and reports the given error', () =>
-    withPair(async ({ client, atClient, atServer }) => {
+    withPair(async ({ client, clientHandler, serverHandler }) => {
       const reason = new Error('enough');
       client.write([Buffer.alloc(10_000_000)]);
       client.destroy(reason);
-      assert.equal(atClient.closes, 0);
-      await atClient.until((end) => end.closes === 1);
-      assert.equal(atClient.error, reason);
-      await atServer.until((end) => end.closes === 1);
-      assert.ok(atServer.length < 10_000_000);
+      assert.equal(clientHandler.closes, 0);
+      await clientHandler.until((end) => end.closes === 1);
+      assert.equal(clientHandler.error, reason);
+      await serverHandler.until((end) => end.closes === 1);
+      assert.ok(serverHandler.length < 10_000_000);
     }));
 
   it('closes a connection when accept returns undefined', async () => {
-    const { network, run } = world();
-    const atClient = new Recorder();
+    const { network, run } = createFixture();
+    const clientHandler = new Recorder();
     await run(
       (async () => {
         const listener = await network.listen(ANY_PORT, () => undefined);
-        const connected = network.connect(listener.address, () => atClient);
-        if (shakesHands) await assert.rejects(connected, { code: 'ECONNRESET' });
-        else await connected.then(() => atClient.until((end) => end.closes === 1));
+        const connected = network.connect(listener.address, () => clientHandler);
+        if (hasHandshake) await assert.rejects(connected, { code: 'ECONNRESET' });
+        else await connected.then(() => clientHandler.until((end) => end.closes === 1));
         await listener.close();
       })(),
     );
-    assert.equal(atClient.length, 0);
+    assert.equal(clientHandler.length, 0);
   });
 
   it('fails with EADDRINUSE for a bound port and ECONNREFUSED for a closed port', async () => {
-    const { network, run } = world();
+    const { network, run } = createFixture();
     await run(
       (async () => {
         const listener = await network.listen(ANY_PORT, () => undefined);
@@ -299,32 +299,32 @@ function conformance(world: () => { network: Network; run: Run }, shakesHands = 
           network.connect(listener.address, () => new Recorder()),
           { code: 'ECONNREFUSED' },
         );
-        const again = await network.listen(listener.address, () => undefined);
-        await again.close();
+        const reopened = await network.listen(listener.address, () => undefined);
+        await reopened.close();
       })(),
     );
   });
 
   it('keeps open connections when the listener closes', async () => {
-    const { network, run } = world();
+    const { network, run } = createFixture();
     await run(
       (async () => {
-        const atServer = new Recorder();
-        const listener = await network.listen(ANY_PORT, () => atServer);
+        const serverHandler = new Recorder();
+        const listener = await network.listen(ANY_PORT, () => serverHandler);
         const client = await network.connect(listener.address, () => new Recorder());
         client.write([Buffer.from('a')]);
-        await atServer.until((end) => end.length === 1);
+        await serverHandler.until((end) => end.length === 1);
         await listener.close();
         client.write([Buffer.from('b')]);
-        await atServer.until((end) => end.length === 2);
+        await serverHandler.until((end) => end.length === 2);
         client.end();
-        await atServer.until((end) => end.closes === 1);
+        await serverHandler.until((end) => end.closes === 1);
       })(),
     );
   });
 
   it('keeps the data of concurrent connections separate', async () => {
-    const { network, run } = world();
+    const { network, run } = createFixture();
     await run(
       (async () => {
         // An echo server. It copies the bytes because the network layer reuses its buffer.

@@ -13,7 +13,7 @@ export interface ConnectionHandler {
    * receives the filled part of it. Called after each `data` call. Return undefined to use the buffer of the
    * network layer.
    */
-  room?(): Uint8Array | undefined;
+  readBuffer?(): Uint8Array | undefined;
   /**
    * Called after `write` has returned false, once the queued bytes have been handed to the operating system.
    */
@@ -29,20 +29,20 @@ export interface Connection {
   /**
    * On a TLS listener, describes the peer once the handshake has completed. No data is delivered before then.
    */
-  readonly secured?: SecuredPeer | undefined;
+  readonly tlsPeer?: TlsPeer | undefined;
   readonly remote: Address;
   readonly local: Address;
   /**
    * Sends the buffers in order. They must not change until they have been sent.
    *
-   * @param sent called once when the buffers may be reused, because they were either handed to the operating
+   * @param onSent called once when the buffers may be reused, because they were either handed to the operating
    *   system or discarded
    * @returns false if the caller should wait for `drain`. Further writes are still queued, but use more
    *   memory.
    */
-  write(buffers: readonly Uint8Array[], sent?: () => void): boolean;
+  write(buffers: readonly Uint8Array[], onSent?: () => void): boolean;
   /** Bytes accepted by `write` and not yet handed to the operating system. */
-  readonly unsent: number;
+  readonly unsentBytes: number;
   /** Stops `data` callbacks until `resume` is called. Transport flow control then slows down the peer. */
   pause(): void;
   resume(): void;
@@ -57,14 +57,14 @@ export interface Address {
   readonly port: number;
 }
 
-export interface SecuredPeer {
+export interface TlsPeer {
   /** The verified certificate of the peer in DER format. Undefined if the peer presented none. */
   readonly certificate: Uint8Array | undefined;
   /**
    * Returns keying material (RFC 5705) that only the two ends of this connection know. A signature over it
    * cannot be replayed on another connection.
    */
-  binding(): Uint8Array;
+  channelBinding(): Uint8Array;
 }
 
 /** The TLS options of a listener. */
@@ -103,7 +103,7 @@ export interface Network extends Dialer {
    * certificate of the server, so the caller must authenticate the server with `channelBinding`. Absent if
    * the network does not support TLS.
    */
-  secured?(context: () => SecureContext): Dialer;
+  tlsDialer?(context: () => SecureContext): Dialer;
   /**
    * Listens on `address`. Port 0 selects a free port. `accept` returns the handler for a new connection, or
    * undefined to reject it. With TLS, `accept` runs before the handshake, so connection limits also cover

@@ -50,7 +50,7 @@ export interface ObjectRange {
 
 export interface PutOptions {
   /** Fails with EXISTS if the key exists, even if an earlier abandoned write of this caller created it. */
-  readonly onlyNew?: boolean;
+  readonly ifAbsent?: boolean;
 }
 
 export interface StoredObject {

@@ -2,7 +2,7 @@
 import { DiskError, type Disk } from './disk.ts';
 
 /** Returns the content of the file, or undefined if it does not exist. */
-export async function readWhole(disk: Disk, path: string): Promise<Uint8Array | undefined> {
+export async function readFileIfExists(disk: Disk, path: string): Promise<Uint8Array | undefined> {
   if (!(await disk.exists(path))) return undefined;
   const file = await disk.open(path, { mode: 'read' });
   try {
@@ -16,7 +16,7 @@ export async function readWhole(disk: Disk, path: string): Promise<Uint8Array | 
 /**
  * Replaces the content of the file atomically, even across a power loss. The caller must sync the directory.
  */
-export async function replaceWhole(disk: Disk, path: string, content: Uint8Array): Promise<void> {
+export async function replaceFileAtomically(disk: Disk, path: string, content: Uint8Array): Promise<void> {
   const temporary = `${path}.tmp`;
   const file = await disk.open(temporary, { mode: 'create' });
   try {
@@ -32,7 +32,7 @@ export async function replaceWhole(disk: Disk, path: string, content: Uint8Array
 /**
  * Writes a file without syncing it. Use it only for informational files that the broker does not depend on.
  */
-export async function writeHint(disk: Disk, path: string, content: Uint8Array): Promise<void> {
+export async function writeFileUnsynced(disk: Disk, path: string, content: Uint8Array): Promise<void> {
   const file = await disk.open(path, { mode: 'create' });
   try {
     await file.truncate(0);
@@ -49,7 +49,7 @@ export async function writeHint(disk: Disk, path: string, content: Uint8Array): 
  */
 export async function makeDurableDirectory(disk: Disk, path: string): Promise<void> {
   await disk.makeDirectory(path);
-  for (let parent = parentOf(path); ; parent = parentOf(parent)) {
+  for (let parent = parentPath(path); ; parent = parentPath(parent)) {
     try {
       await disk.syncDirectory(parent);
     } catch (error) {
@@ -59,7 +59,7 @@ export async function makeDurableDirectory(disk: Disk, path: string): Promise<vo
   }
 }
 
-function parentOf(path: string): string {
+function parentPath(path: string): string {
   const slash = path.replace(/\/+$/, '').lastIndexOf('/');
   if (slash < 0) return '.';
   return slash === 0 ? '/' : path.slice(0, slash);

@@ -17,17 +17,17 @@ export type NewTopic =
  */
 export async function createTopic({ services }: Broker, name: string, topic: NewTopic): Promise<void> {
   const { partitions = 1, configs = {} } = typeof topic === 'number' ? { partitions: topic } : topic;
-  const asked = {
+  const spec = {
     name,
     numPartitions: partitions,
     replicationFactor: -1,
     assignments: [],
     configs: Object.entries(configs).map(([key, value]) => ({ name: key, value: String(value) })),
   };
-  const { settings, random } = services;
-  const context = { settings, random, validateOnly: false };
-  const [made] = await services.metadata.propose((image) => createTopics(image, [asked], context));
-  if (made === undefined || made.errorCode !== 0)
-    throw new Error(`cannot create topic ${name}: ${made?.errorMessage ?? `error ${made?.errorCode}`}`);
-  await services.partitions.settled();
+  const { config, random } = services;
+  const context = { config, random, validateOnly: false };
+  const [created] = await services.metadata.propose((image) => createTopics(image, [spec], context));
+  if (created === undefined || created.errorCode !== 0)
+    throw new Error(`cannot create topic ${name}: ${created?.errorMessage ?? `error ${created?.errorCode}`}`);
+  await services.partitions.whenIdle();
 }

@@ -1,9 +1,9 @@
 // Each test injects faults, sends requests and checks the outcome of each request.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { batchOf } from '@moldau/broker/testing/batches.ts';
+import { testBatch } from '@moldau/broker/testing/batches.ts';
 import { fetch, produce, readAll } from '@moldau/broker/testing/calls.ts';
-import { Disconnected, SimulatedClient } from '@moldau/broker/testing/simulated-client.ts';
+import { DisconnectedError, SimulatedClient } from '@moldau/broker/testing/simulated-client.ts';
 import { ApiKey } from '@moldau/protocol';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { newMetadataRequest, newMetadataRequestTopic } from '@moldau/protocol/generated/metadata.ts';
@@ -23,7 +23,7 @@ const request = (api: keyof typeof ApiKey, message: unknown = {}, init: object =
   ...init,
 });
 
-function world() {
+function createFixture() {
   const clock = new SimulatedClock();
   const faults = new Faults({ clock, topicName: () => 'by-id' });
   let handled = 0;
@@ -35,7 +35,7 @@ function world() {
         return 'handled';
       });
     } catch {
-      return 'cut';
+      return 'disconnected';
     }
   };
   return { clock, faults, send, handled: () => handled };
@@ -43,80 +43,80 @@ function world() {
 
 describe('a fault', () => {
   it('applies to the given number of requests of its API', () => {
-    const { faults, send, handled } = world();
-    const fault = faults.refuse({ api: 'Heartbeat', error: 'REBALANCE_IN_PROGRESS', times: 2 });
-    const code = (answer: unknown): unknown => (answer as { errorCode?: number }).errorCode ?? answer;
-    const answers = [send('Metadata'), send('Heartbeat'), send('Heartbeat'), send('Heartbeat')].map(code);
-    assert.deepEqual(answers, ['handled', 27, 27, 'handled']);
-    assert.equal(fault.met, 2);
+    const { faults, send, handled } = createFixture();
+    const fault = faults.reject({ api: 'Heartbeat', error: 'REBALANCE_IN_PROGRESS', times: 2 });
+    const code = (outcome: unknown): unknown => (outcome as { errorCode?: number }).errorCode ?? outcome;
+    const outcomes = [send('Metadata'), send('Heartbeat'), send('Heartbeat'), send('Heartbeat')].map(code);
+    assert.deepEqual(outcomes, ['handled', 27, 27, 'handled']);
+    assert.equal(fault.hits, 2);
     assert.equal(handled(), 2);
   });
 
   it('applies only to the given topic, client and broker', () => {
-    const { faults, send } = world();
-    faults.cut({ api: 'Produce', topic: 'orders', times: Infinity });
-    faults.cut({ api: 'Metadata', clientId: 'other' });
-    faults.cut({ api: 'Heartbeat', broker: 2 });
-    const to = (name: string) => newProduceRequest({ topicData: [newTopicProduceData({ name })] });
-    assert.deepEqual([send('Produce', to('orders')), send('Produce', to('users'))], ['cut', 'handled']);
-    assert.deepEqual([send('Metadata'), send('Metadata', {}, { clientId: 'other' })], ['handled', 'cut']);
-    assert.deepEqual([send('Heartbeat'), send('Heartbeat', {}, { brokerId: 2 })], ['handled', 'cut']);
+    const { faults, send } = createFixture();
+    faults.disconnect({ api: 'Produce', topic: 'orders', times: Infinity });
+    faults.disconnect({ api: 'Metadata', clientId: 'other' });
+    faults.disconnect({ api: 'Heartbeat', broker: 2 });
+    const produceTo = (name: string) => newProduceRequest({ topicData: [newTopicProduceData({ name })] });
+    assert.deepEqual([send('Produce', produceTo('orders')), send('Produce', produceTo('users'))], ['disconnected', 'handled']);
+    assert.deepEqual([send('Metadata'), send('Metadata', {}, { clientId: 'other' })], ['handled', 'disconnected']);
+    assert.deepEqual([send('Heartbeat'), send('Heartbeat', {}, { brokerId: 2 })], ['handled', 'disconnected']);
   });
 
   it('matches topics that are identified by id', () => {
-    const { faults, send } = world();
-    faults.cut({ topic: 'by-id' });
+    const { faults, send } = createFixture();
+    faults.disconnect({ topic: 'by-id' });
     const topics = [newMetadataRequestTopic({ name: null, topicId: new Uint8Array(16).fill(7) })];
-    assert.equal(send('Metadata', newMetadataRequest({ topics })), 'cut');
+    assert.equal(send('Metadata', newMetadataRequest({ topics })), 'disconnected');
   });
 
   it('applies after older faults, and not after it is cleared', () => {
-    const { faults, send } = world();
-    faults.cut();
-    const second = faults.cut();
-    faults.cut();
+    const { faults, send } = createFixture();
+    faults.disconnect();
+    const second = faults.disconnect();
+    faults.disconnect();
     second.clear();
-    assert.deepEqual([send('Metadata'), send('Metadata'), send('Metadata')], ['cut', 'cut', 'handled']);
-    faults.cut();
+    assert.deepEqual([send('Metadata'), send('Metadata'), send('Metadata')], ['disconnected', 'disconnected', 'handled']);
+    faults.disconnect();
     faults.clear();
     assert.equal(send('Metadata'), 'handled');
   });
 
   it('does not affect requests between brokers', () => {
-    const { faults, send } = world();
-    faults.cut();
+    const { faults, send } = createFixture();
+    faults.disconnect();
     assert.equal(send('WriteTxnMarkers', {}, { fromBroker: true }), 'handled');
   });
 
   it('delays the response but not the handling', async () => {
-    const { clock, faults, send, handled } = world();
+    const { clock, faults, send, handled } = createFixture();
     faults.delay({ api: 'Metadata', ms: 100 });
-    let answered = false;
-    const answer = (send('Metadata') as Promise<unknown>).then((response) => {
-      answered = true;
+    let responded = false;
+    const outcome = (send('Metadata') as Promise<unknown>).then((response) => {
+      responded = true;
       return response;
     });
     assert.equal(handled(), 1);
     clock.advance(99);
     await Promise.resolve();
-    assert.equal(answered, false);
+    assert.equal(responded, false);
     clock.advance(1);
-    assert.equal(await answer, 'handled');
+    assert.equal(await outcome, 'handled');
   });
 
   it('drops the response of a handled request', async () => {
-    const { faults, send, handled } = world();
-    faults.cut({ after: 'response' });
+    const { faults, send, handled } = createFixture();
+    faults.disconnect({ after: 'response' });
     await assert.rejects(send('Metadata') as Promise<unknown>, /closed by an injected fault/);
     assert.equal(handled(), 1);
   });
 
   it('throws on invalid options', () => {
-    const { faults } = world();
-    assert.throws(() => faults.refuse({ api: 'Produce', error: 'NO_SUCH' as ErrorName }), /NO_SUCH/);
-    assert.throws(() => faults.refuse({ api: 'Vote' as 'Produce', error: 'CORRUPT_MESSAGE' }), /Vote/);
-    assert.throws(() => faults.cut({ api: 'Nothing' as 'Vote' }), /Nothing/);
-    assert.throws(() => faults.cut({ times: 0 }), RangeError);
+    const { faults } = createFixture();
+    assert.throws(() => faults.reject({ api: 'Produce', error: 'NO_SUCH' as ErrorName }), /NO_SUCH/);
+    assert.throws(() => faults.reject({ api: 'Vote' as 'Produce', error: 'CORRUPT_MESSAGE' }), /Vote/);
+    assert.throws(() => faults.disconnect({ api: 'Nothing' as 'Vote' }), /Nothing/);
+    assert.throws(() => faults.disconnect({ times: 0 }), RangeError);
     assert.throws(() => faults.delay({ ms: Number.NaN }), RangeError);
   });
 });
@@ -131,12 +131,12 @@ describe('a client of a broker with faults', () => {
   it('gets the injected error, and the request has no effect', async () => {
     await using broker = await startBroker({ topics: { orders: 1 } });
     const client = await connect(broker);
-    broker.faults.refuse({ api: 'Produce', topic: 'orders', error: 'NOT_LEADER_OR_FOLLOWER' });
-    broker.faults.refuse({ api: 'Fetch', error: 'OFFSET_OUT_OF_RANGE' });
-    const refused = await produce(client, 'orders', batchOf(['a']));
-    assert.equal(refused.errorCode, ErrorCode.NOT_LEADER_OR_FOLLOWER);
+    broker.faults.reject({ api: 'Produce', topic: 'orders', error: 'NOT_LEADER_OR_FOLLOWER' });
+    broker.faults.reject({ api: 'Fetch', error: 'OFFSET_OUT_OF_RANGE' });
+    const rejected = await produce(client, 'orders', testBatch(['a']));
+    assert.equal(rejected.errorCode, ErrorCode.NOT_LEADER_OR_FOLLOWER);
     assert.equal((await fetch(client, 'orders', 0)).errorCode, ErrorCode.OFFSET_OUT_OF_RANGE);
-    await produce(client, 'orders', batchOf(['b']));
+    await produce(client, 'orders', testBatch(['b']));
     assert.deepEqual(
       (await readAll(client, 'orders')).map(({ value }) => value),
       ['b'],
@@ -151,8 +151,8 @@ describe('a client of a broker with faults', () => {
       ['response', 'kept'],
     ] as const) {
       const client = await connect(broker);
-      broker.faults.cut({ api: 'Produce', after });
-      await assert.rejects(produce(client, 'orders', batchOf([value])), Disconnected);
+      broker.faults.disconnect({ api: 'Produce', after });
+      await assert.rejects(produce(client, 'orders', testBatch([value])), DisconnectedError);
     }
     const client = await connect(broker);
     assert.deepEqual(

@@ -7,13 +7,13 @@
 // Requests between brokers are never affected.
 //
 // Invariant: requests on one connection are handled in order, even if some responses are delayed.
-import { BadRequest } from '@moldau/broker/server/dispatch.ts';
+import { InvalidRequestError } from '@moldau/broker/server/dispatch.ts';
 import type { InterceptedRequest, RequestInterceptor } from '@moldau/broker/server/request-interceptor.ts';
 import { ApiKey, type ApiName } from '@moldau/protocol';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { Clock } from '@moldau/runtime';
-import { isRefusable, refusedAnswer, type RefusableApi } from './refused-answer.ts';
-import { topicsOfRequest } from './topics-of-request.ts';
+import { isRejectable, createErrorResponse, type RejectableApi } from './refused-answer.ts';
+import { getRequestTopics } from './topics-of-request.ts';
 
 /** The name of a Kafka protocol error code. */
 export type ErrorName = Exclude<keyof typeof ErrorCode, 'NONE'>;
@@ -34,17 +34,17 @@ export interface FaultMatch {
   readonly times?: number;
 }
 
-export interface Refusal extends FaultMatch {
-  readonly api: RefusableApi;
+export interface RejectFault extends FaultMatch {
+  readonly api: RejectableApi;
   readonly error: ErrorName;
 }
 
-export interface Delay extends FaultMatch {
+export interface DelayFault extends FaultMatch {
   /** The response delay, in ms of the broker's clock. The request itself is handled immediately. */
   readonly ms: number;
 }
 
-export interface Cut extends FaultMatch {
+export interface DisconnectFault extends FaultMatch {
   /**
    * `request` disconnects before the request is handled. `response` handles it and drops the response.
    * Default: `request`.
@@ -55,21 +55,21 @@ export interface Cut extends FaultMatch {
 /** A handle to an injected fault. */
 export interface Fault {
   /** The number of requests affected so far. */
-  readonly met: number;
+  readonly hits: number;
   /** Deactivates the fault. */
   clear(): void;
 }
 
 type Effect =
-  | { readonly kind: 'refuse'; readonly api: RefusableApi; readonly errorCode: number }
+  | { readonly kind: 'reject'; readonly api: RejectableApi; readonly errorCode: number }
   | { readonly kind: 'delay'; readonly ms: number }
-  | { readonly kind: 'cut'; readonly after: 'request' | 'response' };
+  | { readonly kind: 'disconnect'; readonly after: 'request' | 'response' };
 
-class OrderedFault implements Fault {
+class ActiveFault implements Fault {
   readonly match: FaultMatch;
   readonly effect: Effect;
-  met = 0;
-  #left: number;
+  hits = 0;
+  #remaining: number;
 
   constructor(match: FaultMatch, effect: Effect) {
     const { times = 1, api } = match;
@@ -78,34 +78,34 @@ class OrderedFault implements Fault {
       throw new TypeError(`unknown Kafka API ${api}`);
     this.match = match;
     this.effect = effect;
-    this.#left = times;
+    this.#remaining = times;
   }
 
-  get spent(): boolean {
-    return this.#left <= 0;
+  get exhausted(): boolean {
+    return this.#remaining <= 0;
   }
 
-  meet(): void {
-    this.met += 1;
-    this.#left -= 1;
+  recordHit(): void {
+    this.hits += 1;
+    this.#remaining -= 1;
   }
 
   clear(): void {
-    this.#left = 0;
+    this.#remaining = 0;
   }
 }
 
 /** The parts of the broker that fault injection needs. */
-export interface FaultyBroker {
+export interface FaultTarget {
   readonly clock: Pick<Clock, 'setTimer'>;
   topicName(id: Uint8Array): string | undefined;
 }
 
 export class Faults {
-  readonly #broker: FaultyBroker;
-  #ordered: OrderedFault[] = [];
+  readonly #broker: FaultTarget;
+  #active: ActiveFault[] = [];
 
-  constructor(broker: FaultyBroker) {
+  constructor(broker: FaultTarget) {
     this.#broker = broker;
   }
 
@@ -117,11 +117,11 @@ export class Faults {
    *
    * @throws TypeError if the API cannot be rejected or the error name is unknown
    */
-  refuse(refusal: Refusal): Fault {
-    if (!isRefusable(refusal.api)) throw new TypeError(`faults.reject() does not support the API ${String(refusal.api)}`);
-    const errorCode = ErrorCode[refusal.error];
-    if (errorCode === undefined) throw new TypeError(`unknown Kafka error ${refusal.error}`);
-    return this.#order(refusal, { kind: 'refuse', api: refusal.api, errorCode });
+  reject(options: RejectFault): Fault {
+    if (!isRejectable(options.api)) throw new TypeError(`faults.reject() does not support the API ${String(options.api)}`);
+    const errorCode = ErrorCode[options.error];
+    if (errorCode === undefined) throw new TypeError(`unknown Kafka error ${options.error}`);
+    return this.#add(options, { kind: 'reject', api: options.api, errorCode });
   }
 
   /**
@@ -129,44 +129,44 @@ export class Faults {
    * in order.
    * @throws RangeError if `ms` is negative
    */
-  delay(delay: Delay): Fault {
+  delay(delay: DelayFault): Fault {
     if (!(delay.ms >= 0)) throw new RangeError(`the delay must not be negative, but is ${delay.ms} ms`);
-    return this.#order(delay, { kind: 'delay', ms: delay.ms });
+    return this.#add(delay, { kind: 'delay', ms: delay.ms });
   }
 
   /** Closes the connection of a matching request, either before handling it or instead of responding. */
-  cut(cut: Cut = {}): Fault {
-    return this.#order(cut, { kind: 'cut', after: cut.after ?? 'request' });
+  disconnect(disconnect: DisconnectFault = {}): Fault {
+    return this.#add(disconnect, { kind: 'disconnect', after: disconnect.after ?? 'request' });
   }
 
   /** Removes all faults. */
   clear(): void {
-    for (const fault of this.#ordered) fault.clear();
-    this.#ordered = [];
+    for (const fault of this.#active) fault.clear();
+    this.#active = [];
   }
 
   /** The broker calls this for each request. */
   readonly interceptor: RequestInterceptor = (request, handle) => {
-    if (this.#ordered.length === 0 || request.fromBroker) return handle();
-    const effect = this.#next(request);
+    if (this.#active.length === 0 || request.fromBroker) return handle();
+    const effect = this.#takeEffect(request);
     if (effect === undefined) return handle();
-    if (effect.kind === 'refuse') return refusedAnswer(effect.api, effect.errorCode, request.message);
-    if (effect.kind === 'delay') return this.#late(handle(), effect.ms);
-    if (effect.after === 'request') throw broken();
-    return handledAndLost(handle());
+    if (effect.kind === 'reject') return createErrorResponse(effect.api, effect.errorCode, request.message);
+    if (effect.kind === 'delay') return this.#delayResponse(handle(), effect.ms);
+    if (effect.after === 'request') throw disconnectError();
+    return dropResponse(handle());
   };
 
-  #order(match: FaultMatch, effect: Effect): Fault {
-    const fault = new OrderedFault(match, effect);
-    this.#ordered.push(fault);
+  #add(match: FaultMatch, effect: Effect): Fault {
+    const fault = new ActiveFault(match, effect);
+    this.#active.push(fault);
     return fault;
   }
 
-  #next(request: InterceptedRequest): Effect | undefined {
-    const fault = this.#ordered.find((one) => !one.spent && this.#matches(one.match, request));
+  #takeEffect(request: InterceptedRequest): Effect | undefined {
+    const fault = this.#active.find((candidate) => !candidate.exhausted && this.#matches(candidate.match, request));
     if (fault === undefined) return undefined;
-    fault.meet();
-    if (fault.spent) this.#ordered = this.#ordered.filter((one) => !one.spent);
+    fault.recordHit();
+    if (fault.exhausted) this.#active = this.#active.filter((candidate) => !candidate.exhausted);
     return fault.effect;
   }
 
@@ -175,22 +175,22 @@ export class Faults {
     if (clientId !== undefined && clientId !== request.clientId) return false;
     if (broker !== undefined && broker !== request.brokerId) return false;
     return (
-      topic === undefined || topicsOfRequest(request.message, (id) => this.#broker.topicName(id)).has(topic)
+      topic === undefined || getRequestTopics(request.message, (id) => this.#broker.topicName(id)).has(topic)
     );
   }
 
-  async #late(answer: unknown, ms: number): Promise<unknown> {
-    const waited = new Promise<void>((resolve) => void this.#broker.clock.setTimer(ms, resolve));
-    const response = await answer;
-    await waited;
+  async #delayResponse(pending: unknown, ms: number): Promise<unknown> {
+    const delayElapsed = new Promise<void>((resolve) => void this.#broker.clock.setTimer(ms, resolve));
+    const response = await pending;
+    await delayElapsed;
     return response;
   }
 }
 
-async function handledAndLost(answer: unknown): Promise<never> {
-  await answer;
-  throw broken();
+async function dropResponse(pending: unknown): Promise<never> {
+  await pending;
+  throw disconnectError();
 }
 
 /** Throwing this error closes the connection. */
-const broken = (): Error => new BadRequest('connection closed by an injected fault');
+const disconnectError = (): Error => new InvalidRequestError('connection closed by an injected fault');

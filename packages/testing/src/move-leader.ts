@@ -18,17 +18,17 @@ export async function moveLeader(
   const leader = await first.services.metadata.propose((image) => {
     const before = image.topics.get(topic)?.partitions[partition];
     if (before === undefined) throw new RangeError(`there is no partition ${topic}-${partition}`);
-    const present = brokers.findIndex((broker) => broker.id === before.leader);
-    const next = to ?? (brokers[(present + 1) % brokers.length] as Broker).id;
+    const currentIndex = brokers.findIndex((broker) => broker.id === before.leader);
+    const next = to ?? (brokers[(currentIndex + 1) % brokers.length] as Broker).id;
     if (!brokers.some((broker) => broker.id === next)) throw new RangeError(`there is no broker ${next}`);
-    const member = (ids: readonly number[]): number[] => (ids.includes(next) ? [...ids] : [next, ...ids]);
+    const withLeader = (ids: readonly number[]): number[] => (ids.includes(next) ? [...ids] : [next, ...ids]);
     const state = {
       leader: next,
       leaderEpoch: before.leaderEpoch + 1,
-      replicas: member(before.replicas),
-      isr: member(before.isr),
+      replicas: withLeader(before.replicas),
+      isr: withLeader(before.isr),
     };
-    return { changes: [{ kind: 'partition-changed', topic, partition, state }], answer: next };
+    return { changes: [{ kind: 'partition-changed', topic, partition, state }], response: next };
   });
   return leader;
 }

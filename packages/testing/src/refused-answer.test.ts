@@ -15,7 +15,7 @@ import {
   newTopicProduceData,
   type ProduceResponse,
 } from '@moldau/protocol/generated/produce.ts';
-import { isRefusable, refusedAnswer } from './refused-answer.ts';
+import { isRejectable, createErrorResponse } from './refused-answer.ts';
 
 type Generated = Record<string, unknown>;
 
@@ -23,7 +23,7 @@ const topicId = new Uint8Array(16);
 const commit = { partitionIndex: 0, committedOffset: 1, committedLeaderEpoch: -1, committedMetadata: null };
 
 /** Non-empty sample requests: one for newer versions, and optionally one for older versions. */
-const something: Readonly<Record<string, object | readonly object[]>> = {
+const SAMPLE_REQUESTS: Readonly<Record<string, object | readonly object[]>> = {
   AddPartitionsToTxn: [
     {
       transactions: [
@@ -76,7 +76,7 @@ const something: Readonly<Record<string, object | readonly object[]>> = {
 };
 
 /** Round-trips a request through a version's codec. Returns undefined if that version cannot encode it. */
-function asSent(codec: Codec<unknown>, message: unknown, version: number): unknown {
+function roundTrip(codec: Codec<unknown>, message: unknown, version: number): unknown {
   const writer = new Writer();
   try {
     codec.encode(writer, message, version);
@@ -90,7 +90,7 @@ function asSent(codec: Codec<unknown>, message: unknown, version: number): unkno
 
 describe('the error response', () => {
   for (const { name, lowestVersion, highestVersion } of APIS) {
-    if (!isRefusable(name)) continue;
+    if (!isRejectable(name)) continue;
     it(`for ${name} carries the error code in every version`, async () => {
       const file = name.replaceAll(/(?<=[a-z])(?=[A-Z])/g, '-').toLowerCase();
       const generated = (await import(`@moldau/protocol/generated/${file}.ts`)) as Generated;
@@ -98,14 +98,14 @@ describe('the error response', () => {
       const requestCodec = generated[`${name[0]?.toLowerCase()}${name.slice(1)}Request`] as Codec<unknown>;
       const create = generated[`new${name}Request`] as (init: object) => unknown;
       for (let version = lowestVersion; version <= highestVersion; version++) {
-        const request: unknown = [something[name] ?? {}]
+        const request: unknown = [SAMPLE_REQUESTS[name] ?? {}]
           .flat()
-          .map((init) => asSent(requestCodec, create(init), version))
+          .map((init) => roundTrip(requestCodec, create(init), version))
           .find((sent) => sent !== undefined);
         assert(request !== undefined, `version ${version} of the request can be encoded`);
-        const answer = refusedAnswer(name, ErrorCode.UNKNOWN_SERVER_ERROR, request);
+        const response = createErrorResponse(name, ErrorCode.UNKNOWN_SERVER_ERROR, request);
         const writer = new Writer();
-        codec.encode(writer, answer, version);
+        codec.encode(writer, response, version);
         const bytes = Buffer.concat(writer.finish());
         const read = codec.decode(new Reader(bytes, 0, bytes.length), version);
         assert.match(JSON.stringify(read), /rrorCode":-1/, `version ${version}`);
@@ -114,13 +114,13 @@ describe('the error response', () => {
   }
 
   it('for Produce with acks=0 is omitted', () => {
-    assert.equal(refusedAnswer('Produce', 1, newProduceRequest({ acks: 0 })), undefined);
+    assert.equal(createErrorResponse('Produce', 1, newProduceRequest({ acks: 0 })), undefined);
   });
 
   it('for Produce lists every requested partition', () => {
     const partitionData = [3, 5].map((index) => newPartitionProduceData({ index }));
     const topicData = [newTopicProduceData({ name: 't', partitionData })];
-    const { responses } = refusedAnswer(
+    const { responses } = createErrorResponse(
       'Produce',
       6,
       newProduceRequest({ acks: 1, topicData }),
@@ -137,10 +137,10 @@ describe('the error response', () => {
 
   it('for Fetch puts session errors at the top level', () => {
     const request = newFetchRequest({ sessionId: 9, topics: [newFetchTopic({ topic: 't' })] });
-    const asked = (code: number) => refusedAnswer('Fetch', code, request) as FetchResponse;
+    const respondWith = (code: number) => createErrorResponse('Fetch', code, request) as FetchResponse;
     assert.deepEqual(
       [ErrorCode.FETCH_SESSION_ID_NOT_FOUND, ErrorCode.NOT_LEADER_OR_FOLLOWER]
-        .map(asked)
+        .map(respondWith)
         .map(({ errorCode, sessionId, responses }) => [errorCode, sessionId, responses.length]),
       [
         [70, 0, 0],

@@ -125,10 +125,10 @@ const SESSION_ERRORS: ReadonlySet<number> = new Set([
 ]);
 
 /** Error response builders for the APIs that can be rejected. */
-const ANSWERS = {
+const ERROR_RESPONSES = {
   AddOffsetsToTxn: (errorCode) => newAddOffsetsToTxnResponse({ errorCode }),
   AddPartitionsToTxn: (errorCode, { transactions, v3AndBelowTopics }: AddPartitionsToTxnRequest) => {
-    const refuse = (topics: AddPartitionsToTxnRequest['v3AndBelowTopics']) =>
+    const toResults = (topics: AddPartitionsToTxnRequest['v3AndBelowTopics']) =>
       topics.map(({ name, partitions }) =>
         newAddPartitionsToTxnTopicResult({
           name,
@@ -139,9 +139,9 @@ const ANSWERS = {
       );
     return newAddPartitionsToTxnResponse({
       resultsByTransaction: transactions.map(({ transactionalId, topics }) =>
-        newAddPartitionsToTxnResult({ transactionalId, topicResults: refuse(topics) }),
+        newAddPartitionsToTxnResult({ transactionalId, topicResults: toResults(topics) }),
       ),
-      resultsByTopicV3AndBelow: refuse(v3AndBelowTopics),
+      resultsByTopicV3AndBelow: toResults(v3AndBelowTopics),
     });
   },
   ApiVersions: (errorCode) => newApiVersionsResponse({ errorCode }),
@@ -315,16 +315,16 @@ const ANSWERS = {
 } satisfies Partial<Record<keyof typeof ApiKey, (errorCode: number, request: never) => unknown>>;
 
 /** An API that `faults.reject` supports. */
-export type RefusableApi = keyof typeof ANSWERS;
+export type RejectableApi = keyof typeof ERROR_RESPONSES;
 
-export function isRefusable(api: string): api is RefusableApi {
-  return Object.hasOwn(ANSWERS, api);
+export function isRejectable(api: string): api is RejectableApi {
+  return Object.hasOwn(ERROR_RESPONSES, api);
 }
 
 /**
  * Creates a response in which every item of `request` has the error. Returns undefined if the client expects
  * no response.
  */
-export function refusedAnswer(api: RefusableApi, errorCode: number, request: unknown): unknown {
-  return (ANSWERS[api] as (errorCode: number, request: unknown) => unknown)(errorCode, request);
+export function createErrorResponse(api: RejectableApi, errorCode: number, request: unknown): unknown {
+  return (ERROR_RESPONSES[api] as (errorCode: number, request: unknown) => unknown)(errorCode, request);
 }

@@ -1,7 +1,7 @@
 // Secures a test broker with a fresh CA and certificate, an admin user and deny-by-default ACLs. It is the
 // in-memory equivalent of `moldau serve --secure`.
 import { randomBytes } from 'node:crypto';
-import { createAuthority, issue } from '@moldau/broker/security/certificates/authority.ts';
+import { createCa, issueCertificate } from '@moldau/broker/security/certificates/authority.ts';
 
 /** Connection options that can be passed to `connect()` of @moldau/client. */
 export interface TestConnection {
@@ -14,33 +14,33 @@ export interface TestConnection {
   };
 }
 
-export interface Secured {
-  readonly settings: Readonly<Record<string, string>>;
+export interface TestSecurity {
+  readonly config: Readonly<Record<string, string>>;
   readonly connection: Required<Omit<TestConnection, 'brokers'>>;
 }
 
 const ADMIN = 'admin';
 /** Long enough for tests that advance the clock by years. */
-const DAYS = 36_500;
+const CERTIFICATE_DAYS = 36_500;
 
-export function securedBy(host: string): Secured {
-  const lasting = { nowMs: Date.now(), days: DAYS };
-  const authority = createAuthority({ name: 'Moldau test', ...lasting });
-  const { key, certificate } = issue(authority, { name: 'broker', hosts: [host, 'localhost'], ...lasting });
+export function createTestSecurity(host: string): TestSecurity {
+  const validity = { nowMs: Date.now(), days: CERTIFICATE_DAYS };
+  const ca = createCa({ name: 'Moldau test', ...validity });
+  const { key, certificate } = issueCertificate(ca, { name: 'broker', hosts: [host, 'localhost'], ...validity });
   return {
-    settings: {
+    config: {
       listeners: `SASL_SSL://${host}:0`,
       'ssl.keystore.type': 'PEM',
       'ssl.keystore.key': key,
       'ssl.keystore.certificate.chain': certificate,
       'ssl.truststore.type': 'PEM',
-      'ssl.truststore.certificates': authority.certificate,
+      'ssl.truststore.certificates': ca.certificate,
       'sasl.enabled.mechanisms': 'SCRAM-SHA-256,SCRAM-SHA-512,PLAIN',
       'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
       'super.users': `User:${ADMIN}`,
     },
     connection: {
-      tls: { ca: authority.certificate },
+      tls: { ca: ca.certificate },
       sasl: {
         mechanism: 'SCRAM-SHA-256',
         username: ADMIN,

@@ -2,15 +2,15 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { describeTopic, fetch, produce, readAll } from '@moldau/broker/testing/calls.ts';
-import { batchOf } from '@moldau/broker/testing/batches.ts';
+import { testBatch } from '@moldau/broker/testing/batches.ts';
 import {
   commitOffset,
   committedOffset,
   findCoordinator,
   heartbeat,
-  joinAlone,
+  joinAsOnlyMember,
 } from '@moldau/broker/testing/group-calls.ts';
-import { Disconnected, SimulatedClient } from '@moldau/broker/testing/simulated-client.ts';
+import { DisconnectedError, SimulatedClient } from '@moldau/broker/testing/simulated-client.ts';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { NodeNetwork } from '@moldau/runtime/node/node-network.ts';
 import { startBroker, type TestBroker } from './start-broker.ts';
@@ -26,7 +26,7 @@ describe('the test broker', () => {
   it('serves the requested topics on a local port', async () => {
     await using broker = await startBroker({ topics: { orders: 2 } });
     const client = await connect(broker);
-    await produce(client, 'orders', batchOf(['a', 'b']));
+    await produce(client, 'orders', testBatch(['a', 'b']));
     assert.deepEqual(
       (await readAll(client, 'orders')).map(({ value }) => value),
       ['a', 'b'],
@@ -34,20 +34,20 @@ describe('the test broker', () => {
     client.disconnect();
   });
 
-  for (const how of ['stop', 'kill', 'power-cut'] as const) {
-    it(`keeps acknowledged data and its ports across a ${how}`, async () => {
+  for (const mode of ['stop', 'kill', 'power-cut'] as const) {
+    it(`keeps acknowledged data and its ports across a ${mode}`, async () => {
       await using broker = await startBroker({ topics: { orders: 1 } });
       const before = broker.brokers;
       const first = await connect(broker);
-      await produce(first, 'orders', batchOf(['a']));
-      await broker.restart(how);
+      await produce(first, 'orders', testBatch(['a']));
+      await broker.restart(mode);
       assert.deepEqual(broker.brokers, before);
       const second = await connect(broker);
       assert.deepEqual(
         (await readAll(second, 'orders')).map(({ value }) => value),
         ['a'],
       );
-      assert.equal(first.over, true);
+      assert.equal(first.isClosed, true);
       second.disconnect();
     });
   }
@@ -56,12 +56,12 @@ describe('the test broker', () => {
     await using broker = await startBroker({ topics: { orders: 1 } });
     await broker.stop();
     const client = await connect(broker);
-    await assert.rejects(readAll(client, 'orders'), Disconnected);
+    await assert.rejects(readAll(client, 'orders'), DisconnectedError);
     await broker.start();
   });
 
   it('rejects invalid configs', async () => {
-    await assert.rejects(startBroker({ settings: { 'num.partitions': 'many' } }), /num\.partitions/);
+    await assert.rejects(startBroker({ config: { 'num.partitions': 'many' } }), /num\.partitions/);
   });
 });
 
@@ -69,7 +69,7 @@ describe('the test broker\'s clock', () => {
   it('expires a member\'s session when advanced past its timeout', async () => {
     await using broker = await startBroker({ clock: 'manual' });
     const client = await connect(broker);
-    const member = await joinAlone(client, 'g');
+    const member = await joinAsOnlyMember(client, 'g');
     assert.equal(await heartbeat(client, member), ErrorCode.NONE);
     await broker.clock.advance(3_600_000);
     assert.equal(await heartbeat(client, member), ErrorCode.UNKNOWN_MEMBER_ID);
@@ -88,9 +88,9 @@ describe('the test broker\'s clock', () => {
     await using broker = await startBroker({ clock: 'manual', topics: { orders: { configs } } });
     const client = await connect(broker);
     const timestamps = [broker.clock.now()];
-    await produce(client, 'orders', batchOf(['old'], { timestamps }));
+    await produce(client, 'orders', testBatch(['old'], { timestamps }));
     await broker.clock.advance(3_600_000);
-    await produce(client, 'orders', batchOf(['new'], { timestamps: [broker.clock.now()] }));
+    await produce(client, 'orders', testBatch(['new'], { timestamps: [broker.clock.now()] }));
     await broker.clock.advance(20_000);
     assert.equal((await fetch(client, 'orders', 1)).logStartOffset, 1);
     client.disconnect();
@@ -102,24 +102,24 @@ describe('the test broker\'s network', () => {
     await using broker = await startBroker({ topics: { orders: 1 } });
     const client = await connect(broker);
     broker.pauseNetwork();
-    let answered = false;
-    const produced = produce(client, 'orders', batchOf(['a'])).then(() => {
-      answered = true;
+    let responded = false;
+    const produced = produce(client, 'orders', testBatch(['a'])).then(() => {
+      responded = true;
     });
     const other = await connect(broker);
     // Use a second broker as a timer. By the time it responds, an unpaused first broker would have responded
     // too.
     await using running = await startBroker({ topics: { orders: 1 } });
     const third = await connect(running);
-    await produce(third, 'orders', batchOf(['b']));
-    assert.equal(answered, false);
+    await produce(third, 'orders', testBatch(['b']));
+    assert.equal(responded, false);
     broker.resumeNetwork();
     await produced;
     assert.deepEqual(
       (await readAll(other, 'orders')).map(({ value }) => value),
       ['a'],
     );
-    for (const one of [client, other, third]) one.disconnect();
+    for (const each of [client, other, third]) each.disconnect();
   });
 });
 
@@ -143,7 +143,7 @@ describe('several brokers', () => {
     const clients = await Promise.all([0, 1, 2].map((index) => connect(broker, index)));
     const [first] = clients as [SimulatedClient];
     const before = (await findCoordinator(first, 'g')).nodeId;
-    const member = await joinAlone(clients[before] as SimulatedClient, 'g');
+    const member = await joinAsOnlyMember(clients[before] as SimulatedClient, 'g');
     await commitOffset(clients[before] as SimulatedClient, member, 'orders', 0, 42);
     const after = await broker.moveCoordinator({ group: 'g' });
     assert.notEqual(after, before);

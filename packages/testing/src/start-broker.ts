@@ -11,7 +11,7 @@
 import assert from 'node:assert/strict';
 import { ensureUser } from '@moldau/broker/first-user.ts';
 import { startBrokers, type Broker, type RunningBrokers } from '@moldau/broker';
-import { brokerSettingsFrom, type BrokerSettings } from '@moldau/broker/settings/broker-settings.ts';
+import { parseBrokerConfig, type BrokerConfig } from '@moldau/broker/settings/broker-settings.ts';
 import type { LogLevel } from '@moldau/broker/telemetry/log-level.ts';
 import { createLogger, type Logger } from '@moldau/broker/telemetry/logger.ts';
 import { uuidToString } from '@moldau/protocol';
@@ -20,7 +20,7 @@ import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
 import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
 import { createTopic, type NewTopic } from './create-topic.ts';
 import { Faults } from './faults.ts';
-import { securedBy, type Secured, type TestConnection } from './secured.ts';
+import { createTestSecurity, type TestSecurity, type TestConnection } from './secured.ts';
 import { moveLeader } from './move-leader.ts';
 import { TestClock, type ClockMode, type ControllableClock, type ProcessClock } from './test-clock.ts';
 import { TestNetwork } from './test-network.ts';
@@ -31,7 +31,7 @@ export interface StartBrokerOptions {
   /** Topics to create at startup, by name. */
   readonly topics?: Readonly<Record<string, NewTopic>>;
   /** Broker configs, with the same keys as Kafka's server.properties. */
-  readonly settings?: Readonly<Record<string, string | number | boolean>>;
+  readonly config?: Readonly<Record<string, string | number | boolean>>;
   /**
    * `real`: time passes normally and can also be advanced. `manual`: time passes only when advanced. Default:
    * `real`.
@@ -53,16 +53,16 @@ export interface StartBrokerOptions {
  * - `kill`: immediately, as on SIGKILL. In-flight requests are dropped.
  * - `power-cut`: like `kill`, and unsynced writes are lost. Acknowledged data survives.
  */
-export type Ending = 'stop' | 'kill' | 'power-cut';
+export type ShutdownMode = 'stop' | 'kill' | 'power-cut';
 
 const HOST = '127.0.0.1';
-const FOLDER = '/data';
+const DIRECTORY = '/data';
 
 /**
  * Defaults that keep tests fast: groups rebalance immediately, session timeouts may be short, and connections
  * survive a clock that is advanced by hours.
  */
-const TEST_SETTINGS: Readonly<Record<string, string | number | boolean>> = {
+const TEST_CONFIG: Readonly<Record<string, string | number | boolean>> = {
   'group.initial.rebalance.delay.ms': 0,
   'group.min.session.timeout.ms': 1,
   'offsets.topic.num.partitions': 4,
@@ -84,26 +84,26 @@ export class TestBroker {
   readonly faults: Faults;
   readonly #clock: TestClock;
   readonly #network = new TestNetwork();
-  readonly #settings: BrokerSettings;
-  readonly #secured: Secured | undefined;
+  readonly #config: BrokerConfig;
+  readonly #security: TestSecurity | undefined;
   readonly #count: number;
   readonly #logger: Logger;
   #disk = new SimulatedDisk();
   #run: Run | undefined;
   #addresses: readonly string[] = [];
-  #fatal: Error | undefined;
+  #fatalError: Error | undefined;
   #closed: Promise<void> | undefined;
 
   /** Use `startBroker`. */
   constructor(options: StartBrokerOptions) {
     this.#clock = new TestClock(options.clock ?? 'real');
-    this.#secured = options.secure === true ? securedBy(HOST) : undefined;
-    this.#settings = settingsOf({ ...this.#secured?.settings, ...options.settings });
+    this.#security = options.secure === true ? createTestSecurity(HOST) : undefined;
+    this.#config = parseTestConfig({ ...this.#security?.config, ...options.config });
     this.#count = options.brokers ?? 1;
     this.#logger = createLogger(options.log ?? 'silent', false, this.#clock);
     this.faults = new Faults({
       clock: this.#clock,
-      topicName: (id) => this.#any.services.metadata.image.topicNamesById.get(uuidToString(id)),
+      topicName: (id) => this.#firstBroker.services.metadata.image.topicNamesById.get(uuidToString(id)),
     });
   }
 
@@ -117,7 +117,7 @@ export class TestBroker {
    * `admin`.
    */
   get connection(): TestConnection {
-    return { brokers: this.brokers, ...this.#secured?.connection };
+    return { brokers: this.brokers, ...this.#security?.connection };
   }
 
   /** The brokers' clock. */
@@ -132,20 +132,20 @@ export class TestBroker {
     const clock = this.#clock.forProcess();
     const running = await startBrokers({
       runtime: { clock, random: new NodeRandom(), disk: this.#disk, network: this.#network, readUrl },
-      folder: FOLDER,
+      dir: DIRECTORY,
       listen: { host: HOST, port: 0 },
       brokers: this.#count,
       durability: 'fsync',
-      settings: this.#settings,
+      config: this.#config,
       logger: this.#logger,
       onFatal: (reason) => {
-        this.#fatal ??= reason;
+        this.#fatalError ??= reason;
       },
       interceptor: this.faults.interceptor,
     });
     const [first] = running.brokers;
-    if (this.#secured !== undefined && first !== undefined) {
-      const { username, password } = this.#secured.connection.sasl;
+    if (this.#security !== undefined && first !== undefined) {
+      const { username, password } = this.#security.connection.sasl;
       await ensureUser(first, username, password);
     }
     this.#run = { clock, running };
@@ -153,21 +153,21 @@ export class TestBroker {
   }
 
   /** Shuts the broker down and keeps its data. Until `start`, new connections are closed immediately. */
-  async stop(how: Ending = 'stop'): Promise<void> {
+  async stop(mode: ShutdownMode = 'stop'): Promise<void> {
     const run = this.#run;
     assert(run !== undefined, 'the broker is not running');
     this.#run = undefined;
-    if (how === 'stop') await run.running.stop();
+    if (mode === 'stop') await run.running.stop();
     run.clock.kill();
     this.#network.down();
-    if (how === 'power-cut') this.#disk.powerCut();
+    if (mode === 'power-cut') this.#disk.powerCut();
     else this.#disk.processCrash();
     this.#disk = this.#disk.restart();
   }
 
   /** Calls `stop` and then `start`. Clients must reconnect. */
-  async restart(how: Ending = 'stop'): Promise<void> {
-    await this.stop(how);
+  async restart(mode: ShutdownMode = 'stop'): Promise<void> {
+    await this.stop(mode);
     await this.start();
   }
 
@@ -181,13 +181,13 @@ export class TestBroker {
   }
 
   /** Closes all connections. New connections are accepted immediately. */
-  cutConnections(): void {
-    this.#network.cut();
+  disconnectAll(): void {
+    this.#network.disconnectAll();
   }
 
   /** Creates a topic and resolves when it is writable. */
   createTopic(name: string, topic: NewTopic = 1): Promise<void> {
-    return createTopic(this.#any, name, topic);
+    return createTopic(this.#firstBroker, name, topic);
   }
 
   /**
@@ -196,7 +196,7 @@ export class TestBroker {
    * @returns the id of the new leader
    */
   moveLeader(topic: string, partition: number, to?: number): Promise<number> {
-    return moveLeader(this.#all, topic, partition, to);
+    return moveLeader(this.#runningBrokers, topic, partition, to);
   }
 
   /**
@@ -205,13 +205,13 @@ export class TestBroker {
    * @returns the id of the new coordinator
    */
   moveCoordinator(
-    of: { readonly group: string } | { readonly transactionalId: string },
+    target: { readonly group: string } | { readonly transactionalId: string },
     to?: number,
   ): Promise<number> {
-    const { groups, transactions } = this.#any;
-    return 'group' in of
-      ? this.moveLeader('__consumer_offsets', groups.partitionFor(of.group), to)
-      : this.moveLeader('__transaction_state', transactions.partitionFor(of.transactionalId), to);
+    const { groups, transactions } = this.#firstBroker;
+    return 'group' in target
+      ? this.moveLeader('__consumer_offsets', groups.partitionFor(target.group), to)
+      : this.moveLeader('__transaction_state', transactions.partitionFor(target.transactionalId), to);
   }
 
   /**
@@ -232,24 +232,24 @@ export class TestBroker {
     if (this.#run !== undefined) await this.stop('kill');
     this.#clock.stop();
     await this.#network.close();
-    if (this.#fatal !== undefined) throw this.#fatal;
+    if (this.#fatalError !== undefined) throw this.#fatalError;
   }
 
-  get #all(): readonly Broker[] {
+  get #runningBrokers(): readonly Broker[] {
     assert(this.#run !== undefined, 'the broker is not running');
     return this.#run.running.brokers;
   }
 
-  get #any(): Broker {
-    return this.#all[0] as Broker;
+  get #firstBroker(): Broker {
+    return this.#runningBrokers[0] as Broker;
   }
 }
 
-function settingsOf(own: NonNullable<StartBrokerOptions['settings']>): BrokerSettings {
-  const all = Object.entries({ ...TEST_SETTINGS, ...own }).map(([name, value]) => `${name}=${value}`);
-  const { settings, problems } = brokerSettingsFrom('', all, process.env);
-  if (problems.length > 0) throw new TypeError(problems.join('; '));
-  return settings;
+function parseTestConfig(overrides: NonNullable<StartBrokerOptions['config']>): BrokerConfig {
+  const all = Object.entries({ ...TEST_CONFIG, ...overrides }).map(([name, value]) => `${name}=${value}`);
+  const { config, errors } = parseBrokerConfig('', all, process.env);
+  if (errors.length > 0) throw new TypeError(errors.join('; '));
+  return config;
 }
 
 /**

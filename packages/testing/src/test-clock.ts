@@ -28,9 +28,9 @@ export interface ControllableClock {
 export type ClockMode = 'real' | 'manual';
 
 /** setTimeout fires immediately for delays above the signed 32-bit maximum. */
-const LONGEST_TIMEOUT_MS = 0x7fffffff;
+const MAX_TIMEOUT_MS = 0x7fffffff;
 
-interface WaitingTimer extends Timer {
+interface PendingTimer extends Timer {
   /** In `monotonic` time. */
   readonly dueMs: number;
   readonly callback: () => void;
@@ -45,10 +45,10 @@ export class TestClock implements ControllableClock {
   /**
    * In creation order. A linear scan is fine, because there is about one timer per session or delayed fetch.
    */
-  readonly #timers = new Set<WaitingTimer>();
-  #alarm: NodeJS.Timeout | undefined;
-  #alarmAtMs = Infinity;
-  #turn: Promise<void> = Promise.resolve();
+  readonly #timers = new Set<PendingTimer>();
+  #realTimer: NodeJS.Timeout | undefined;
+  #realTimerAtMs = Infinity;
+  #advancing: Promise<void> = Promise.resolve();
 
   constructor(mode: ClockMode) {
     this.#mode = mode;
@@ -64,9 +64,9 @@ export class TestClock implements ControllableClock {
 
   advance(ms: number): Promise<void> {
     if (!(ms >= 0)) throw new RangeError(`time cannot be advanced by ${ms} ms`);
-    const turn = this.#turn.then(() => this.#advance(ms));
-    this.#turn = turn.catch(() => {});
-    return turn;
+    const advancing = this.#advancing.then(() => this.#advance(ms));
+    this.#advancing = advancing.catch(() => {});
+    return advancing;
   }
 
   /** Returns a view of the clock for one run of the broker. Killing it cancels that run's timers. */
@@ -75,7 +75,7 @@ export class TestClock implements ControllableClock {
   }
 
   setTimer(delayMs: number, callback: () => void): Timer {
-    const timer: WaitingTimer = {
+    const timer: PendingTimer = {
       dueMs: this.monotonic() + (delayMs > 0 ? delayMs : 0),
       callback,
       cancel: () => void this.#timers.delete(timer),
@@ -88,32 +88,32 @@ export class TestClock implements ControllableClock {
   /** Cancels all timers. */
   stop(): void {
     this.#timers.clear();
-    clearTimeout(this.#alarm);
+    clearTimeout(this.#realTimer);
   }
 
   async #advance(ms: number): Promise<void> {
     const end = this.monotonic() + ms;
-    await settle();
+    await flushEventLoop();
     for (let next = this.#earliest(end); next !== undefined; next = this.#earliest(end)) {
       this.#advancedMs += Math.max(0, next.dueMs - this.monotonic());
       this.#fire(next);
-      await settle();
+      await flushEventLoop();
     }
     this.#advancedMs += Math.max(0, end - this.monotonic());
     const next = this.#earliest(Infinity);
     if (next !== undefined) this.#arm(next.dueMs);
-    await settle();
+    await flushEventLoop();
   }
 
-  #earliest(untilMs: number): WaitingTimer | undefined {
-    let earliest: WaitingTimer | undefined;
+  #earliest(untilMs: number): PendingTimer | undefined {
+    let earliest: PendingTimer | undefined;
     for (const timer of this.#timers)
       if (timer.dueMs <= untilMs && (earliest === undefined || timer.dueMs < earliest.dueMs))
         earliest = timer;
     return earliest;
   }
 
-  #fire(timer: WaitingTimer): void {
+  #fire(timer: PendingTimer): void {
     this.#timers.delete(timer);
     timer.callback();
   }
@@ -125,17 +125,17 @@ export class TestClock implements ControllableClock {
   #arm(dueMs: number): void {
     const waitMs = dueMs - this.monotonic();
     if (waitMs > 0 && this.#mode === 'manual') return;
-    if (this.#alarm !== undefined && this.#alarmAtMs <= dueMs) return;
-    clearTimeout(this.#alarm);
-    this.#alarmAtMs = dueMs;
-    this.#alarm = setTimeout(() => this.#ring(), Math.min(Math.max(0, waitMs), LONGEST_TIMEOUT_MS));
+    if (this.#realTimer !== undefined && this.#realTimerAtMs <= dueMs) return;
+    clearTimeout(this.#realTimer);
+    this.#realTimerAtMs = dueMs;
+    this.#realTimer = setTimeout(() => this.#fireDueTimers(), Math.min(Math.max(0, waitMs), MAX_TIMEOUT_MS));
     // The timer must not keep the test process alive.
-    this.#alarm.unref();
+    this.#realTimer.unref();
   }
 
-  #ring(): void {
-    this.#alarm = undefined;
-    this.#alarmAtMs = Infinity;
+  #fireDueTimers(): void {
+    this.#realTimer = undefined;
+    this.#realTimerAtMs = Infinity;
     const now = this.monotonic();
     for (let next = this.#earliest(now); next !== undefined; next = this.#earliest(now)) this.#fire(next);
     const next = this.#earliest(Infinity);
@@ -179,7 +179,7 @@ export class ProcessClock implements Clock {
 }
 
 /** Resolves after pending promises have settled and ready I/O has been handled. */
-function settle(): Promise<void> {
+function flushEventLoop(): Promise<void> {
   return new Promise((resolve) => {
     setImmediate(() => setImmediate(resolve));
   });

@@ -19,13 +19,13 @@ import type {
   Listener,
   ListenerTls,
   Network,
-  SecuredPeer,
+  TlsPeer,
 } from '@moldau/runtime';
 import { NodeNetwork } from '@moldau/runtime/node/node-network.ts';
 
 type Accept = (connection: Connection) => ConnectionHandler | undefined;
 
-interface HeldListener {
+interface PersistentListener {
   readonly listener: Listener;
   /** Undefined while the broker is down. */
   accept: Accept | undefined;
@@ -36,19 +36,19 @@ interface HeldListener {
 export class TestNetwork implements Network {
   readonly #network = new NodeNetwork();
   /** In the order in which the brokers start listening. */
-  readonly #held: HeldListener[] = [];
-  readonly #links = new Set<PausableConnection>();
+  readonly #persistent: PersistentListener[] = [];
+  readonly #connections = new Set<PausableConnection>();
   #listening = 0;
   #paused = false;
 
   async listen(address: Address, accept: Accept, tls?: ListenerTls): Promise<Listener> {
-    const held = this.#held[this.#listening++] ?? (await this.#hold(address.host, tls));
-    held.accept = accept;
-    held.tls = tls;
+    const persistent = this.#persistent[this.#listening++] ?? (await this.#openListener(address.host, tls));
+    persistent.accept = accept;
+    persistent.tls = tls;
     return {
-      address: held.listener.address,
+      address: persistent.listener.address,
       close: async () => {
-        if (held.accept === accept) held.accept = undefined;
+        if (persistent.accept === accept) persistent.accept = undefined;
       },
     };
   }
@@ -58,63 +58,63 @@ export class TestNetwork implements Network {
     return this.#network.connect(address, open);
   }
 
-  secured(context: ListenerTls['context']): Dialer {
-    return this.#network.secured(context);
+  tlsDialer(context: ListenerTls['context']): Dialer {
+    return this.#network.tlsDialer(context);
   }
 
   /** Pauses all current and future connections until `resume`. */
   pause(): void {
     this.#paused = true;
-    for (const link of this.#links) link.setFrozen(true);
+    for (const pausable of this.#connections) pausable.setFrozen(true);
   }
 
   resume(): void {
     this.#paused = false;
-    for (const link of this.#links) link.setFrozen(false);
+    for (const pausable of this.#connections) pausable.setFrozen(false);
   }
 
   /** Closes all connections. */
-  cut(): void {
-    for (const link of this.#links) link.destroy();
+  disconnectAll(): void {
+    for (const pausable of this.#connections) pausable.destroy();
   }
 
   /** Called when the broker stops. Connections are rejected until the next run listens on the same ports. */
   down(): void {
-    for (const held of this.#held) held.accept = undefined;
-    this.cut();
+    for (const persistent of this.#persistent) persistent.accept = undefined;
+    this.disconnectAll();
     this.#listening = 0;
   }
 
   async close(): Promise<void> {
     this.down();
-    await Promise.all(this.#held.map(({ listener }) => listener.close()));
+    await Promise.all(this.#persistent.map(({ listener }) => listener.close()));
   }
 
-  async #hold(host: string, tls: ListenerTls | undefined): Promise<HeldListener> {
-    const held: Omit<HeldListener, 'listener'> = { accept: undefined, tls };
+  async #openListener(host: string, tls: ListenerTls | undefined): Promise<PersistentListener> {
+    const persistent: Omit<PersistentListener, 'listener'> = { accept: undefined, tls };
     const listener = await this.#network.listen(
       { host, port: 0 },
-      (connection) => this.#accepted(connection, held.accept),
-      tls && { ...tls, context: () => (held.tls ?? tls).context() },
+      (connection) => this.#onAccept(connection, persistent.accept),
+      tls && { ...tls, context: () => (persistent.tls ?? tls).context() },
     );
-    const whole: HeldListener = Object.assign(held, { listener });
-    this.#held.push(whole);
-    return whole;
+    const complete: PersistentListener = Object.assign(persistent, { listener });
+    this.#persistent.push(complete);
+    return complete;
   }
 
-  #accepted(connection: Connection, accept: Accept | undefined): ConnectionHandler | undefined {
+  #onAccept(connection: Connection, accept: Accept | undefined): ConnectionHandler | undefined {
     if (accept === undefined) return undefined;
-    const link: PausableConnection = new PausableConnection(connection, () => this.#links.delete(link));
-    const handler = accept(link);
+    const pausable: PausableConnection = new PausableConnection(connection, () => this.#connections.delete(pausable));
+    const handler = accept(pausable);
     if (handler === undefined) return undefined;
-    link.handler = handler;
-    this.#links.add(link);
-    if (this.#paused) link.setFrozen(true);
-    return link;
+    pausable.handler = handler;
+    this.#connections.add(pausable);
+    if (this.#paused) pausable.setFrozen(true);
+    return pausable;
   }
 }
 
-interface Unwritten {
+interface PendingWrite {
   readonly buffers: readonly Uint8Array[];
   readonly sent: (() => void) | undefined;
 }
@@ -122,23 +122,23 @@ interface Unwritten {
 /** A broker-side connection that can be paused. */
 class PausableConnection implements Connection, ConnectionHandler {
   readonly #connection: Connection;
-  readonly #forget: () => void;
+  readonly #onClosed: () => void;
   handler: ConnectionHandler | undefined;
-  #still = false;
+  #frozen = false;
   /** False while the broker itself has paused reading. */
   #reading = true;
   readonly #received: Uint8Array[] = [];
-  readonly #unwritten: Unwritten[] = [];
+  readonly #pendingWrites: PendingWrite[] = [];
   #ending = false;
   #closed = false;
 
-  constructor(connection: Connection, forget: () => void) {
+  constructor(connection: Connection, onClosed: () => void) {
     this.#connection = connection;
-    this.#forget = forget;
+    this.#onClosed = onClosed;
   }
 
-  get secured(): SecuredPeer | undefined {
-    return this.#connection.secured;
+  get tlsPeer(): TlsPeer | undefined {
+    return this.#connection.tlsPeer;
   }
 
   get remote(): Address {
@@ -149,20 +149,20 @@ class PausableConnection implements Connection, ConnectionHandler {
     return this.#connection.local;
   }
 
-  get unsent(): number {
-    let held = 0;
-    for (const { buffers } of this.#unwritten) for (const buffer of buffers) held += buffer.length;
-    return held + this.#connection.unsent;
+  get unsentBytes(): number {
+    let persistent = 0;
+    for (const { buffers } of this.#pendingWrites) for (const buffer of buffers) persistent += buffer.length;
+    return persistent + this.#connection.unsentBytes;
   }
 
-  setFrozen(still: boolean): void {
-    if (still === this.#still || this.#closed) return;
-    this.#still = still;
-    if (still) {
+  setFrozen(frozen: boolean): void {
+    if (frozen === this.#frozen || this.#closed) return;
+    this.#frozen = frozen;
+    if (frozen) {
       this.#connection.pause();
       return;
     }
-    for (const { buffers, sent } of this.#unwritten.splice(0)) this.#connection.write(buffers, sent);
+    for (const { buffers, sent } of this.#pendingWrites.splice(0)) this.#connection.write(buffers, sent);
     if (this.#ending) this.#connection.end();
     while (this.#received.length > 0 && this.#reading && !this.#closed)
       this.handler?.data(this.#received.shift() as Uint8Array);
@@ -171,8 +171,8 @@ class PausableConnection implements Connection, ConnectionHandler {
   }
 
   write(buffers: readonly Uint8Array[], sent?: () => void): boolean {
-    if (!this.#still) return this.#connection.write(buffers, sent);
-    this.#unwritten.push({ buffers, sent });
+    if (!this.#frozen) return this.#connection.write(buffers, sent);
+    this.#pendingWrites.push({ buffers, sent });
     return false;
   }
 
@@ -183,14 +183,14 @@ class PausableConnection implements Connection, ConnectionHandler {
 
   resume(): void {
     this.#reading = true;
-    if (this.#still) return;
+    if (this.#frozen) return;
     while (this.#received.length > 0 && this.#reading && !this.#closed)
       this.handler?.data(this.#received.shift() as Uint8Array);
     if (this.#reading) this.#connection.resume();
   }
 
   end(): void {
-    if (this.#still) this.#ending = true;
+    if (this.#frozen) this.#ending = true;
     else this.#connection.end();
   }
 
@@ -203,19 +203,19 @@ class PausableConnection implements Connection, ConnectionHandler {
    * call.
    */
   data(bytes: Uint8Array): void {
-    if (this.#still || this.#received.length > 0) this.#received.push(bytes.slice());
+    if (this.#frozen || this.#received.length > 0) this.#received.push(bytes.slice());
     else this.handler?.data(bytes);
   }
 
   drain(): void {
-    if (!this.#still) this.handler?.drain();
+    if (!this.#frozen) this.handler?.drain();
   }
 
   closed(error: Error | undefined): void {
     if (this.#closed) return;
     this.#closed = true;
-    this.#forget();
-    for (const { sent } of this.#unwritten.splice(0)) sent?.();
+    this.#onClosed();
+    for (const { sent } of this.#pendingWrites.splice(0)) sent?.();
     this.handler?.closed(error);
   }
 }

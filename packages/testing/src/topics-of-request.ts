@@ -2,21 +2,21 @@
 import { uuidEquals, ZERO_UUID } from '@moldau/protocol';
 
 /** The fields that contain topics, directly or nested. */
-const LISTS = ['topicData', 'topics', 'topicNames', 'groups', 'transactions'] as const;
+const TOPIC_LIST_FIELDS = ['topicData', 'topics', 'topicNames', 'groups', 'transactions'] as const;
 
 /** @param findTopicName returns the name of a topic id, or undefined if it is unknown */
-export function topicsOfRequest(
+export function getRequestTopics(
   message: unknown,
-  nameOf: (id: Uint8Array) => string | undefined,
+  findTopicName: (id: Uint8Array) => string | undefined,
 ): ReadonlySet<string> {
   const names = new Set<string>();
-  collect(message, nameOf, names);
+  collectTopics(message, findTopicName, names);
   return names;
 }
 
-function collect(message: unknown, nameOf: (id: Uint8Array) => string | undefined, names: Set<string>): void {
+function collectTopics(message: unknown, findTopicName: (id: Uint8Array) => string | undefined, names: Set<string>): void {
   if (typeof message !== 'object' || message === null) return;
-  for (const list of LISTS) {
+  for (const list of TOPIC_LIST_FIELDS) {
     const entries = (message as Record<string, unknown>)[list];
     if (!Array.isArray(entries)) continue;
     for (const entry of entries as unknown[]) {
@@ -24,8 +24,8 @@ function collect(message: unknown, nameOf: (id: Uint8Array) => string | undefine
         if (list !== 'groups') names.add(entry);
         continue;
       }
-      if (list === 'groups' || list === 'transactions') collect(entry, nameOf, names);
-      else addTopic(entry as TopicEntry, nameOf, names);
+      if (list === 'groups' || list === 'transactions') collectTopics(entry, findTopicName, names);
+      else addTopic(entry as TopicEntry, findTopicName, names);
     }
   }
 }
@@ -38,11 +38,11 @@ interface TopicEntry {
 
 function addTopic(
   { name, topic, topicId }: TopicEntry,
-  nameOf: (id: Uint8Array) => string | undefined,
+  findTopicName: (id: Uint8Array) => string | undefined,
   names: Set<string>,
 ): void {
-  const said = name ?? topic ?? '';
-  const meant =
-    said !== '' || topicId === undefined || uuidEquals(topicId, ZERO_UUID) ? said : nameOf(topicId);
-  if (meant !== undefined && meant !== '') names.add(meant);
+  const explicitName = name ?? topic ?? '';
+  const resolvedName =
+    explicitName !== '' || topicId === undefined || uuidEquals(topicId, ZERO_UUID) ? explicitName : findTopicName(topicId);
+  if (resolvedName !== undefined && resolvedName !== '') names.add(resolvedName);
 }

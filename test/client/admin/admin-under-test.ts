@@ -5,22 +5,22 @@ import { openCluster, type OpenCluster } from '@moldau/client/cluster/open-clust
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 
 export interface AdminUnderTest {
-  readonly under: ClusterUnderTest;
+  readonly testCluster: ClusterUnderTest;
   readonly cluster: OpenCluster;
   readonly admin: Admin;
 }
 
 /** Call this once at the top of a file. The returned object is populated in a `before` hook. */
 export function adminUnderTest(): AdminUnderTest {
-  const made: { -readonly [Name in keyof AdminUnderTest]?: AdminUnderTest[Name] } = {};
+  const fixture: { -readonly [Name in keyof AdminUnderTest]?: AdminUnderTest[Name] } = {};
   before(async () => {
-    made.under = await clusterUnderTest();
-    made.cluster = openCluster({ brokers: made.under.brokers, clientId: 'admin-test' });
-    made.admin = createAdmin(made.cluster);
+    fixture.testCluster = await clusterUnderTest();
+    fixture.cluster = openCluster({ brokers: fixture.testCluster.brokers, clientId: 'admin-test' });
+    fixture.admin = createAdmin(fixture.cluster);
   });
   after(async () => {
-    await made.cluster?.close();
-    await made.under?.close();
+    await fixture.cluster?.close();
+    await fixture.testCluster?.close();
   });
-  return made as AdminUnderTest;
+  return fixture as AdminUnderTest;
 }

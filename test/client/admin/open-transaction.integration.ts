@@ -22,47 +22,47 @@ import {
 import { buildBatch } from '@moldau/protocol/records/index.ts';
 import { eventually } from './eventually.ts';
 import { adminUnderTest } from './admin-under-test.ts';
-import { skipWithout } from '../skip-without.ts';
+import { skipUnlessSupported } from '../skip-without.ts';
 
-const on = adminUnderTest();
+const fixture = adminUnderTest();
 
 test('read_committed lag stops at the start of an open transaction', async () => {
-  const topic = on.under.uniqueName('admin-open-tx');
-  const transactionalId = on.under.uniqueName('admin-open-tx-id');
-  const group = on.under.uniqueName('admin-open-tx-group');
-  await on.admin.topics.create({ topic, partitions: 1 });
+  const topic = fixture.testCluster.uniqueName('admin-open-tx');
+  const transactionalId = fixture.testCluster.uniqueName('admin-open-tx-id');
+  const group = fixture.testCluster.uniqueName('admin-open-tx-group');
+  await fixture.admin.topics.create({ topic, partitions: 1 });
   const producer = await begin(topic, transactionalId);
   await produce(topic, transactionalId, producer);
-  (await on.admin.groups.alterOffsets(group, [{ topic, partition: 0, offset: 0 }])).orThrow();
+  (await fixture.admin.groups.alterOffsets(group, [{ topic, partition: 0, offset: 0 }])).orThrow();
 
-  const committed = await on.admin.groups.lag(group);
+  const committed = await fixture.admin.groups.lag(group);
   assert.deepEqual([committed.partitions[0]?.end, committed.total], [0, 0]);
-  const uncommitted = await on.admin.groups.lag(group, { isolation: 'read_uncommitted' });
+  const uncommitted = await fixture.admin.groups.lag(group, { isolation: 'read_uncommitted' });
   assert.deepEqual([uncommitted.partitions[0]?.end, uncommitted.total], [2, 2]);
-  await on.admin.topics.delete(topic);
+  await fixture.admin.topics.delete(topic);
 });
 
 test('describes an open transaction and aborts it with a marker', async (t) => {
-  if (await skipWithout(t, on.under.brokers, { DescribeTransactions: 0, DescribeProducers: 0 })) return;
-  const topic = on.under.uniqueName('admin-open-tx');
-  const transactionalId = on.under.uniqueName('admin-open-tx-id');
-  const group = on.under.uniqueName('admin-open-tx-group');
-  await on.admin.topics.create({ topic, partitions: 1 });
+  if (await skipUnlessSupported(t, fixture.testCluster.brokers, { DescribeTransactions: 0, DescribeProducers: 0 })) return;
+  const topic = fixture.testCluster.uniqueName('admin-open-tx');
+  const transactionalId = fixture.testCluster.uniqueName('admin-open-tx-id');
+  const group = fixture.testCluster.uniqueName('admin-open-tx-group');
+  await fixture.admin.topics.create({ topic, partitions: 1 });
   const producer = await begin(topic, transactionalId);
   await produce(topic, transactionalId, producer);
-  (await on.admin.groups.alterOffsets(group, [{ topic, partition: 0, offset: 0 }])).orThrow();
-  const described = await on.admin.transactions.describe(transactionalId);
+  (await fixture.admin.groups.alterOffsets(group, [{ topic, partition: 0, offset: 0 }])).orThrow();
+  const described = await fixture.admin.transactions.describe(transactionalId);
   assert.deepEqual([described.state, described.partitions], ['Ongoing', [{ topic, partition: 0 }]]);
-  const [active] = await on.admin.transactions.describeProducers({ topic, partition: 0 });
+  const [active] = await fixture.admin.transactions.describeProducers({ topic, partition: 0 });
   assert.equal(active?.transactionStart, 0);
   assert.deepEqual(
-    await on.admin.transactions.findHanging({ topics: [topic], olderThan: 0 }),
+    await fixture.admin.transactions.findHanging({ topics: [topic], olderThan: 0 }),
     [],
     'a transaction that its coordinator tracks is not hanging',
   );
-  await on.admin.transactions.abort({ topic, partition: 0, startOffset: 0 });
-  await eventually(async () => assert.equal((await on.admin.groups.lag(group)).partitions[0]?.end, 3));
-  await on.admin.topics.delete(topic);
+  await fixture.admin.transactions.abort({ topic, partition: 0, startOffset: 0 });
+  await eventually(async () => assert.equal((await fixture.admin.groups.lag(group)).partitions[0]?.end, 3));
+  await fixture.admin.topics.delete(topic);
 });
 
 interface Producer {
@@ -77,10 +77,10 @@ async function begin(topic: string, transactionalId: string): Promise<Producer> 
   await eventually(async () => {
     const api = { request: initProducerIdRequest, response: initProducerIdResponse };
     const message = newInitProducerIdRequest({ transactionalId, transactionTimeoutMs: 60_000 });
-    const answer = (await on.cluster.request(coordinator, api, message)).message;
-    if (answer.errorCode !== 0) on.cluster.coordinatorMoved('transaction', transactionalId);
-    assert.equal(answer.errorCode, 0);
-    producer = answer;
+    const response = (await fixture.cluster.request(coordinator, api, message)).message;
+    if (response.errorCode !== 0) fixture.cluster.invalidateCoordinator('transaction', transactionalId);
+    assert.equal(response.errorCode, 0);
+    producer = response;
   });
   const api = { request: addPartitionsToTxnRequest, response: addPartitionsToTxnResponse };
   const message = newAddPartitionsToTxnRequest({
@@ -90,8 +90,8 @@ async function begin(topic: string, transactionalId: string): Promise<Producer> 
     v3AndBelowTopics: [{ name: topic, partitions: [0] }],
   });
   await eventually(async () => {
-    const answer = (await on.cluster.request(coordinator, api, message, { maxVersion: 3 })).message;
-    assert.equal(answer.resultsByTopicV3AndBelow[0]?.resultsByPartition[0]?.partitionErrorCode, 0);
+    const response = (await fixture.cluster.request(coordinator, api, message, { maxVersion: 3 })).message;
+    assert.equal(response.resultsByTopicV3AndBelow[0]?.resultsByPartition[0]?.partitionErrorCode, 0);
   });
   return producer!;
 }
@@ -115,8 +115,8 @@ async function produce(topic: string, transactionalId: string, producer: Produce
   });
   const api = { request: produceRequest, response: produceResponse };
   await eventually(async () => {
-    const leader = (await on.cluster.topics([topic])).get(topic)!.partitions[0]!.leader;
-    const answer = await on.cluster.request(leader, api, message, { maxVersion: 11 });
-    assert.equal(answer.message.responses[0]?.partitionResponses[0]?.errorCode, 0);
+    const leader = (await fixture.cluster.topics([topic])).get(topic)!.partitions[0]!.leader;
+    const response = await fixture.cluster.request(leader, api, message, { maxVersion: 11 });
+    assert.equal(response.message.responses[0]?.partitionResponses[0]?.errorCode, 0);
   });
 }

@@ -6,53 +6,53 @@ import { test } from 'node:test';
 import { KafkaError } from '@moldau/client/errors/kafka-error.ts';
 import { eventually } from './eventually.ts';
 import { adminUnderTest } from './admin-under-test.ts';
-import { skipWithout } from '../skip-without.ts';
+import { skipUnlessSupported } from '../skip-without.ts';
 
-const on = adminUnderTest();
+const fixture = adminUnderTest();
 
 test('SCRAM users are set, described and deleted', async (t) => {
-  if (await skipWithout(t, on.under.brokers, { AlterUserScramCredentials: 0 })) return;
-  const user = on.under.uniqueName('alice');
-  await on.admin.users.set({ user, password: 'secret', mechanism: 'SCRAM-SHA-256', iterations: 8_192 });
-  await on.admin.users.set({ user, password: 'secret' });
+  if (await skipUnlessSupported(t, fixture.testCluster.brokers, { AlterUserScramCredentials: 0 })) return;
+  const user = fixture.testCluster.uniqueName('alice');
+  await fixture.admin.users.set({ user, password: 'secret', mechanism: 'SCRAM-SHA-256', iterations: 8_192 });
+  await fixture.admin.users.set({ user, password: 'secret' });
   const credentials = [
     { mechanism: 'SCRAM-SHA-256', iterations: 8_192 },
     { mechanism: 'SCRAM-SHA-512', iterations: 4_096 },
   ];
-  await eventually(async () => assert.deepEqual(await on.admin.users.describe(user), { user, credentials }));
-  assert.ok((await on.admin.users.list()).some((one) => one.user === user));
-  await on.admin.users.delete({ user, mechanism: 'SCRAM-SHA-256' });
-  await on.admin.users.delete({ user, mechanism: 'SCRAM-SHA-512' });
-  await eventually(() => assert.rejects(on.admin.users.describe(user), { code: 'RESOURCE_NOT_FOUND' }));
-  await assert.rejects(on.admin.users.set({ user, password: '' }), { code: 'INVALID_ARGUMENT' });
-  await assert.rejects(on.admin.users.set({ user, password: 'x', iterations: 10 }), {
+  await eventually(async () => assert.deepEqual(await fixture.admin.users.describe(user), { user, credentials }));
+  assert.ok((await fixture.admin.users.list()).some((entry) => entry.user === user));
+  await fixture.admin.users.delete({ user, mechanism: 'SCRAM-SHA-256' });
+  await fixture.admin.users.delete({ user, mechanism: 'SCRAM-SHA-512' });
+  await eventually(() => assert.rejects(fixture.admin.users.describe(user), { code: 'RESOURCE_NOT_FOUND' }));
+  await assert.rejects(fixture.admin.users.set({ user, password: '' }), { code: 'INVALID_ARGUMENT' });
+  await assert.rejects(fixture.admin.users.set({ user, password: 'x', iterations: 10 }), {
     code: 'INVALID_ARGUMENT',
   });
 });
 
 test('quotas are set, described and removed', async (t) => {
-  if (await skipWithout(t, on.under.brokers, { AlterClientQuotas: 0 })) return;
-  const user = on.under.uniqueName('bob');
+  if (await skipUnlessSupported(t, fixture.testCluster.brokers, { AlterClientQuotas: 0 })) return;
+  const user = fixture.testCluster.uniqueName('bob');
   const entity = { user, 'client-id': null };
-  await on.admin.quotas.alter({ entity, set: { producer_byte_rate: 1_000, request_percentage: 12.5 } });
+  await fixture.admin.quotas.alter({ entity, set: { producer_byte_rate: 1_000, request_percentage: 12.5 } });
   const values = { producer_byte_rate: 1_000, request_percentage: 12.5 };
   await eventually(async () =>
-    assert.deepEqual(await on.admin.quotas.describe({ user }), [{ entity, values }]),
+    assert.deepEqual(await fixture.admin.quotas.describe({ user }), [{ entity, values }]),
   );
-  assert.deepEqual(await on.admin.quotas.describe({ user, strict: true }), []);
-  const results = await on.admin.quotas.alter([
+  assert.deepEqual(await fixture.admin.quotas.describe({ user, strict: true }), []);
+  const results = await fixture.admin.quotas.alter([
     { entity, remove: ['producer_byte_rate', 'request_percentage'] },
-    { entity: { user: on.under.uniqueName('eve') }, set: { no_such_quota: 1 } },
+    { entity: { user: fixture.testCluster.uniqueName('eve') }, set: { no_such_quota: 1 } },
   ]);
   assert.deepEqual(
     [...results].map(({ error }) => error?.code),
     [undefined, 'INVALID_REQUEST'],
   );
-  await eventually(async () => assert.deepEqual(await on.admin.quotas.describe({ user }), []));
+  await eventually(async () => assert.deepEqual(await fixture.admin.quotas.describe({ user }), []));
 });
 
 test('ACLs are created, listed and deleted', async (t) => {
-  const resourceName = on.under.uniqueName('guarded');
+  const resourceName = fixture.testCluster.uniqueName('guarded');
   const acl = {
     resourceType: 'topic',
     resourceName,
@@ -63,26 +63,26 @@ test('ACLs are created, listed and deleted', async (t) => {
     permission: 'allow',
   } as const;
   try {
-    await on.admin.acls.create(acl);
+    await fixture.admin.acls.create(acl);
   } catch (error) {
     assert.ok(error instanceof KafkaError);
     assert.equal(error.code, 'SECURITY_DISABLED');
     t.diagnostic('this cluster has no authorizer');
     return;
   }
-  await eventually(async () => assert.deepEqual(await on.admin.acls.list({ resourceName }), [acl]));
-  const matching = await on.admin.acls.list({
+  await eventually(async () => assert.deepEqual(await fixture.admin.acls.list({ resourceName }), [acl]));
+  const matching = await fixture.admin.acls.list({
     resourceType: 'topic',
     resourceName: `${resourceName}-1`,
     pattern: 'match',
   });
   assert.deepEqual(matching, [acl]);
-  assert.deepEqual(await on.admin.acls.delete({ resourceName, principal: 'User:alice' }), [acl]);
-  await eventually(async () => assert.deepEqual(await on.admin.acls.list({ resourceName }), []));
+  assert.deepEqual(await fixture.admin.acls.delete({ resourceName, principal: 'User:alice' }), [acl]);
+  await eventually(async () => assert.deepEqual(await fixture.admin.acls.list({ resourceName }), []));
 });
 
 test('creating a delegation token fails without SASL', async () => {
-  await assert.rejects(on.admin.tokens.create(), (error: KafkaError) => {
+  await assert.rejects(fixture.admin.tokens.create(), (error: KafkaError) => {
     assert.ok(
       [
         'DELEGATION_TOKEN_REQUEST_NOT_ALLOWED',

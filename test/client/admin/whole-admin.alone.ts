@@ -6,27 +6,27 @@ import { after, before } from 'node:test';
 import { aclTests } from './whole/acls.ts';
 import { groupTests } from './whole/groups-and-transactions.ts';
 import { KafkaCluster } from './whole/kafka-cluster.ts';
-import { lostNodesTests } from './whole/lost-nodes.ts';
+import { nodeFailureTests } from './whole/lost-nodes.ts';
 import { placementTests } from './whole/placement.ts';
 import { quorumTests } from './whole/quorum.ts';
-import { Scene } from './whole/scene.ts';
-import { settingsTests } from './whole/settings.ts';
+import { AdminSuite } from './whole/scene.ts';
+import { configTests } from './whole/settings.ts';
 import { tokenTests } from './whole/tokens.ts';
 import { userTests } from './whole/users-and-quotas.ts';
 
-const scene = new Scene(() => KafkaCluster.start());
-before(() => scene.open());
-after(() => scene.close());
+const suite = new AdminSuite(() => KafkaCluster.start());
+before(() => suite.open());
+after(() => suite.close());
 
-quorumTests(scene);
-placementTests(scene);
-settingsTests(scene);
-userTests(scene);
-aclTests(scene);
-tokenTests(scene);
-groupTests(scene);
-lostNodesTests(scene);
+quorumTests(suite);
+placementTests(suite);
+configTests(suite);
+userTests(suite);
+aclTests(suite);
+tokenTests(suite);
+groupTests(suite);
+nodeFailureTests(suite);
 
-scene.test('every admin method has been called', async ({ admin }) => {
-  assert.deepEqual(scene.called.missing(admin), []);
+suite.test('every admin method has been called', async ({ admin }) => {
+  assert.deepEqual(suite.coverage.missing(admin), []);
 });

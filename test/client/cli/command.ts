@@ -8,9 +8,9 @@ import { fileURLToPath } from 'node:url';
 
 export const MAIN = fileURLToPath(new URL('../../../packages/cli/bin/moldau.mjs', import.meta.url));
 /** A command that runs longer than this is considered hung. */
-const TIME_LIMIT_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
-export interface Ended {
+export interface CommandResult {
   readonly status: number | null;
   readonly out: string;
   readonly err: string;
@@ -25,9 +25,9 @@ export interface CommandOptions {
 }
 
 /** Returns a function that runs CLI commands against these brokers, with an isolated profile directory. */
-export function commandFor(
+export function createCli(
   brokers: readonly string[],
-): (args: readonly string[], options?: CommandOptions) => Promise<Ended> {
+): (args: readonly string[], options?: CommandOptions) => Promise<CommandResult> {
   const configuration = mkdtempSync(join(tmpdir(), 'moldau-profiles-'));
   const { MOLDAU_PROFILE: _profile, ...environment } = process.env;
   const env = {
@@ -41,13 +41,13 @@ export function commandFor(
       const child = spawn(process.execPath, [MAIN, ...args], {
         env,
         stdio: ['pipe', 'pipe', 'pipe'],
-        timeout: TIME_LIMIT_MS,
+        timeout: TIMEOUT_MS,
       });
       const chunks: { out: Buffer[]; err: Buffer[] } = { out: [], err: [] };
-      const text = (which: 'out' | 'err'): string => Buffer.concat(chunks[which]).toString();
-      for (const which of ['out', 'err'] as const) {
-        child[which === 'out' ? 'stdout' : 'stderr'].on('data', (chunk: Buffer) => {
-          chunks[which].push(chunk);
+      const text = (stream: 'out' | 'err'): string => Buffer.concat(chunks[stream]).toString();
+      for (const stream of ['out', 'err'] as const) {
+        child[stream === 'out' ? 'stdout' : 'stderr'].on('data', (chunk: Buffer) => {
+          chunks[stream].push(chunk);
           options.onOutput?.(text('out'), text('err'));
         });
       }

@@ -8,21 +8,21 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { commandFor, MAIN, type Ended } from './command.ts';
+import { createCli, MAIN, type CommandResult } from './command.ts';
 
 const data = mkdtempSync(join(tmpdir(), 'moldau-damaged-'));
-let moldau: ReturnType<typeof commandFor>;
+let moldau: ReturnType<typeof createCli>;
 let stop: () => Promise<unknown>;
 /** The result of the first consumer, which triggers detection of the corruption. */
-let first: Ended;
+let first: CommandResult;
 
 async function serve(): Promise<void> {
   const args = ['serve', '--listen', '127.0.0.1:0', '--data', data, '--log-level', 'silent'];
   const child = spawn(process.execPath, [MAIN, ...args], { stdio: ['ignore', 'pipe', 'inherit'] });
-  const ended = once(child, 'exit');
-  stop = () => (child.kill(), ended);
+  const exited = once(child, 'exit');
+  stop = () => (child.kill(), exited);
   const [ready] = (await once(child.stdout, 'data')) as [Buffer];
-  moldau = commandFor([ready.toString().trim().replace('READY ', '')]);
+  moldau = createCli([ready.toString().trim().replace('READY ', '')]);
 }
 
 before(async () => {
@@ -49,17 +49,17 @@ test('consume --exit prints the intact records, names the corrupt partition and 
 });
 
 // The partition returns a retriable error, so a command that kept retrying would run into this long timeout.
-const PATIENT = ['--timeout', '10m'];
+const LONG_TIMEOUT = ['--timeout', '10m'];
 
 test('doctor names the corrupt partition without waiting for it', async () => {
-  const { status, out } = await moldau(['doctor', ...PATIENT]);
+  const { status, out } = await moldau(['doctor', ...LONG_TIMEOUT]);
   assert.equal(status, 1);
   assert.match(out, /✗ storage .*orders-0/);
   assert.match(out, /✓ clocks/);
 });
 
 test('topics describe names the corrupt partition and does not count it as empty', async () => {
-  const { out, err } = await moldau(['topics', 'describe', 'orders', ...PATIENT]);
+  const { out, err } = await moldau(['topics', 'describe', 'orders', ...LONG_TIMEOUT]);
   assert.match(out, /^records +1, excluding 1 partition that could not be queried$/m);
   assert.match(err, /orders-0 .*offline/);
 });

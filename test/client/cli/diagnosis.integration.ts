@@ -4,27 +4,27 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { eventually } from '../admin/eventually.ts';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
-import { commandFor } from './command.ts';
+import { createCli } from './command.ts';
 
 describe('moldau diagnostic commands', () => {
   let cluster: ClusterUnderTest;
-  let moldau: ReturnType<typeof commandFor>;
+  let moldau: ReturnType<typeof createCli>;
   before(async () => {
     cluster = await clusterUnderTest();
-    moldau = commandFor(cluster.brokers);
+    moldau = createCli(cluster.brokers);
   });
   after(() => cluster.close());
 
   it('doctor checks every broker and diagnoses an unreachable address', async () => {
-    const well = await moldau(['doctor', '-o', 'json']);
-    const findings = JSON.parse(well.out) as { check: string; verdict: string }[];
+    const healthy = await moldau(['doctor', '-o', 'json']);
+    const findings = JSON.parse(healthy.out) as { check: string; verdict: string }[];
     assert.ok(
       findings.some(({ check, verdict }) => check.startsWith('address of broker') && verdict === 'ok'),
-      well.out,
+      healthy.out,
     );
-    const nowhere = await moldau(['doctor', '-b', 'localhost:1']);
-    assert.equal(nowhere.status, 1);
-    assert.match(nowhere.out, /✗ TCP to localhost:1 +connection refused[^\n]*\n +→ Check that the broker is running/);
+    const unreachable = await moldau(['doctor', '-b', 'localhost:1']);
+    assert.equal(unreachable.status, 1);
+    assert.match(unreachable.out, /✗ TCP to localhost:1 +connection refused[^\n]*\n +→ Check that the broker is running/);
     const secure = await moldau(['doctor', '--tls', '-b', cluster.brokers[0]!]);
     assert.match(secure.out, /speaks Kafka without TLS\n +→ Omit --tls/);
   });
@@ -44,10 +44,10 @@ describe('moldau diagnostic commands', () => {
         if (found !== undefined) listening(found);
       },
     });
-    const through = await address;
-    const sent = await moldau(['produce', topic, '-b', through], { input: 'a\nb\n' });
+    const proxyAddress = await address;
+    const sent = await moldau(['produce', topic, '-b', proxyAddress], { input: 'a\nb\n' });
     assert.equal(sent.status, 0, sent.err);
-    const read = await moldau(['consume', topic, '--exit', '-b', through]);
+    const read = await moldau(['consume', topic, '--exit', '-b', proxyAddress]);
     assert.deepEqual(read.out.trimEnd().split('\n').sort(), ['a', 'b']);
     interrupt.abort();
     const lines = (await tracing).out
@@ -77,12 +77,12 @@ describe('moldau diagnostic commands', () => {
       ['consume', '-n', '2000'],
       ['e2e', '-n', '50'],
     ]) {
-      const [what, ...rest] = args;
-      const ended = await moldau(['bench', what!, topic, ...rest, '-s', '100', '-o', 'json']);
-      assert.equal(ended.status, 0, ended.err);
-      const result = JSON.parse(ended.out) as { records: number; latency: { p99: number } | null };
-      assert.ok(result.records >= Number(rest[1]), ended.out);
-      assert.equal(result.latency === null, what === 'consume');
+      const [mode, ...rest] = args;
+      const run = await moldau(['bench', mode!, topic, ...rest, '-s', '100', '-o', 'json']);
+      assert.equal(run.status, 0, run.err);
+      const result = JSON.parse(run.out) as { records: number; latency: { p99: number } | null };
+      assert.ok(result.records >= Number(rest[1]), run.out);
+      assert.equal(result.latency === null, mode === 'consume');
     }
   });
 

@@ -5,18 +5,18 @@ import { randomBytes } from 'node:crypto';
 import { after, before, describe, it } from 'node:test';
 import { connect } from '@moldau/client';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
-import { commandFor } from './command.ts';
+import { createCli } from './command.ts';
 
 describe('moldau produce and consume', () => {
   let cluster: ClusterUnderTest;
-  let moldau: ReturnType<typeof commandFor>;
+  let moldau: ReturnType<typeof createCli>;
   before(async () => {
     cluster = await clusterUnderTest();
-    moldau = commandFor(cluster.brokers);
+    moldau = createCli(cluster.brokers);
   });
   after(() => cluster.close());
 
-  async function topicWith(partitions: number): Promise<string> {
+  async function createTopic(partitions: number): Promise<string> {
     const topic = cluster.uniqueName('cli-records');
     const created = await moldau(['topics', 'create', topic, '-n', String(partitions)]);
     assert.equal(created.status, 0, created.err);
@@ -24,7 +24,7 @@ describe('moldau produce and consume', () => {
   }
 
   it('copies JSON lines between topics without losing bytes, nulls, headers, partitions or timestamps', async () => {
-    const [first, second] = [await topicWith(3), await topicWith(3)];
+    const [first, second] = [await createTopic(3), await createTopic(3)];
     const bytes = (at: number): unknown =>
       [{ base64: randomBytes(20).toString('base64') }, 'tëxt\n"\u0000', '', null][at % 4];
     const lines = Array.from({ length: 200 }, (_, at) =>
@@ -58,15 +58,15 @@ describe('moldau produce and consume', () => {
   });
 
   it('supports keys, tombstones, templates, filters and start positions', async () => {
-    const topic = await topicWith(1);
+    const topic = await createTopic(1);
     const sent = await moldau(['produce', topic, '-K', ':', '--tombstones', '-v'], {
       input: 'a:1\nb:{"n":5}\nc:\n',
     });
     assert.equal(sent.out, [0, 1, 2].map((offset) => `${topic}-0 @${offset}\n`).join(''));
     const printed = async (...args: string[]): Promise<string> => {
-      const ended = await moldau(['consume', topic, '--exit', ...args]);
-      assert.equal(ended.status, 0, ended.err);
-      return ended.out;
+      const result = await moldau(['consume', topic, '--exit', ...args]);
+      assert.equal(result.status, 0, result.err);
+      return result.out;
     };
     assert.equal(await printed(), '1\n{"n":5}\n\n');
     assert.equal(await printed('-f', '%o %k=%s (%S)\\n'), '0 a=1 (1)\n1 b={"n":5} (7)\n2 c= (-1)\n');
@@ -77,7 +77,7 @@ describe('moldau produce and consume', () => {
   });
 
   it('--last counts records, not transaction markers', async () => {
-    const topic = await topicWith(2);
+    const topic = await createTopic(2);
     await using kafka = connect({ brokers: cluster.brokers });
     await using producer = kafka.producer({ transactionalId: cluster.uniqueName('cli-last') });
     for (const value of ['a', 'b', 'c', 'd']) {
@@ -92,14 +92,14 @@ describe('moldau produce and consume', () => {
   });
 
   it('reports the line number of an invalid record, or skips it with --skip-bad-lines', async () => {
-    const topic = await topicWith(1);
+    const topic = await createTopic(1);
     const input = '{"value":"1"}\nnothing\n{"value":"2"}\n';
-    const refused = await moldau(['produce', topic, '-F', 'json'], { input });
-    assert.equal(refused.status, 4, 'the first record is stored');
-    assert.match(refused.err, /standard input, line 2 is not a valid record/);
-    const passed = await moldau(['produce', topic, '-F', 'json', '--skip-bad-lines'], { input });
-    assert.equal(passed.status, 0);
-    assert.match(passed.err, /line 2: invalid JSON/);
+    const rejected = await moldau(['produce', topic, '-F', 'json'], { input });
+    assert.equal(rejected.status, 4, 'the first record is stored');
+    assert.match(rejected.err, /standard input, line 2 is not a valid record/);
+    const skipped = await moldau(['produce', topic, '-F', 'json', '--skip-bad-lines'], { input });
+    assert.equal(skipped.status, 0);
+    assert.match(skipped.err, /line 2: invalid JSON/);
   });
 
   it('reports a produce error, not a parse error, when it stops in the middle of a line', async () => {
@@ -117,15 +117,15 @@ describe('moldau produce and consume', () => {
   it('names the line that a compacted topic rejects, not the others in its batch', async () => {
     const topic = cluster.uniqueName('cli-compacted');
     await moldau(['topics', 'create', topic, '-n', '1', '--config', 'cleanup.policy=compact']);
-    const refused = await moldau(['produce', topic, '-F', 'json'], {
+    const rejected = await moldau(['produce', topic, '-F', 'json'], {
       input: '{"key":"a","value":"1"}\n{"key":"b","value":"1"}\n{"value":"1"}\n{"key":"c","value":"1"}\n',
     });
-    assert.match(refused.err, /line 3: INVALID_RECORD/);
-    assert.equal(refused.status, 1);
+    assert.match(rejected.err, /line 3: INVALID_RECORD/);
+    assert.equal(rejected.status, 1);
   });
 
   it('follows until Ctrl-C', async () => {
-    const topic = await topicWith(1);
+    const topic = await createTopic(1);
     const interrupt = new AbortController();
     const following = moldau(['consume', topic, '--from', 'earliest'], {
       interrupt: interrupt.signal,
@@ -141,19 +141,19 @@ describe('moldau produce and consume', () => {
   });
 
   it('repeated consume --exit runs in a group read every record exactly once', async () => {
-    const [topic, group] = [await topicWith(2), cluster.uniqueName('cli-live')];
+    const [topic, group] = [await createTopic(2), cluster.uniqueName('cli-live')];
     const lines = Array.from({ length: 1500 }, (_, at) => String(at));
     let sent = false;
-    const sending = moldau(['produce', topic, '--rate', '500'], { input: lines.join('\n') }).then((ended) => {
-      assert.equal(ended.status, 0, ended.err);
+    const sending = moldau(['produce', topic, '--rate', '500'], { input: lines.join('\n') }).then((result) => {
+      assert.equal(result.status, 0, result.err);
       sent = true;
     });
     const read: string[] = [];
     for (let last = false; !last;) {
       last = sent;
-      const ended = await moldau(['consume', topic, '-g', group, '--from', 'earliest', '--exit']);
-      assert.equal(ended.status, 0, ended.err);
-      read.push(...ended.out.split('\n').slice(0, -1));
+      const result = await moldau(['consume', topic, '-g', group, '--from', 'earliest', '--exit']);
+      assert.equal(result.status, 0, result.err);
+      read.push(...result.out.split('\n').slice(0, -1));
     }
     await sending;
     assert.deepEqual(
@@ -163,7 +163,7 @@ describe('moldau produce and consume', () => {
   });
 
   it('commits group offsets, reports the lag, and exports and resets the offsets', async () => {
-    const [topic, group] = [await topicWith(2), cluster.uniqueName('cli-group')];
+    const [topic, group] = [await createTopic(2), cluster.uniqueName('cli-group')];
     await moldau(['produce', topic], { input: '1\n2\n3\n' });
     const read = await moldau(['consume', topic, '-g', group, '--from', 'earliest', '--exit']);
     assert.equal(read.status, 0, read.err);
@@ -179,7 +179,7 @@ describe('moldau produce and consume', () => {
     assert.equal((await moldau(['groups', 'seek', group, '--to', 'earliest', '--yes'])).status, 0);
     const all = await moldau(['consume', topic, '-g', group, '--exit']);
     assert.deepEqual(all.out.trimEnd().split('\n').sort(), ['1', '2', '3', '4']);
-    const gone = await moldau(['groups', 'delete', group, '--yes']);
-    assert.equal(gone.status, 0, gone.err);
+    const deleted = await moldau(['groups', 'delete', group, '--yes']);
+    assert.equal(deleted.status, 0, deleted.err);
   });
 });

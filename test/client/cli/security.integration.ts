@@ -7,20 +7,20 @@ import { join } from 'node:path';
 import { after, before, describe, it, type TestContext } from 'node:test';
 import { eventually } from '../admin/eventually.ts';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
-import { skipWithout } from '../skip-without.ts';
-import { commandFor } from './command.ts';
+import { skipUnlessSupported } from '../skip-without.ts';
+import { createCli } from './command.ts';
 
 describe('moldau security commands', () => {
   let cluster: ClusterUnderTest;
-  let moldau: ReturnType<typeof commandFor>;
+  let moldau: ReturnType<typeof createCli>;
   before(async () => {
     cluster = await clusterUnderTest();
-    moldau = commandFor(cluster.brokers);
+    moldau = createCli(cluster.brokers);
   });
   after(() => cluster.close());
 
   it('users are set with a password from a file, listed and removed', async (t) => {
-    if (await skipWithout(t, cluster.brokers, { AlterUserScramCredentials: 0 })) return;
+    if (await skipUnlessSupported(t, cluster.brokers, { AlterUserScramCredentials: 0 })) return;
     const user = cluster.uniqueName('cli-user');
     const file = join(mkdtempSync(join(tmpdir(), 'moldau-password-')), 'password');
     writeFileSync(file, 'secret\n');
@@ -43,17 +43,17 @@ describe('moldau security commands', () => {
       const listed = JSON.parse((await moldau(['users', 'list', '-o', 'json'])).out) as { user: string }[];
       assert.ok(listed.every((each) => each.user !== user));
     });
-    const gone = await moldau(['users', 'remove', user, '-y']);
-    assert.equal(gone.status, 3);
-    assert.match(gone.err, /There is no user .*\n +"moldau users list"/);
+    const missing = await moldau(['users', 'remove', user, '-y']);
+    assert.equal(missing.status, 3);
+    assert.match(missing.err, /There is no user .*\n +"moldau users list"/);
   });
 
   it('quotas are set, listed and removed', async (t) => {
-    if (await skipWithout(t, cluster.brokers, { AlterClientQuotas: 0 })) return;
+    if (await skipUnlessSupported(t, cluster.brokers, { AlterClientQuotas: 0 })) return;
     const user = cluster.uniqueName('cli-quota');
-    const refused = await moldau(['quotas', 'set', '--user', user, '-q', 'producer_byte_rate=fast']);
-    assert.equal(refused.status, 2);
-    assert.match(refused.err, /producer_byte_rate must be a number, but is "fast"/);
+    const rejected = await moldau(['quotas', 'set', '--user', user, '-q', 'producer_byte_rate=fast']);
+    assert.equal(rejected.status, 2);
+    assert.match(rejected.err, /producer_byte_rate must be a number, but is "fast"/);
     const set = await moldau(['quotas', 'set', '--user', user, '-q', 'producer_byte_rate=1e6']);
     assert.equal(set.status, 0, set.err);
     const quotas = async (): Promise<unknown> =>
@@ -67,8 +67,8 @@ describe('moldau security commands', () => {
 
   it('ACLs are added, listed and removed, or a missing authorizer is reported', async (t: TestContext) => {
     const topic = cluster.uniqueName('cli-acl');
-    const rule = ['--principal', 'User:alice', '--operation', 'read'];
-    const pattern = await moldau(['acls', 'add', '--topic', `${topic}*`, ...rule]);
+    const acl = ['--principal', 'User:alice', '--operation', 'read'];
+    const pattern = await moldau(['acls', 'add', '--topic', `${topic}*`, ...acl]);
     assert.equal(pattern.status, 2, 'a literal name that ends in * would match no topic');
     assert.match(pattern.err, /--prefixed/);
     const added = await moldau([
@@ -97,7 +97,7 @@ describe('moldau security commands', () => {
   });
 
   it('reports an unknown transactional ID', async (t) => {
-    if (await skipWithout(t, cluster.brokers, { DescribeTransactions: 0 })) return;
+    if (await skipUnlessSupported(t, cluster.brokers, { DescribeTransactions: 0 })) return;
     const unknown = await moldau(['transactions', 'describe', 'nobodys']);
     assert.equal(unknown.status, 3);
     assert.match(unknown.err, /moldau transactions list/);

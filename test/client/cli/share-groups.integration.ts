@@ -4,20 +4,20 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { connect } from '@moldau/client';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
-import { skipWithout } from '../skip-without.ts';
-import { commandFor } from './command.ts';
+import { skipUnlessSupported } from '../skip-without.ts';
+import { createCli } from './command.ts';
 
 describe('moldau groups with share groups', () => {
   let cluster: ClusterUnderTest;
-  let moldau: ReturnType<typeof commandFor>;
+  let moldau: ReturnType<typeof createCli>;
   before(async () => {
     cluster = await clusterUnderTest();
-    moldau = commandFor(cluster.brokers);
+    moldau = createCli(cluster.brokers);
   });
   after(() => cluster.close());
 
   it('shows members and lag, and resets and deletes the group once it is empty', async (t) => {
-    if (await skipWithout(t, cluster.brokers, { ShareGroupDescribe: 1, AlterShareGroupOffsets: 0 })) return;
+    if (await skipUnlessSupported(t, cluster.brokers, { ShareGroupDescribe: 1, AlterShareGroupOffsets: 0 })) return;
     const [topic, group] = [cluster.uniqueName('cli-jobs'), cluster.uniqueName('cli-workers')];
     await using kafka = connect({ brokers: cluster.brokers });
     await kafka.admin.configs.alter({
@@ -34,14 +34,14 @@ describe('moldau groups with share groups', () => {
       const described = await moldau(['groups', 'describe', group, '-o', 'json']);
       const [{ type, members }] = JSON.parse(described.out) as [{ type: string; members: unknown[] }];
       assert.deepEqual([type, members.length], ['share', 1]);
-      const refused = await moldau(['groups', 'seek', group, '--to', 'earliest', '--yes']);
-      assert.match(refused.err, /Stop its consumers first/);
+      const rejected = await moldau(['groups', 'seek', group, '--to', 'earliest', '--yes']);
+      assert.match(rejected.err, /Stop its consumers first/);
       break;
     }
     await worker.close();
 
-    const left = await moldau(['groups', 'lag', group, '--max', '1']);
-    assert.equal(left.status, 6, `two jobs are left: ${left.out}${left.err}`);
+    const lag = await moldau(['groups', 'lag', group, '--max', '1']);
+    assert.equal(lag.status, 6, `two jobs are left: ${lag.out}${lag.err}`);
     const moved = await moldau(['groups', 'seek', group, '--to', 'latest', '--yes', '-o', 'json']);
     assert.equal(moved.status, 0, moved.err);
     assert.deepEqual(

@@ -7,14 +7,14 @@ import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { eventually } from '../admin/eventually.ts';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
-import { commandFor } from './command.ts';
+import { createCli } from './command.ts';
 
 describe('moldau topics', () => {
   let cluster: ClusterUnderTest;
-  let moldau: ReturnType<typeof commandFor>;
+  let moldau: ReturnType<typeof createCli>;
   before(async () => {
     cluster = await clusterUnderTest();
-    moldau = commandFor(cluster.brokers);
+    moldau = createCli(cluster.brokers);
   });
   after(() => cluster.close());
 
@@ -55,9 +55,9 @@ describe('moldau topics', () => {
 
     const more = await moldau(['topics', 'add-partitions', topic, '-n', '4', '--yes']);
     assert.equal(more.status, 0, more.err);
-    const unasked = await moldau(['topics', 'delete', topic]);
-    assert.equal(unasked.status, 2);
-    assert.match(unasked.err, /Pass --yes/);
+    const unconfirmed = await moldau(['topics', 'delete', topic]);
+    assert.equal(unconfirmed.status, 2);
+    assert.match(unconfirmed.err, /Pass --yes/);
     const deleted = await moldau(['topics', 'delete', topic, '--yes']);
     assert.equal(deleted.status, 0, deleted.err);
   });
@@ -106,9 +106,9 @@ describe('moldau topics', () => {
     assert.equal(wrong.status, 2);
     const unreachable = await moldau(['topics', 'list', '-b', 'localhost:1', '--timeout', '500ms']);
     assert.equal(unreachable.status, 5, unreachable.err);
-    const partly = await moldau(['topics', 'create', cluster.uniqueName('cli-ok'), 'wrong name']);
-    assert.equal(partly.status, 4, partly.err);
-    assert.match(partly.err, /topic wrong name: INVALID_TOPIC_EXCEPTION/);
+    const partial = await moldau(['topics', 'create', cluster.uniqueName('cli-ok'), 'wrong name']);
+    assert.equal(partial.status, 4, partial.err);
+    assert.match(partial.err, /topic wrong name: INVALID_TOPIC_EXCEPTION/);
   });
 
   it('does not ask for confirmation if the resource does not exist', async () => {

@@ -4,20 +4,20 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { connect } from '@moldau/client';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
-import { skipWithout } from '../skip-without.ts';
-import { commandFor } from './command.ts';
+import { skipUnlessSupported } from '../skip-without.ts';
+import { createCli } from './command.ts';
 
 describe('moldau transactions', () => {
   let cluster: ClusterUnderTest;
-  let moldau: ReturnType<typeof commandFor>;
+  let moldau: ReturnType<typeof createCli>;
   before(async () => {
     cluster = await clusterUnderTest();
-    moldau = commandFor(cluster.brokers);
+    moldau = createCli(cluster.brokers);
   });
   after(() => cluster.close());
 
   it('aborts an open transaction by ID but not per partition, and fences its producer', async (t) => {
-    if (await skipWithout(t, cluster.brokers, { DescribeProducers: 0, ListTransactions: 0 })) return;
+    if (await skipUnlessSupported(t, cluster.brokers, { DescribeProducers: 0, ListTransactions: 0 })) return;
     const [topic, id] = [cluster.uniqueName('cli-open'), cluster.uniqueName('cli-payments')];
     const created = await moldau(['topics', 'create', topic, '-n', '1']);
     assert.equal(created.status, 0, created.err);
@@ -33,14 +33,14 @@ describe('moldau transactions', () => {
     transaction.catch(sent.reject);
     await sent.promise;
 
-    const part = await moldau(['transactions', 'abort', topic, '0', '--yes']);
-    assert.equal(part.status, 1, part.err);
-    assert.match(part.err, new RegExp(`moldau transactions abort ${id}`));
-    const unasked = await moldau(['transactions', 'abort', id]);
-    assert.equal(unasked.status, 2, unasked.err);
-    const whole = await moldau(['transactions', 'abort', id, '--yes']);
-    assert.equal(whole.status, 0, whole.err);
-    assert.equal(whole.out, `aborted: ${id} in ${topic}-0\n`);
+    const perPartition = await moldau(['transactions', 'abort', topic, '0', '--yes']);
+    assert.equal(perPartition.status, 1, perPartition.err);
+    assert.match(perPartition.err, new RegExp(`moldau transactions abort ${id}`));
+    const unconfirmed = await moldau(['transactions', 'abort', id]);
+    assert.equal(unconfirmed.status, 2, unconfirmed.err);
+    const byId = await moldau(['transactions', 'abort', id, '--yes']);
+    assert.equal(byId.status, 0, byId.err);
+    assert.equal(byId.out, `aborted: ${id} in ${topic}-0\n`);
     aborted.resolve();
     await assert.rejects(transaction, { fatal: true });
 

@@ -3,29 +3,29 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { runCommand } from '../../interop/run-command.ts';
-import { needCommand } from '../../interop/missing-tool.ts';
+import { requireCommand } from '../../interop/missing-tool.ts';
 
 export interface Certificates {
   /** All certificates and keys are in PEM format. */
   readonly ca: string;
   readonly client: { readonly cert: string; readonly key: string };
-  readonly stranger: { readonly cert: string; readonly key: string };
+  readonly untrusted: { readonly cert: string; readonly key: string };
   /** The paths of the PEM keystores and the truststore for Kafka. */
   readonly keyStore: string;
   readonly expiredKeyStore: string;
   readonly trustStore: string;
 }
 
-/** @throws MissingTool if openssl is missing */
-export async function makeCertificates(folder: string): Promise<Certificates> {
-  const openssl = needCommand(['openssl'], 'create certificates');
-  mkdirSync(folder, { recursive: true });
-  const at = (name: string): string => join(folder, name);
-  const text = (name: string): string => readFileSync(at(name), 'utf8');
+/** @throws MissingToolError if openssl is missing */
+export async function createCertificates(directory: string): Promise<Certificates> {
+  const openssl = requireCommand(['openssl'], 'create certificates');
+  mkdirSync(directory, { recursive: true });
+  const pathTo = (name: string): string => join(directory, name);
+  const text = (name: string): string => readFileSync(pathTo(name), 'utf8');
   const run = async (...args: string[]): Promise<void> => {
     await runCommand(openssl, args);
   };
-  const authority = (name: string): Promise<void> =>
+  const createCa = (name: string): Promise<void> =>
     run(
       'req',
       '-x509',
@@ -37,12 +37,12 @@ export async function makeCertificates(folder: string): Promise<Certificates> {
       '-subj',
       `/CN=${name}`,
       '-keyout',
-      at(`${name}.key`),
+      pathTo(`${name}.key`),
       '-out',
-      at(`${name}.pem`),
+      pathTo(`${name}.pem`),
     );
-  const sign = async (name: string, by: string, days = 2): Promise<void> => {
-    writeFileSync(at(`${name}.ext`), 'subjectAltName=DNS:localhost\n');
+  const sign = async (name: string, issuer: string, days = 2): Promise<void> => {
+    writeFileSync(pathTo(`${name}.ext`), 'subjectAltName=DNS:localhost\n');
     await run(
       'req',
       '-newkey',
@@ -51,9 +51,9 @@ export async function makeCertificates(folder: string): Promise<Certificates> {
       '-subj',
       `/CN=${name}`,
       '-keyout',
-      at(`${name}.key`),
+      pathTo(`${name}.key`),
       '-out',
-      at(`${name}.csr`),
+      pathTo(`${name}.csr`),
     );
     await run(
       'x509',
@@ -61,31 +61,31 @@ export async function makeCertificates(folder: string): Promise<Certificates> {
       '-days',
       String(days),
       '-in',
-      at(`${name}.csr`),
+      pathTo(`${name}.csr`),
       '-CA',
-      at(`${by}.pem`),
+      pathTo(`${issuer}.pem`),
       '-CAkey',
-      at(`${by}.key`),
+      pathTo(`${issuer}.key`),
       '-CAcreateserial',
       '-extfile',
-      at(`${name}.ext`),
+      pathTo(`${name}.ext`),
       '-out',
-      at(`${name}.pem`),
+      pathTo(`${name}.pem`),
     );
   };
-  await Promise.all([authority('ca'), authority('other')]);
+  await Promise.all([createCa('ca'), createCa('other')]);
   await sign('broker', 'ca');
   await sign('expired', 'ca', -1);
   await sign('client', 'ca');
   await sign('stranger', 'other');
   for (const name of ['broker', 'expired'])
-    writeFileSync(at(`${name}-store.pem`), text(`${name}.key`) + text(`${name}.pem`));
+    writeFileSync(pathTo(`${name}-store.pem`), text(`${name}.key`) + text(`${name}.pem`));
   return {
     ca: text('ca.pem'),
     client: { cert: text('client.pem'), key: text('client.key') },
-    stranger: { cert: text('stranger.pem'), key: text('stranger.key') },
-    keyStore: at('broker-store.pem'),
-    expiredKeyStore: at('expired-store.pem'),
-    trustStore: at('ca.pem'),
+    untrusted: { cert: text('stranger.pem'), key: text('stranger.key') },
+    keyStore: pathTo('broker-store.pem'),
+    expiredKeyStore: pathTo('expired-store.pem'),
+    trustStore: pathTo('ca.pem'),
   };
 }

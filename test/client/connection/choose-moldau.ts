@@ -1,4 +1,4 @@
-import { chosen } from './secured-broker.ts';
+import { selectedBroker } from './secured-broker.ts';
 import { startSecuredMoldau } from './secured-moldau.ts';
 
-chosen.start = startSecuredMoldau;
+selectedBroker.start = startSecuredMoldau;

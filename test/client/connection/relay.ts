@@ -15,7 +15,7 @@ export class Relay {
   static async open(target: string): Promise<Relay> {
     const server = createServer();
     const relay = new Relay(server, target);
-    server.on('connection', (socket) => relay.#pass(socket));
+    server.on('connection', (socket) => relay.#forward(socket));
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     return relay;
   }
@@ -25,7 +25,7 @@ export class Relay {
   }
 
   /** Sets the target for new connections. */
-  leadTo(target: string): void {
+  setTarget(target: string): void {
     this.#target = target;
   }
 
@@ -34,20 +34,20 @@ export class Relay {
     await new Promise((resolve) => this.#server.close(resolve));
   }
 
-  #pass(near: Socket): void {
+  #forward(clientSide: Socket): void {
     const colon = this.#target.lastIndexOf(':');
-    const far = dial(Number(this.#target.slice(colon + 1)), this.#target.slice(0, colon));
-    for (const [one, other] of [
-      [near, far],
-      [far, near],
+    const serverSide = dial(Number(this.#target.slice(colon + 1)), this.#target.slice(0, colon));
+    for (const [source, destination] of [
+      [clientSide, serverSide],
+      [serverSide, clientSide],
     ] as const) {
-      this.#sockets.add(one);
-      one.on('error', () => other.destroy());
-      one.on('close', () => {
-        this.#sockets.delete(one);
-        other.destroy();
+      this.#sockets.add(source);
+      source.on('error', () => destination.destroy());
+      source.on('close', () => {
+        this.#sockets.delete(source);
+        destination.destroy();
       });
-      one.pipe(other);
+      source.pipe(destination);
     }
   }
 }

@@ -31,11 +31,11 @@ const DESCRIBE = { request: describeGroupsRequest, response: describeGroupsRespo
 const WITH_TOPIC_IDS = 10;
 const CREATE = { request: createTopicsRequest, response: createTopicsResponse };
 
-let under: ClusterUnderTest;
+let testCluster: ClusterUnderTest;
 before(async () => {
-  under = await clusterUnderTest();
+  testCluster = await clusterUnderTest();
 });
-after(() => under.close());
+after(() => testCluster.close());
 
 async function create(cluster: OpenCluster, name: string, numPartitions: number): Promise<void> {
   const topics = [newCreatableTopic({ name, numPartitions, replicationFactor: 1 })];
@@ -44,7 +44,7 @@ async function create(cluster: OpenCluster, name: string, numPartitions: number)
 }
 
 /** Returns a network that exposes its open connections. */
-function held(): { network: Dialer; connections: Set<Connection> } {
+function createTrackingNetwork(): { network: Dialer; connections: Set<Connection> } {
   const real = new NodeNetwork();
   const connections = new Set<Connection>();
   const network: Dialer = {
@@ -71,24 +71,24 @@ function held(): { network: Dialer; connections: Set<Connection> } {
 
 describe('requests', () => {
   it('are routed to any broker, a broker ID, the controller and coordinators', async () => {
-    await using cluster = openCluster({ brokers: under.brokers, clientId: 'requests-test' });
-    const highest = await highestVersions(under.brokers);
+    await using cluster = openCluster({ brokers: testCluster.brokers, clientId: 'requests-test' });
+    const highest = await highestVersions(testCluster.brokers);
     assert.equal(
       (await cluster.request('any', LIST, newListGroupsRequest())).version,
       Math.min(highest.get('ListGroups')!, LIST.request.highestVersion),
     );
     await cluster.refreshMetadata('to know the brokers');
     for (const id of cluster.image.brokers.keys()) {
-      assert.equal((await cluster.request(id, LIST, newListGroupsRequest(), { lane: 'fetch 0' })).broker, id);
+      assert.equal((await cluster.request(id, LIST, newListGroupsRequest(), { connectionKey: 'fetch 0' })).broker, id);
     }
-    const groups = Array.from({ length: 20 }, () => under.uniqueName('group'));
-    const answers = await Promise.all(
+    const groups = Array.from({ length: 20 }, () => testCluster.uniqueName('group'));
+    const responses = await Promise.all(
       groups.map((key) =>
         cluster.request({ coordinator: 'group', key }, DESCRIBE, newDescribeGroupsRequest({ groups: [key] })),
       ),
     );
     // Error 16 is NOT_COORDINATOR.
-    for (const { message } of answers) assert.notEqual(message.groups[0]?.errorCode, 16);
+    for (const { message } of responses) assert.notEqual(message.groups[0]?.errorCode, 16);
     assert.equal(
       await cluster.version('controller', CREATE),
       Math.min(highest.get('CreateTopics')!, CREATE.request.highestVersion),
@@ -98,21 +98,21 @@ describe('requests', () => {
   });
 
   it('that wait for a topic see it, with its ID, once it is created', async () => {
-    await using cluster = openCluster({ brokers: under.brokers });
-    const name = under.uniqueName('topic');
+    await using cluster = openCluster({ brokers: testCluster.brokers });
+    const name = testCluster.uniqueName('topic');
     const waiting = cluster.topics([name]);
     await create(cluster, name, 3);
     const topic = (await waiting).get(name)!;
     assert.equal(topic.partitions.length, 3);
-    if ((await highestVersions(under.brokers)).get('Metadata')! >= WITH_TOPIC_IDS)
+    if ((await highestVersions(testCluster.brokers)).get('Metadata')! >= WITH_TOPIC_IDS)
       assert.equal(cluster.topicName(topic.id), name);
     assert.ok((await cluster.allTopics()).some((each) => each.name === name));
   });
 
   it('all settle during repeated disconnects and succeed afterwards', async () => {
-    const { network, connections } = held();
+    const { network, connections } = createTrackingNetwork();
     await using cluster = openCluster({
-      brokers: under.brokers,
+      brokers: testCluster.brokers,
       requestTimeout: 10_000,
       runtime: { network },
     });
@@ -148,13 +148,13 @@ describe('requests', () => {
     };
     requestChannel.asyncEnd.subscribe(listen);
     try {
-      await using cluster = openCluster({ brokers: under.brokers, clientId: under.uniqueName('told') });
+      await using cluster = openCluster({ brokers: testCluster.brokers, clientId: testCluster.uniqueName('told') });
       await cluster.request('any', LIST, newListGroupsRequest());
-      const own = seen.filter(({ clientId }) => clientId === cluster.clientId);
+      const ownRequests = seen.filter(({ clientId }) => clientId === cluster.clientId);
       // ApiVersions is repeated if the broker does not support the first version that the client tries.
-      const apis = [...new Set(own.map(({ api }) => api))];
+      const apis = [...new Set(ownRequests.map(({ api }) => api))];
       assert.deepEqual(apis.slice(0, 2), ['ApiVersions', 'ListGroups']);
-      assert.ok(own.every(({ requestBytes, responseBytes }) => requestBytes > 10 && responseBytes! > 4));
+      assert.ok(ownRequests.every(({ requestBytes, responseBytes }) => requestBytes > 10 && responseBytes! > 4));
     } finally {
       requestChannel.asyncEnd.unsubscribe(listen);
     }

@@ -2,4 +2,4 @@
 // before importing the suite.
 import { startSecuredKafka, type SecuredKafka } from './secured-kafka.ts';
 
-export const chosen: { start: () => Promise<SecuredKafka> } = { start: startSecuredKafka };
+export const selectedBroker: { start: () => Promise<SecuredKafka> } = { start: startSecuredKafka };

@@ -5,45 +5,45 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { BrokerProcess } from '../../crash/broker-process.ts';
-import { makeCertificates } from './certificates.ts';
-import { freePorts, settings, type SecuredKafka } from './secured-kafka.ts';
-import { issuer } from './token-issuer.ts';
+import { createCertificates } from './certificates.ts';
+import { freePorts, securedConfigs, type SecuredKafka } from './secured-kafka.ts';
+import { createTokenIssuer } from './token-issuer.ts';
 
-/** @throws MissingTool if openssl is missing */
+/** @throws MissingToolError if openssl is missing */
 export async function startSecuredMoldau(): Promise<SecuredKafka> {
-  const folder = await mkdtemp(join(tmpdir(), 'moldau-secured-'));
-  const remove = (): Promise<void> => rm(folder, { recursive: true, force: true });
+  const directory = await mkdtemp(join(tmpdir(), 'moldau-secured-'));
+  const remove = (): Promise<void> => rm(directory, { recursive: true, force: true });
   try {
-    const certificates = await makeCertificates(join(folder, 'certificates'));
-    const { keys, token } = issuer();
-    writeFileSync(join(folder, 'keys.json'), keys);
-    const start = async (own: readonly number[]): Promise<BrokerProcess> => {
-      const config = join(folder, 'server.properties');
-      const url = `sasl.oauthbearer.jwks.endpoint.url=${pathToFileURL(join(folder, 'keys.json')).href}`;
+    const certificates = await createCertificates(join(directory, 'certificates'));
+    const { keys, token } = createTokenIssuer();
+    writeFileSync(join(directory, 'keys.json'), keys);
+    const start = async (listenerPorts: readonly number[]): Promise<BrokerProcess> => {
+      const config = join(directory, 'server.properties');
+      const url = `sasl.oauthbearer.jwks.endpoint.url=${pathToFileURL(join(directory, 'keys.json')).href}`;
       const optOut = ['issuer', 'audience'].map((claim) => `sasl.oauthbearer.allow.unverified.${claim}=true`);
-      writeFileSync(config, [...settings(own, certificates), url, ...optOut].join('\n'));
-      const broker = new BrokerProcess(join(folder, 'data'), own[0], ['--config', config]);
+      writeFileSync(config, [...securedConfigs(listenerPorts, certificates), url, ...optOut].join('\n'));
+      const broker = new BrokerProcess(join(directory, 'data'), listenerPorts[0], ['--config', config]);
       await broker.start();
       return broker;
     };
     const ports = await freePorts();
     let broker = await start(ports);
-    const [plain, tls, mutualTls, login, loginTls, expiredTls] = ports;
+    const [plain, tls, mutualTls, sasl, saslTls, expiredTls] = ports;
     return {
       plain: `127.0.0.1:${plain}`,
       tls: `localhost:${tls}`,
       mutualTls: `localhost:${mutualTls}`,
-      login: `127.0.0.1:${login}`,
-      loginTls: `localhost:${loginTls}`,
+      sasl: `127.0.0.1:${sasl}`,
+      saslTls: `localhost:${saslTls}`,
       expiredTls: `localhost:${expiredTls}`,
       certificates,
-      saysWhoIsStrange: false,
+      alertsOnUntrustedCertificate: false,
       token,
-      move: async () => {
+      restartOnNewPorts: async () => {
         await broker.stop();
-        const others = await freePorts();
-        broker = await start(others);
-        return { plain: `127.0.0.1:${others[0]}` };
+        const newPorts = await freePorts();
+        broker = await start(newPorts);
+        return { plain: `127.0.0.1:${newPorts[0]}` };
       },
       close: async () => {
         await broker.kill();

@@ -9,7 +9,7 @@ export interface TokenIssuer {
   readonly token: (lifetimeMs: number) => OauthToken;
 }
 
-export function issuer(): TokenIssuer {
+export function createTokenIssuer(): TokenIssuer {
   const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   const part = (value: object): string => Buffer.from(JSON.stringify(value)).toString('base64url');
   return {

@@ -7,14 +7,14 @@ import { connect, type Kafka } from '@moldau/client';
 
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 
-let under: ClusterUnderTest;
+let testCluster: ClusterUnderTest;
 let kafka: Kafka;
 let topic: string;
 
 before(async () => {
-  under = await clusterUnderTest();
-  kafka = connect({ brokers: under.brokers, clientId: 'aborted-loops-test' });
-  topic = under.uniqueName('aborted-loops');
+  testCluster = await clusterUnderTest();
+  kafka = connect({ brokers: testCluster.brokers, clientId: 'aborted-loops-test' });
+  topic = testCluster.uniqueName('aborted-loops');
   await kafka.admin.topics.create({ topic, partitions: 1 });
   await kafka.producer().sendMany(
     topic,
@@ -24,7 +24,7 @@ before(async () => {
 
 after(async () => {
   await kafka.close();
-  await under.close();
+  await testCluster.close();
 });
 
 test('aborting records() stops before the next record', async () => {

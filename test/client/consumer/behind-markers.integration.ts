@@ -9,17 +9,17 @@ import { connect, type Consumer, type Kafka } from '@moldau/client';
 
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 
-let under: ClusterUnderTest;
+let testCluster: ClusterUnderTest;
 let kafka: Kafka;
 
 before(async () => {
-  under = await clusterUnderTest();
-  kafka = connect({ brokers: under.brokers, clientId: 'behind-markers-test' });
+  testCluster = await clusterUnderTest();
+  kafka = connect({ brokers: testCluster.brokers, clientId: 'behind-markers-test' });
 });
 
 after(async () => {
   await kafka.close();
-  await under.close();
+  await testCluster.close();
 });
 
 const readers: Readonly<
@@ -39,9 +39,9 @@ const readers: Readonly<
 
 for (const [name, read] of Object.entries(readers)) {
   test(`${name}: commits past the markers of aborted transactions and reports no lag`, async () => {
-    const topic = under.uniqueName('markers');
+    const topic = testCluster.uniqueName('markers');
     await kafka.admin.topics.create({ topic, partitions: 1 });
-    await using producer = kafka.producer({ transactionalId: under.uniqueName('markers-id') });
+    await using producer = kafka.producer({ transactionalId: testCluster.uniqueName('markers-id') });
     const abort = async (): Promise<void> => {
       await assert.rejects(
         producer.transaction(async (tx) => {
@@ -55,7 +55,7 @@ for (const [name, read] of Object.entries(readers)) {
       for (let n = 0; n < 3; n++) await tx.send(topic, { value: `${n}` });
     });
     await abort();
-    const group = under.uniqueName('markers-group');
+    const group = testCluster.uniqueName('markers-group');
     await using consumer = kafka.consumer({
       topics: [topic],
       group,
@@ -69,7 +69,7 @@ for (const [name, read] of Object.entries(readers)) {
      * Waits until the group has committed `end`. The log has 3 records, their marker, and two offsets per
      * aborted transaction.
      */
-    const reaches = async (end: number): Promise<void> => {
+    const waitForCommit = async (end: number): Promise<void> => {
       const deadline = performance.now() + 20_000;
       for (;;) {
         const [committed] = consumer.assignment.length === 0 ? [] : await consumer.committed();
@@ -82,11 +82,11 @@ for (const [name, read] of Object.entries(readers)) {
         await sleep(50);
       }
     };
-    await reaches(6);
+    await waitForCommit(6);
     // Also advance past transactions that are aborted while the consumer is idle.
     await abort();
     await abort();
-    await reaches(10);
+    await waitForCommit(10);
     assert.equal(count, 3);
     await consumer.close();
     await reading;

@@ -8,17 +8,17 @@ import { createConsumer } from '@moldau/client/consumer/consumer.ts';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 import { RawProducer } from './raw-producer.ts';
 
-let under: ClusterUnderTest;
+let testCluster: ClusterUnderTest;
 let raw: RawProducer;
 
 before(async () => {
-  under = await clusterUnderTest();
-  raw = new RawProducer(under.brokers);
+  testCluster = await clusterUnderTest();
+  raw = new RawProducer(testCluster.brokers);
 });
 
 after(async () => {
   await raw[Symbol.asyncDispose]();
-  await under.close();
+  await testCluster.close();
 });
 
 const OPTIONS = {
@@ -30,8 +30,8 @@ const OPTIONS = {
 
 for (const protocol of ['classic', 'auto'] as const) {
   test(`reads every record exactly once when one of two members leaves (${protocol})`, async () => {
-    const name = under.uniqueName('shared');
-    const group = under.uniqueName('group');
+    const name = testCluster.uniqueName('shared');
+    const group = testCluster.uniqueName('group');
     await raw.createTopic(name, 4);
     for (let partition = 0; partition < 4; partition++) await raw.sendNumbers(name, partition, 0, 50);
     const seen = new Map<string, number>();
@@ -62,12 +62,12 @@ for (const protocol of ['classic', 'auto'] as const) {
 }
 
 test('a pattern subscription includes topics that are created later', async () => {
-  const prefix = under.uniqueName('pattern');
+  const prefix = testCluster.uniqueName('pattern');
   await raw.createTopic(`${prefix}-a`, 1);
   await raw.sendNumbers(`${prefix}-a`, 0, 0, 1);
   await using consumer = createConsumer(raw.cluster, {
     ...OPTIONS,
-    group: under.uniqueName('group'),
+    group: testCluster.uniqueName('group'),
     topics: [new RegExp(`^${prefix}-`, 'g')],
   });
   const topics: string[] = [];
@@ -81,8 +81,8 @@ test('a pattern subscription includes topics that are created later', async () =
 });
 
 test('run() commits the handled records when it stops', async () => {
-  const name = under.uniqueName('run');
-  const group = under.uniqueName('group');
+  const name = testCluster.uniqueName('run');
+  const group = testCluster.uniqueName('group');
   await raw.createTopic(name, 2);
   await raw.sendNumbers(name, 0, 0, 20);
   await raw.sendNumbers(name, 1, 0, 20);
@@ -105,10 +105,10 @@ test('run() commits the handled records when it stops', async () => {
   await consumer.close();
 });
 
-async function until(holds: () => boolean): Promise<void> {
+async function until(condition: () => boolean): Promise<void> {
   const deadline = Date.now() + 25_000;
-  while (!holds()) {
-    assert(Date.now() < deadline, `timed out waiting for ${holds.toString()}`);
+  while (!condition()) {
+    assert(Date.now() < deadline, `timed out waiting for ${condition.toString()}`);
     await new Promise((resolve) => setTimeout(resolve, 20));
   }
 }

@@ -14,22 +14,22 @@ import { RawProducer } from './raw-producer.ts';
 
 type Raw = ConsumerRecord<string, Uint8Array | null, Uint8Array | null>;
 
-let under: ClusterUnderTest;
+let testCluster: ClusterUnderTest;
 let raw: RawProducer;
 
 before(async () => {
-  under = await clusterUnderTest();
-  raw = new RawProducer(under.brokers);
+  testCluster = await clusterUnderTest();
+  raw = new RawProducer(testCluster.brokers);
 });
 
 after(async () => {
   await raw[Symbol.asyncDispose]();
-  await under.close();
+  await testCluster.close();
 });
 
 const createMembership = (): never => assert.fail('a manually assigned consumer must not join a group');
 
-function consumerOf(name: string, partitions: number[], options: CommonConsumerOptions = {}): Consumer<Raw> {
+function createAssignedConsumer(name: string, partitions: number[], options: CommonConsumerOptions = {}): Consumer<Raw> {
   const assign = partitions.map((partition) => ({ topic: name, partition }));
   return createConsumer(
     raw.cluster,
@@ -38,7 +38,7 @@ function consumerOf(name: string, partitions: number[], options: CommonConsumerO
   );
 }
 
-async function values(consumer: Consumer<Raw>, count: number): Promise<string[]> {
+async function readValues(consumer: Consumer<Raw>, count: number): Promise<string[]> {
   const found: string[] = [];
   if (count === 0) return found;
   for await (const record of consumer.records({ signal: AbortSignal.timeout(20_000) })) {
@@ -55,7 +55,7 @@ const numbers = (from: number, count: number): string[] =>
   Array.from({ length: count }, (_, index) => String(from + index));
 
 async function newTopic(partitions = 1): Promise<string> {
-  const name = under.uniqueName('consume');
+  const name = testCluster.uniqueName('consume');
   await raw.createTopic(name, partitions);
   return name;
 }
@@ -69,8 +69,8 @@ test('reads small and large batches in order for every codec', async () => {
       sent += count;
     }
   }
-  await using consumer = consumerOf(name, [0]);
-  assert.deepEqual(await values(consumer, sent), numbers(0, sent));
+  await using consumer = createAssignedConsumer(name, [0]);
+  assert.deepEqual(await readValues(consumer, sent), numbers(0, sent));
 });
 
 test('reads a record that exceeds all fetch limits', async () => {
@@ -78,7 +78,7 @@ test('reads a record that exceeds all fetch limits', async () => {
   const value = new Uint8Array(700_000).fill(7);
   await raw.send(name, 0, [{ value }]);
   await raw.sendNumbers(name, 0, 1, 2);
-  await using consumer = consumerOf(name, [0], {
+  await using consumer = createAssignedConsumer(name, [0], {
     bufferBytes: 20_000,
     fetch: { maxBytes: 10_000, maxBytesPerPartition: 5000, maxWait: 100 },
   });
@@ -113,7 +113,7 @@ test('reads the keys, headers and timestamps of a typed topic', async () => {
 test('the next loop redelivers the record on which the previous loop exited', async () => {
   const name = await newTopic();
   await raw.sendNumbers(name, 0, 0, 10);
-  await using consumer = consumerOf(name, [0]);
+  await using consumer = createAssignedConsumer(name, [0]);
   const seen: string[] = [];
   for await (const record of consumer) if (seen.push(String(record.offset)) === 4) break;
   for await (const record of consumer) if (seen.push(String(record.offset)) === 8) break;
@@ -128,21 +128,21 @@ test('seeks to an offset, a time and the start, and loses nothing on pause and r
   await raw.sendNumbers(name, 1, 100, 5);
   const zero = { topic: name, partition: 0 };
   const one = { topic: name, partition: 1 };
-  await using consumer = consumerOf(name, [0, 1]);
+  await using consumer = createAssignedConsumer(name, [0, 1]);
   consumer.pause([one]);
-  assert.deepEqual(await values(consumer, 5), numbers(0, 5));
+  assert.deepEqual(await readValues(consumer, 5), numbers(0, 5));
   consumer.seek(zero, 8);
-  assert.deepEqual(await values(consumer, 2), ['8', '9']);
+  assert.deepEqual(await readValues(consumer, 2), ['8', '9']);
   consumer.seek(zero, { time: 1007 });
-  assert.deepEqual(await values(consumer, 2), ['7', '8']);
+  assert.deepEqual(await readValues(consumer, 2), ['7', '8']);
   consumer.pause([zero]);
   consumer.resume([one]);
-  assert.deepEqual(await values(consumer, 5), numbers(100, 5));
+  assert.deepEqual(await readValues(consumer, 5), numbers(100, 5));
   consumer.resume([zero]);
-  assert.deepEqual(await values(consumer, 1), ['9']);
+  assert.deepEqual(await readValues(consumer, 1), ['9']);
   assert.equal(consumer.position(zero), 10);
   consumer.seek(zero, 'earliest');
-  assert.deepEqual(await values(consumer, 1), ['0']);
+  assert.deepEqual(await readValues(consumer, 1), ['0']);
   assert.deepEqual(consumer.lag.find(({ partition }) => partition === 0)?.lag, 9);
 });
 
@@ -150,31 +150,31 @@ test('pausing inside a loop stops that partition immediately', async () => {
   const name = await newTopic(2);
   await raw.sendNumbers(name, 0, 0, 50);
   await raw.sendNumbers(name, 1, 100, 5);
-  await using consumer = consumerOf(name, [0, 1]);
+  await using consumer = createAssignedConsumer(name, [0, 1]);
   const seen = { 0: 0, 1: 0 } as Record<number, number>;
-  let inHand = -1;
+  let lastPartition = -1;
   for await (const record of consumer) {
-    inHand = record.partition;
+    lastPartition = record.partition;
     seen[record.partition]!++;
     if (record.partition === 0) consumer.pause([{ topic: name, partition: 0 }]);
     if ((seen[0] ?? 0) + (seen[1] ?? 0) === 6) break;
   }
   assert.deepEqual(seen, { 0: 1, 1: 5 });
   // The record on which the loop exited is redelivered, whichever partition it was from.
-  assert.equal(consumer.position({ topic: name, partition: 0 }), inHand === 0 ? 0 : 1);
+  assert.equal(consumer.position({ topic: name, partition: 0 }), lastPartition === 0 ? 0 : 1);
 });
 
 test('commits processed records, and the next consumer resumes there', async () => {
   const name = await newTopic();
-  const group = under.uniqueName('group');
+  const group = testCluster.uniqueName('group');
   await raw.sendNumbers(name, 0, 0, 10);
   {
-    await using consumer = consumerOf(name, [0], { group });
+    await using consumer = createAssignedConsumer(name, [0], { group });
     for await (const record of consumer) if (record.offset === 5) break;
   }
-  await using consumer = consumerOf(name, [0], { group });
+  await using consumer = createAssignedConsumer(name, [0], { group });
   assert.equal((await consumer.committed())[0]?.offset, 5);
-  assert.deepEqual(await values(consumer, 5), numbers(5, 5));
+  assert.deepEqual(await readValues(consumer, 5), numbers(5, 5));
   await consumer.commit();
   assert.equal((await consumer.committed())[0]?.offset, 10);
   await consumer.commit([{ topic: name, partition: 0, offset: 3, metadata: 'back' }]);
@@ -187,10 +187,10 @@ test('resets an out-of-range offset to the log start, or throws with from: error
   await raw.deleteBefore(name, 0, 6);
   const at = [{ topic: name, partition: 0, offset: 2 }];
   await using consumer = createConsumer(raw.cluster, { assign: at, from: 'latest' }, { createMembership });
-  assert.deepEqual(await values(consumer, 2), ['6', '7']);
+  assert.deepEqual(await readValues(consumer, 2), ['6', '7']);
   await using strict = createConsumer(raw.cluster, { assign: at, from: 'error' }, { createMembership });
   await assert.rejects(
-    values(strict, 1),
+    readValues(strict, 1),
     (error: KafkaError) => error.code === 'OFFSET_OUT_OF_RANGE' && error.offset === 2,
   );
   await using unknown = createConsumer(
@@ -198,7 +198,7 @@ test('resets an out-of-range offset to the log start, or throws with from: error
     { assign: [{ topic: name, partition: 0 }], from: 'error' },
     { createMembership },
   );
-  await assert.rejects(values(unknown, 1), { code: 'NO_COMMITTED_OFFSET' });
+  await assert.rejects(readValues(unknown, 1), { code: 'NO_COMMITTED_OFFSET' });
 });
 
 test('throws on or skips a record that cannot be deserialized', async () => {
@@ -233,7 +233,7 @@ test('an unread partition stream does not block the others', async () => {
     await raw.send(name, 0, [{ value: new Uint8Array(50_000) }]);
     await raw.send(name, 1, [{ value: new Uint8Array(50_000) }]);
   }
-  await using consumer = consumerOf(name, [0, 1], { bufferBytes: 500_000 });
+  await using consumer = createAssignedConsumer(name, [0, 1], { bufferBytes: 500_000 });
   let read = 0;
   for await (const stream of consumer.partitionStreams()) {
     if (stream.partition === 0) continue;
@@ -249,7 +249,7 @@ test('an unread partition stream does not block the others', async () => {
 test('batches() respects max, and a loop ends on abort or close', async () => {
   const name = await newTopic();
   await raw.sendNumbers(name, 0, 0, 10);
-  const consumer = consumerOf(name, [0]);
+  const consumer = createAssignedConsumer(name, [0]);
   const sizes: number[] = [];
   for await (const { records, nextOffset } of consumer.batches({ max: 4 })) {
     sizes.push(records.length);

@@ -8,21 +8,21 @@ import { connect, type Kafka } from '@moldau/client';
 
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 
-let under: ClusterUnderTest;
+let testCluster: ClusterUnderTest;
 let kafka: Kafka;
 
 before(async () => {
-  under = await clusterUnderTest();
-  kafka = connect({ brokers: under.brokers, clientId: 'partition-comes-back-test' });
+  testCluster = await clusterUnderTest();
+  kafka = connect({ brokers: testCluster.brokers, clientId: 'partition-comes-back-test' });
 });
 
 after(async () => {
   await kafka.close();
-  await under.close();
+  await testCluster.close();
 });
 
 test('ignores the response to a fetch sent before the partition was unassigned', async () => {
-  const topic = under.uniqueName('comes-back');
+  const topic = testCluster.uniqueName('comes-back');
   await kafka.admin.topics.create({ topic, partitions: 1 });
   const producer = kafka.producer();
   await producer.sendMany(

@@ -67,11 +67,11 @@ export class RawProducer implements AsyncDisposable {
         }),
         { maxVersion: 12 },
       );
-      const answer = message.responses[0]?.partitionResponses[0];
-      if (answer?.errorCode === 0) return answer.baseOffset;
+      const response = message.responses[0]?.partitionResponses[0];
+      if (response?.errorCode === 0) return response.baseOffset;
       assert(
-        answer !== undefined && isRetriable(answer.errorCode) && attempt < 100,
-        `error ${answer?.errorCode}`,
+        response !== undefined && isRetriable(response.errorCode) && attempt < 100,
+        `error ${response?.errorCode}`,
       );
       await new Promise((resolve) => setTimeout(resolve, 50));
       await this.cluster.refreshMetadata('test');

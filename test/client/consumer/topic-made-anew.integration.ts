@@ -7,26 +7,26 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, type Kafka } from '@moldau/client';
 
 import { eventually } from '../admin/eventually.ts';
-import { skipWithout } from '../skip-without.ts';
+import { skipUnlessSupported } from '../skip-without.ts';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 
-let under: ClusterUnderTest;
+let testCluster: ClusterUnderTest;
 let kafka: Kafka;
 
 before(async () => {
-  under = await clusterUnderTest();
-  kafka = connect({ brokers: under.brokers, clientId: 'topic-made-anew-test' });
+  testCluster = await clusterUnderTest();
+  kafka = connect({ brokers: testCluster.brokers, clientId: 'recreated-topic-test' });
 });
 
 after(async () => {
   await kafka.close();
-  await under.close();
+  await testCluster.close();
 });
 
 test('reads all records of a recreated topic, even below the old position', async (t) => {
   // Without topic IDs, a recreated topic looks like a truncated one, so its first records may be skipped.
-  if (await skipWithout(t, under.brokers, { Metadata: 10 })) return;
-  const topic = under.uniqueName('made-anew');
+  if (await skipUnlessSupported(t, testCluster.brokers, { Metadata: 10 })) return;
+  const topic = testCluster.uniqueName('recreated');
   await kafka.admin.topics.create({ topic, partitions: 1 });
   const producer = kafka.producer();
   await producer.sendMany(
@@ -35,7 +35,7 @@ test('reads all records of a recreated topic, even below the old position', asyn
   );
   await using consumer = kafka.consumer({
     topics: [topic],
-    group: under.uniqueName('made-anew-group'),
+    group: testCluster.uniqueName('recreated-group'),
     from: 'earliest',
     topicRefresh: 300,
   });

@@ -5,12 +5,12 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
 import { simulate, type SimulatedCluster } from '@moldau/broker/testing/simulated-cluster.ts';
-import { connect, type From, type Kafka } from '@moldau/client';
+import { connect, type StartPosition, type Kafka } from '@moldau/client';
 
 const COUNT = 40;
 
-interface Story {
-  readonly world: SimulatedCluster;
+interface Scenario {
+  readonly cluster: SimulatedCluster;
   readonly kafka: Kafka;
   /** Sends COUNT records, one every 50 ms. */
   readonly send: (partition?: number) => Promise<string[]>;
@@ -19,21 +19,21 @@ interface Story {
 }
 
 /** Defines a test in which two members with default options consume topic `t`. */
-function story(
+function scenario(
   name: string,
-  { exists, from }: { readonly exists: boolean; readonly from: (now: number) => From },
-  tell: (story: Story) => Promise<void>,
+  { exists, from }: { readonly exists: boolean; readonly from: (now: number) => StartPosition },
+  body: (scenario: Scenario) => Promise<void>,
 ): void {
   void it(name, () =>
-    simulate({ seed: 7 }, async (world) => {
-      const { host, port } = world.address();
+    simulate({ seed: 7 }, async (cluster) => {
+      const { host, port } = cluster.address();
       const open = (client: string): Kafka =>
         connect({
           brokers: [`${host}:${port}`],
           runtime: {
-            clock: world.scheduler.clock,
-            random: world.scheduler.random.fork(),
-            network: world.network.host(client),
+            clock: cluster.scheduler.clock,
+            random: cluster.scheduler.random.fork(),
+            network: cluster.network.host(client),
           },
         });
       const kafka = open('sender');
@@ -44,59 +44,59 @@ function story(
         const consumer = reader.consumer({
           topics: ['t'],
           group: 'g',
-          from: from(world.scheduler.clock.now()),
+          from: from(cluster.scheduler.clock.now()),
         });
         void consumer.run({ handler: ({ value }) => void seen.push(Buffer.from(value!).toString()) });
       }
-      await world.sleep(10_000);
+      await cluster.sleep(10_000);
       const producer = kafka.producer();
       const send = async (partition?: number): Promise<string[]> => {
         const values = Array.from({ length: COUNT }, (_, index) => `${partition ?? 'any'} ${index}`);
         for (const value of values) {
           await producer.send('t', { value, ...(partition === undefined ? {} : { partition }) });
-          await world.sleep(50);
+          await cluster.sleep(50);
         }
         return values;
       };
-      await tell({ world, kafka, send, seen });
+      await body({ cluster, kafka, send, seen });
       await Promise.all([kafka, ...readers].map((each) => each.close()));
     }),
   );
 }
 
 void describe('a group that reads from the end', () => {
-  story(
+  scenario(
     'reads all records of a recreated topic',
     { exists: true, from: () => 'latest' },
-    async ({ world, kafka, send, seen }) => {
+    async ({ cluster, kafka, send, seen }) => {
       await kafka.admin.topics.delete('t');
-      await world.sleep(1_000);
+      await cluster.sleep(1_000);
       await kafka.admin.topics.create({ topic: 't', partitions: 2 });
       const sent = await send(0);
       assert.ok(seen.length > 0, 'the new topic must be noticed within two seconds');
       sent.push(...(await send(1)));
-      await world.sleep(3_000);
+      await cluster.sleep(3_000);
       assert.deepEqual(seen.toSorted(), sent.toSorted());
     },
   );
 
-  story(
+  scenario(
     'reads all records of an auto-created topic when starting from a time',
     { exists: false, from: (time) => ({ time }) },
-    async ({ world, send, seen }) => {
+    async ({ cluster, send, seen }) => {
       const sent = await send();
-      await world.sleep(10_000);
+      await cluster.sleep(10_000);
       assert.deepEqual(seen.toSorted(), sent.toSorted());
     },
   );
 
-  story(
+  scenario(
     'reads all records of an added partition when starting from a time',
     { exists: true, from: (time) => ({ time }) },
-    async ({ world, kafka, send, seen }) => {
+    async ({ cluster, kafka, send, seen }) => {
       await kafka.admin.topics.addPartitions({ topic: 't', total: 3 });
       const sent = await send(2);
-      await world.sleep(40_000);
+      await cluster.sleep(40_000);
       assert.deepEqual(seen.toSorted(), sent.toSorted());
     },
   );

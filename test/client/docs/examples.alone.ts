@@ -9,29 +9,29 @@ import { promisify } from 'node:util';
 
 import { startBroker } from '@moldau/testing';
 
-import { examplesOf } from './examples.ts';
+import { extractExamples } from './examples.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
 /** The directory is inside the repository, so that the examples can import the packages by name. */
-const folder = join(root, '.cache', `docs-examples-${process.pid}`);
+const directory = join(root, '.cache', `docs-examples-${process.pid}`);
 const run = promisify(execFile);
 const RUN_TIMEOUT_MS = 60_000;
 
-after(() => rmSync(folder, { recursive: true, force: true }));
-mkdirSync(folder, { recursive: true });
+after(() => rmSync(directory, { recursive: true, force: true }));
+mkdirSync(directory, { recursive: true });
 
 const files: string[] = [];
 for (const page of globSync(['docs/**/*.md', 'packages/*/README.md'], { cwd: root }).sort()) {
-  const examples = examplesOf(readFileSync(join(root, page), 'utf8'));
+  const examples = extractExamples(readFileSync(join(root, page), 'utf8'));
   if (examples.length === 0) continue;
   describe(page, () => {
     const programs = examples.map((example) => {
-      const file = join(folder, `${page.replace('.md', '').replaceAll('/', '-')}-${example.line}.ts`);
+      const file = join(directory, `${page.replace('.md', '').replaceAll('/', '-')}-${example.line}.ts`);
       files.push(file);
       writeFileSync(file, example.program);
       return { ...example, file };
     });
-    for (const { line, file, program, prints } of programs.filter((example) => example.run)) {
+    for (const { line, file, program, expectedOutput } of programs.filter((example) => example.run)) {
       it(`the example at line ${line} prints the documented output`, async () => {
         await using broker = await startBroker();
         writeFileSync(file, program.replaceAll('localhost:9092', broker.brokers[0] ?? ''));
@@ -40,21 +40,21 @@ for (const page of globSync(['docs/**/*.md', 'packages/*/README.md'], { cwd: roo
           cwd: root,
         });
         assert.equal(stderr, '');
-        if (prints !== undefined) assert.equal(stdout, prints);
+        if (expectedOutput !== undefined) assert.equal(stdout, expectedOutput);
       });
     }
   });
 }
 
 it('all examples type-check', async () => {
-  const config = join(folder, 'tsconfig.json');
+  const config = join(directory, 'tsconfig.json');
   writeFileSync(
     config,
     JSON.stringify({
       extends: join(root, 'tsconfig.json'),
       compilerOptions: {
         noUnusedLocals: false,
-        tsBuildInfoFile: join(folder, 'types.tsbuildinfo'),
+        tsBuildInfoFile: join(directory, 'types.tsbuildinfo'),
       },
       include: [],
       files,

@@ -9,20 +9,20 @@ export interface Example {
   readonly line: number;
   readonly program: string;
   readonly run: boolean;
-  readonly prints: string | undefined;
+  readonly expectedOutput: string | undefined;
 }
 
 /** Returns the examples of a page in order. */
-export function examplesOf(markdown: string): Example[] {
+export function extractExamples(markdown: string): Example[] {
   const examples: Example[] = [];
   const blocks = markdown.matchAll(/^```(\w+)([^\n]*)\n([\s\S]*?)^```$/gm);
   for (const { index, 1: language, 2: flags = '', 3: text = '' } of blocks) {
     if (language === 'ts') {
       const line = markdown.slice(0, index).split('\n').length;
-      examples.push({ line, program: text, run: flags.trim() !== 'skip', prints: undefined });
+      examples.push({ line, program: text, run: flags.trim() !== 'skip', expectedOutput: undefined });
     } else if (language === 'text' && examples.length > 0) {
       const last = examples.length - 1;
-      examples[last] = { ...examples[last]!, prints: text };
+      examples[last] = { ...examples[last]!, expectedOutput: text };
     }
   }
   return examples;

@@ -8,8 +8,8 @@ import { BrokerProcess } from '../../crash/broker-process.ts';
 import { freePorts } from '../../crash/free-ports.ts';
 import { KafkaProcess } from '../../interop/adopt/kafka-process.ts';
 import { installKafka } from '../../interop/java/tools.ts';
-import { KAFKA_TEST_SETTINGS, TEST_SETTINGS } from '../test-settings.ts';
-import { DEFAULT_PLAN, FlakyProxy, QUIET_PLAN, type FatePlan } from './flaky-proxy.ts';
+import { KAFKA_TEST_CONFIGS, TEST_CONFIGS } from '../test-settings.ts';
+import { DEFAULT_PLAN, FlakyProxy, NO_FAULTS_PLAN, type FaultPlan } from './flaky-proxy.ts';
 
 /** The broker process behind the proxies. */
 interface Process {
@@ -37,13 +37,13 @@ export class FaultyCluster {
     const data = await mkdtemp(join(tmpdir(), 'moldau-client-faults-'));
     const count = kind === 'moldau' ? 3 : 1;
     const first = await freePorts(count);
-    const behind = kind === 'moldau' ? await moldau(data, count, first) : await kafka(data, first);
-    const cluster = new FaultyCluster(kind, behind, data);
+    const backend = kind === 'moldau' ? await moldau(data, count, first) : await kafka(data, first);
+    const cluster = new FaultyCluster(kind, backend, data);
     try {
-      await behind.start();
-      for (const [i, port] of behind.ports.entries()) {
+      await backend.start();
+      for (const [i, port] of backend.ports.entries()) {
         const target = { host: '127.0.0.1', port };
-        cluster.#proxies.push(await FlakyProxy.listen(first + i, target, QUIET_PLAN, seed + i));
+        cluster.#proxies.push(await FlakyProxy.listen(first + i, target, NO_FAULTS_PLAN, seed + i));
       }
     } catch (error) {
       await cluster.close();
@@ -62,28 +62,28 @@ export class FaultyCluster {
   }
 
   /** The number of connections per fault, across all proxies. */
-  get met(): Record<string, number> {
-    const met: Record<string, number> = {};
+  get faultCounts(): Record<string, number> {
+    const faultCounts: Record<string, number> = {};
     for (const proxy of this.#proxies)
-      for (const [fate, count] of Object.entries(proxy.met)) met[fate] = (met[fate] ?? 0) + count;
-    return met;
+      for (const [fault, count] of Object.entries(proxy.faultCounts)) faultCounts[fault] = (faultCounts[fault] ?? 0) + count;
+    return faultCounts;
   }
 
-  misbehave(plan: FatePlan = DEFAULT_PLAN): void {
+  enableFaults(plan: FaultPlan = DEFAULT_PLAN): void {
     for (const proxy of this.#proxies) proxy.plan = plan;
   }
 
   /** Stops injecting faults, and closes all open connections because they may have a fault scheduled. */
-  behave(): void {
+  disableFaults(): void {
     for (const proxy of this.#proxies) {
-      proxy.plan = QUIET_PLAN;
-      proxy.cutAll();
+      proxy.plan = NO_FAULTS_PLAN;
+      proxy.resetAll();
     }
   }
 
   /** Closes all connections to one broker. */
-  cutOne(index: number): void {
-    this.#proxies[index % this.#proxies.length]?.cutAll();
+  disconnectBroker(index: number): void {
+    this.#proxies[index % this.#proxies.length]?.resetAll();
   }
 
   /** Kills the process, waits `downMs` and starts it again. */
@@ -106,13 +106,13 @@ export class FaultyCluster {
 async function moldau(data: string, count: number, proxies: number): Promise<Process> {
   const port = await freePorts(count);
   const advertised = `advertised.listeners=PLAINTEXT://127.0.0.1:${proxies}`;
-  const settings = [...TEST_SETTINGS, 'offsets.topic.num.partitions=6', advertised];
+  const config = [...TEST_CONFIGS, 'offsets.topic.num.partitions=6', advertised];
   const flags = [
     '--brokers',
     String(count),
     '--log-level',
     'error',
-    ...settings.flatMap((one) => ['--set', one]),
+    ...config.flatMap((config) => ['--set', config]),
   ];
   const process = new BrokerProcess(data, port, flags);
   return {
@@ -130,11 +130,11 @@ async function kafka(data: string, proxy: number): Promise<Process> {
     ports,
     async start() {
       const advertised = `advertised.listeners=PLAINTEXT://127.0.0.1:${proxy}`;
-      running = await KafkaProcess.start(installation, data, [...KAFKA_TEST_SETTINGS, advertised]);
+      running = await KafkaProcess.start(installation, data, [...KAFKA_TEST_CONFIGS, advertised]);
       ports[0] = Number(running.bootstrap.split(':')[1]);
     },
     async kill() {
-      await running?.end('SIGKILL');
+      await running?.stop('SIGKILL');
       running = undefined;
     },
   };

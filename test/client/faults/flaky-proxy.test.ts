@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { after, before, describe, it } from 'node:test';
-import { FlakyProxy, QUIET_PLAN, type FatePlan } from './flaky-proxy.ts';
+import { FlakyProxy, NO_FAULTS_PLAN, type FaultPlan } from './flaky-proxy.ts';
 
 /** An echo server. */
 let echo: Server;
@@ -15,9 +15,9 @@ before(async () => {
 });
 after(() => echo.close());
 
-async function through(plan: Partial<FatePlan>, body: (socket: Socket, proxy: FlakyProxy) => Promise<void>) {
+async function withProxy(plan: Partial<FaultPlan>, body: (socket: Socket, proxy: FlakyProxy) => Promise<void>) {
   const target = { host: '127.0.0.1', port: (echo.address() as AddressInfo).port };
-  const proxy = await FlakyProxy.listen(0, target, { ...QUIET_PLAN, afterMs: [0, 0], ...plan }, 1);
+  const proxy = await FlakyProxy.listen(0, target, { ...NO_FAULTS_PLAN, afterMs: [0, 0], ...plan }, 1);
   const socket = connect(proxy.port, '127.0.0.1');
   socket.on('error', () => {});
   try {
@@ -47,31 +47,31 @@ describe('FlakyProxy', () => {
   const bytes = Buffer.from(Array.from({ length: 3_000_000 }, (_, i) => (i * 7) % 251));
 
   it('forwards all bytes when no fault is planned', async () => {
-    await through({}, async (socket) => {
+    await withProxy({}, async (socket) => {
       socket.write(bytes);
       assert.ok((await read(socket, bytes.length)).equals(bytes));
     });
   });
 
   it('keeps delayed bytes in order', async () => {
-    await through({ delay: 1, delayMs: [1, 20] }, async (socket) => {
+    await withProxy({ delay: 1, delayMs: [1, 20] }, async (socket) => {
       socket.write(bytes);
       assert.ok((await read(socket, bytes.length)).equals(bytes));
     });
   });
 
-  it('cuts', async () => {
-    await through({ cut: 1 }, async (socket, proxy) => {
+  it('resets', async () => {
+    await withProxy({ cut: 1 }, async (socket, proxy) => {
       await closed(socket);
-      assert.equal(proxy.met.cut, 1);
+      assert.equal(proxy.faultCounts.cut, 1);
     });
   });
 
   it('half-closes a connection', async () => {
-    await through({ halfClose: 1 }, async (socket, proxy) => {
+    await withProxy({ halfClose: 1 }, async (socket, proxy) => {
       socket.resume();
       await new Promise<void>((resolve) => socket.once('end', resolve));
-      assert.equal(proxy.met['half-close'], 1);
+      assert.equal(proxy.faultCounts['half-close'], 1);
     });
   });
 
@@ -79,11 +79,11 @@ describe('FlakyProxy', () => {
     const received: Buffer[] = [];
     const listen = (socket: Socket): void => void socket.on('data', (bytes: Buffer) => received.push(bytes));
     echo.once('connection', listen);
-    await through({ blackHoleMs: [50, 50] }, async (socket, proxy) => {
+    await withProxy({ blackHoleMs: [50, 50] }, async (socket, proxy) => {
       socket.write('one');
       assert.equal((await read(socket, 3)).toString(), 'one');
       socket.on('data', () => assert.fail('a response was forwarded'));
-      proxy.befallAll('lost responses');
+      proxy.injectAll('lost responses');
       socket.write('two');
       await closed(socket);
       assert.equal(Buffer.concat(received).toString(), 'onetwo');
@@ -91,11 +91,11 @@ describe('FlakyProxy', () => {
   });
 
   it('black-holes a connection and then resets it', async () => {
-    await through({ blackHole: 1, blackHoleMs: [20, 20] }, async (socket, proxy) => {
+    await withProxy({ blackHole: 1, blackHoleMs: [20, 20] }, async (socket, proxy) => {
       socket.on('data', () => assert.fail('data was forwarded'));
-      proxy.onFate = () => socket.write('lost');
+      proxy.onFault = () => socket.write('lost');
       await closed(socket);
-      assert.equal(proxy.met['black hole'], 1);
+      assert.equal(proxy.faultCounts['black hole'], 1);
     });
   });
 });

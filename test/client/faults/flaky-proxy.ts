@@ -16,15 +16,15 @@
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 
-export type Fate = 'none' | 'cut' | 'half-close' | 'delay' | 'black hole' | 'lost responses';
+export type Fault = 'none' | 'cut' | 'half-close' | 'delay' | 'black hole' | 'lost responses';
 
 /** The probability of each fault per connection, from 0 to 1. The remaining connections have no fault. */
-export interface FatePlan {
+export interface FaultPlan {
   readonly cut: number;
   readonly halfClose: number;
   readonly delay: number;
   readonly blackHole: number;
-  readonly lostAnswers: number;
+  readonly lostResponses: number;
   /** The range of the time from connecting until the fault, in ms. */
   readonly afterMs: readonly [min: number, max: number];
   /** The range of the injected delay, in ms. */
@@ -33,24 +33,24 @@ export interface FatePlan {
   readonly blackHoleMs: readonly [min: number, max: number];
 }
 
-export const DEFAULT_PLAN: FatePlan = {
+export const DEFAULT_PLAN: FaultPlan = {
   cut: 0.35,
   halfClose: 0.2,
   delay: 0.25,
   blackHole: 0.1,
-  lostAnswers: 0,
+  lostResponses: 0,
   afterMs: [200, 6000],
   delayMs: [5, 300],
   blackHoleMs: [3000, 12_000],
 };
 
-export const QUIET_PLAN: FatePlan = {
+export const NO_FAULTS_PLAN: FaultPlan = {
   ...DEFAULT_PLAN,
   cut: 0,
   halfClose: 0,
   delay: 0,
   blackHole: 0,
-  lostAnswers: 0,
+  lostResponses: 0,
 };
 
 /** The number of delayed bytes per direction above which the proxy stops reading. */
@@ -59,7 +59,7 @@ const MAX_HELD_BYTES = 1024 * 1024;
 export class FlakyProxy {
   readonly port: number;
   /** The number of connections per fault. */
-  readonly met: Record<Fate, number> = {
+  readonly faultCounts: Record<Fault, number> = {
     none: 0,
     cut: 0,
     'half-close': 0,
@@ -69,9 +69,9 @@ export class FlakyProxy {
   };
   /** The target of new connections. */
   target: { readonly host: string; readonly port: number };
-  plan: FatePlan;
+  plan: FaultPlan;
   /** Called when a fault is injected. */
-  onFate: (fate: Fate) => void = () => {};
+  onFault: (fault: Fault) => void = () => {};
   readonly #server: Server;
   readonly #random: SeededRandom;
   readonly #links = new Set<Link>();
@@ -80,7 +80,7 @@ export class FlakyProxy {
     server: Server,
     port: number,
     target: FlakyProxy['target'],
-    plan: FatePlan,
+    plan: FaultPlan,
     seed: number,
   ) {
     this.#server = server;
@@ -94,7 +94,7 @@ export class FlakyProxy {
   static async listen(
     port: number,
     target: FlakyProxy['target'],
-    plan: FatePlan,
+    plan: FaultPlan,
     seed: number,
   ): Promise<FlakyProxy> {
     const server = createServer({ allowHalfOpen: true, noDelay: true });
@@ -110,57 +110,57 @@ export class FlakyProxy {
   }
 
   /** Resets all open connections. */
-  cutAll(): void {
+  resetAll(): void {
     for (const link of this.#links) link.cut();
   }
 
   /** Injects the fault into all open connections immediately. */
-  befallAll(fate: Fate): void {
-    for (const link of this.#links) this.#befall(link, fate);
+  injectAll(fault: Fault): void {
+    for (const link of this.#links) this.#inject(link, fault);
   }
 
   async close(): Promise<void> {
     const closed = new Promise((resolve) => this.#server.close(resolve));
-    this.cutAll();
+    this.resetAll();
     await closed;
   }
 
   #accept(client: Socket): void {
     const link: Link = new Link(client, this.target, () => this.#links.delete(link));
     this.#links.add(link);
-    const fate = this.#drawFate();
+    const fault = this.#pickFault();
     const afterMs = this.#between(this.plan.afterMs);
-    if (fate === 'none') this.met.none += 1;
-    else link.after(afterMs, () => this.#befall(link, fate));
+    if (fault === 'none') this.faultCounts.none += 1;
+    else link.after(afterMs, () => this.#inject(link, fault));
   }
 
-  #befall(link: Link, fate: Fate): void {
-    this.met[fate] += 1;
-    if (fate === 'none') return;
-    if (fate === 'cut') link.cut();
-    else if (fate === 'half-close') link.halfClose(this.#random.integer(2) === 0);
-    else if (fate === 'delay') link.delayMs = this.#between(this.plan.delayMs);
+  #inject(link: Link, fault: Fault): void {
+    this.faultCounts[fault] += 1;
+    if (fault === 'none') return;
+    if (fault === 'cut') link.cut();
+    else if (fault === 'half-close') link.halfClose(this.#random.integer(2) === 0);
+    else if (fault === 'delay') link.delayMs = this.#between(this.plan.delayMs);
     else {
-      if (fate === 'lost responses') link.loseAnswers();
-      else link.swallow();
+      if (fault === 'lost responses') link.dropResponses();
+      else link.blackHole();
       link.after(this.#between(this.plan.blackHoleMs), () => link.cut());
     }
-    this.onFate(fate);
+    this.onFault(fault);
   }
 
-  #drawFate(): Fate {
-    const { cut, halfClose, delay, blackHole, lostAnswers } = this.plan;
-    const fates = [
+  #pickFault(): Fault {
+    const { cut, halfClose, delay, blackHole, lostResponses } = this.plan;
+    const faults = [
       ['cut', cut],
       ['half-close', halfClose],
       ['delay', delay],
       ['black hole', blackHole],
-      ['lost responses', lostAnswers],
+      ['lost responses', lostResponses],
     ] as const;
     let drawn = this.#random.integer(1_000_000) / 1_000_000;
-    for (const [fate, share] of fates) {
-      if (drawn < share) return fate;
-      drawn -= share;
+    for (const [fault, probability] of faults) {
+      if (drawn < probability) return fault;
+      drawn -= probability;
     }
     return 'none';
   }
@@ -175,41 +175,41 @@ class Link {
   readonly #client: Socket;
   readonly #broker: Socket;
   readonly #timers = new Set<NodeJS.Timeout>();
-  readonly #forget: () => void;
+  readonly #onClosed: () => void;
   /** The delay for all further bytes. */
   delayMs = 0;
-  #swallowing = false;
-  #answering = true;
-  #over = false;
+  #blackHoled = false;
+  #forwardsResponses = true;
+  #isClosed = false;
 
-  constructor(client: Socket, target: FlakyProxy['target'], forget: () => void) {
+  constructor(client: Socket, target: FlakyProxy['target'], onClosed: () => void) {
     this.#client = client;
-    this.#forget = forget;
+    this.#onClosed = onClosed;
     this.#broker = connect({ ...target, allowHalfOpen: true, noDelay: true });
-    this.#pass(client, this.#broker);
-    this.#pass(this.#broker, client);
+    this.#forward(client, this.#broker);
+    this.#forward(this.#broker, client);
     for (const socket of [client, this.#broker]) {
       socket.on('error', () => this.cut());
       socket.on('close', () => this.#closed());
     }
   }
 
-  after(ms: number, what: () => void): void {
-    if (this.#over) return;
+  after(ms: number, action: () => void): void {
+    if (this.#isClosed) return;
     const timer = setTimeout(() => {
       this.#timers.delete(timer);
-      what();
+      action();
     }, ms);
     this.#timers.add(timer);
   }
 
   cut(): void {
-    if (this.#over) return;
-    this.#over = true;
+    if (this.#isClosed) return;
+    this.#isClosed = true;
     for (const timer of this.#timers) clearTimeout(timer);
     this.#client.resetAndDestroy();
     this.#broker.resetAndDestroy();
-    this.#forget();
+    this.#onClosed();
   }
 
   /** Propagates a graceful close from one side to the other. */
@@ -222,26 +222,26 @@ class Link {
     (toClient ? this.#client : this.#broker).end();
   }
 
-  swallow(): void {
-    this.#swallowing = true;
+  blackHole(): void {
+    this.#blackHoled = true;
     this.#client.pause();
     this.#broker.pause();
   }
 
-  loseAnswers(): void {
-    this.#answering = false;
+  dropResponses(): void {
+    this.#forwardsResponses = false;
   }
 
-  #pass(from: Socket, to: Socket): void {
+  #forward(from: Socket, to: Socket): void {
     let held = 0;
     let lastDueMs = 0;
     /** Schedules an action after all delayed bytes, to preserve the order. */
-    const later = (what: () => void): void => {
+    const later = (action: () => void): void => {
       lastDueMs = Math.max(lastDueMs, performance.now() + this.delayMs);
-      this.after(Math.max(0, lastDueMs - performance.now()), what);
+      this.after(Math.max(0, lastDueMs - performance.now()), action);
     };
     from.on('data', (bytes) => {
-      if (this.#swallowing || (to === this.#client && !this.#answering)) return;
+      if (this.#blackHoled || (to === this.#client && !this.#forwardsResponses)) return;
       if (this.delayMs === 0 && held === 0) {
         if (!to.write(bytes)) from.pause();
         return;
@@ -250,14 +250,14 @@ class Link {
       if (held > MAX_HELD_BYTES) from.pause();
       later(() => {
         held -= bytes.length;
-        if (to.writable && to.write(bytes) && held < MAX_HELD_BYTES && !this.#swallowing) from.resume();
+        if (to.writable && to.write(bytes) && held < MAX_HELD_BYTES && !this.#blackHoled) from.resume();
       });
     });
     from.on('end', () => {
-      if (!this.#swallowing) later(() => to.end());
+      if (!this.#blackHoled) later(() => to.end());
     });
     to.on('drain', () => {
-      if (!this.#swallowing && held < MAX_HELD_BYTES) from.resume();
+      if (!this.#blackHoled && held < MAX_HELD_BYTES) from.resume();
     });
   }
 }

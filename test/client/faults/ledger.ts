@@ -8,7 +8,7 @@
 // consumer receives it.
 
 /** The size of the producer and sequence fields at the start of a record value. */
-const HEAD = 8;
+const ID_BYTES = 8;
 
 export class Ledger {
   readonly producers: number;
@@ -30,11 +30,11 @@ export class Ledger {
   }
 
   acknowledge(producer: number, sequence: number): void {
-    if (set(this.#acknowledged, this.#index(producer, sequence))) this.acknowledged += 1;
+    if (setBit(this.#acknowledged, this.#index(producer, sequence))) this.acknowledged += 1;
   }
 
-  see(producer: number, sequence: number): void {
-    if (set(this.#seen, this.#index(producer, sequence))) this.seen += 1;
+  markSeen(producer: number, sequence: number): void {
+    if (setBit(this.#seen, this.#index(producer, sequence))) this.seen += 1;
     else this.repeated += 1;
   }
 
@@ -68,21 +68,21 @@ export class Ledger {
 }
 
 /** Sets a bit and returns true if it was clear. */
-function set(bits: Uint8Array, index: number): boolean {
+function setBit(bits: Uint8Array, index: number): boolean {
   const mask = 1 << (index & 7);
   const before = bits[index >> 3] as number;
   bits[index >> 3] = before | mask;
   return (before & mask) === 0;
 }
 
-export function valueOf(producer: number, sequence: number, bytes: number): Uint8Array {
-  const value = Buffer.alloc(Math.max(HEAD, bytes), '.');
+export function encodeValue(producer: number, sequence: number, bytes: number): Uint8Array {
+  const value = Buffer.alloc(Math.max(ID_BYTES, bytes), '.');
   value.writeUInt32BE(producer, 0);
   value.writeUInt32BE(sequence, 4);
   return value;
 }
 
-export function recordOf(value: Uint8Array): { readonly producer: number; readonly sequence: number } {
+export function decodeValue(value: Uint8Array): { readonly producer: number; readonly sequence: number } {
   const view = new DataView(value.buffer, value.byteOffset, value.byteLength);
   return { producer: view.getUint32(0), sequence: view.getUint32(4) };
 }

@@ -40,28 +40,28 @@ const SUSPICIOUS_MS = 5000;
 /** The time that the group has to consume everything after the faults stop. */
 const CATCH_UP_MS = 60_000;
 const PARTITIONS = 6;
-const LOOK_MS = 100;
+const POLL_MS = 100;
 const SAMPLE_MS = 2000;
 const REPORT_MS = 5000;
 
 const seconds = Number(values.seconds);
 const seed = Number(values.seed ?? Date.now() % 1_000_000);
 const rate = Number(values.rate);
-const say = (line: string): void => void process.stdout.write(`${line}\n`);
+const print = (line: string): void => void process.stdout.write(`${line}\n`);
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
 const cluster = await FaultyCluster.start(values.kafka ? 'kafka' : 'moldau', seed);
 process.once('SIGINT', () => process.exit(1));
 const begin = performance.now();
 const nowMs = (): number => performance.now() - begin;
-say(`seed ${seed}, ${seconds} s against ${cluster.kind} behind ${cluster.brokers.join(', ')}`);
+print(`seed ${seed}, ${seconds} s against ${cluster.kind} behind ${cluster.brokers.join(', ')}`);
 
 const topic = 'faults';
 const violations: string[] = [];
-const happened: string[] = [];
-const note = (what: string): void => {
-  happened.push(`${(nowMs() / 1000).toFixed(1)} s ${what}`);
-  if (happened.length > 30) happened.shift();
+const recentEvents: string[] = [];
+const recordEvent = (label: string): void => {
+  recentEvents.push(`${(nowMs() / 1000).toFixed(1)} s ${label}`);
+  if (recentEvents.length > 30) recentEvents.shift();
 };
 
 const ledger = new Ledger(Number(values.producers), Math.ceil(rate * seconds * 1.2));
@@ -83,59 +83,59 @@ const reading = new StallWatch();
 const samples: Sample[] = [];
 const timers = [
   setInterval(() => {
-    writing.look(nowMs(), ledger.acknowledged, writers.waiting > 0);
-    reading.look(nowMs(), ledger.seen, ledger.seen < ledger.acknowledged);
-  }, LOOK_MS),
+    writing.sample(nowMs(), ledger.acknowledged, writers.inFlight > 0);
+    reading.sample(nowMs(), ledger.seen, ledger.seen < ledger.acknowledged);
+  }, POLL_MS),
   setInterval(() => samples.push({ atMs: nowMs(), bytes: memoryInUse() }), SAMPLE_MS),
   setInterval(report, REPORT_MS),
 ];
 
 if (values.quiet) await sleep(seconds * 1000);
-else await misfortunes();
-cluster.behave();
-note('faults stopped');
+else await injectFaults();
+cluster.disableFaults();
+recordEvent('faults stopped');
 await writers.stop();
-await caughtUp();
+await waitForCatchUp();
 for (const timer of timers) clearInterval(timer);
 await readers.stop();
-judge(await readBack(kafka, topic, PARTITIONS, ledger));
+checkResults(await readBack(kafka, topic, PARTITIONS, ledger));
 await kafka.close();
 await cluster.close();
 process.exit(violations.length === 0 ? 0 : 1);
 
 /** Injects seeded faults one at a time until the run ends. */
-async function misfortunes(): Promise<void> {
+async function injectFaults(): Promise<void> {
   const random = new SeededRandom(seed);
-  cluster.misbehave();
+  cluster.enableFaults();
   while (nowMs() < seconds * 1000) {
     await sleep(1000 + random.integer(5000));
     const drawn = random.integer(10);
     if (drawn < 3) {
       const downMs = random.integer(3000);
-      note(`brokers killed for ${downMs} ms`);
+      recordEvent(`brokers killed for ${downMs} ms`);
       await cluster.restart(downMs);
-      note('brokers restarted');
+      recordEvent('brokers restarted');
     } else if (drawn < 6) {
-      note('moving partitions');
+      recordEvent('moving partitions');
       const moved = await movePartitions(kafka, [topic, '__consumer_offsets']).catch((error: unknown) =>
         String(error),
       );
-      note(`partitions moved: ${moved}`);
+      recordEvent(`partitions moved: ${moved}`);
     } else if (drawn < 8) {
-      note('replacing a member');
+      recordEvent('replacing a member');
       await readers.replaceOne();
-      note('member replaced');
+      recordEvent('member replaced');
     } else {
       const broker = random.integer(cluster.brokerCount);
-      note(`disconnecting broker ${broker}`);
-      cluster.cutOne(broker);
+      recordEvent(`disconnecting broker ${broker}`);
+      cluster.disconnectBroker(broker);
     }
   }
 }
 
-async function caughtUp(): Promise<void> {
+async function waitForCatchUp(): Promise<void> {
   const untilMs = nowMs() + CATCH_UP_MS;
-  while (ledger.missing().length > 0 && nowMs() < untilMs) await sleep(LOOK_MS);
+  while (ledger.missing().length > 0 && nowMs() < untilMs) await sleep(POLL_MS);
   const missing = ledger.missing();
   if (missing.length > 0)
     violations.push(
@@ -144,25 +144,25 @@ async function caughtUp(): Promise<void> {
 }
 
 function report(): void {
-  say(
-    `${(nowMs() / 1000).toFixed(0)} s: ${ledger.acknowledged} acknowledged, ${writers.waiting} waiting, ${ledger.seen} seen, ` +
+  print(
+    `${(nowMs() / 1000).toFixed(0)} s: ${ledger.acknowledged} acknowledged, ${writers.inFlight} waiting, ${ledger.seen} seen, ` +
       `${ledger.repeated} again; longest stall ${writing.longestMs.toFixed(0)} ms writing, ${reading.longestMs.toFixed(0)} ms reading; ` +
       mib(samples.at(-1)?.bytes ?? 0),
   );
   if (reading.stalledMs < SUSPICIOUS_MS && writing.stalledMs < SUSPICIOUS_MS) return;
-  for (const status of readers.status()) say(`    member: ${JSON.stringify(status)}`);
-  say(`    client: ${JSON.stringify(kafka.status)}`);
+  for (const status of readers.status()) print(`    member: ${JSON.stringify(status)}`);
+  print(`    client: ${JSON.stringify(kafka.status)}`);
 }
 
-function judge(back: Awaited<ReturnType<typeof readBack>>): void {
-  violations.push(...back.violations, ...readers.violations);
-  for (const [what, watch] of [
+function checkResults(readBackResult: Awaited<ReturnType<typeof readBack>>): void {
+  violations.push(...readBackResult.violations, ...readers.violations);
+  for (const [label, watch] of [
     ['written', writing],
     ['read', reading],
   ] as const)
     if (watch.longestMs > STALL_LIMIT_MS)
       violations.push(
-        `nothing was ${what} for ${(watch.longestMs / 1000).toFixed(1)} s, until ${(watch.endedAtMs / 1000).toFixed(1)} s`,
+        `nothing was ${label} for ${(watch.longestMs / 1000).toFixed(1)} s, until ${(watch.endedAtMs / 1000).toFixed(1)} s`,
       );
   const trend = memoryTrend(samples);
   if (trend !== undefined && !trend.flat)
@@ -170,13 +170,13 @@ function judge(back: Awaited<ReturnType<typeof readBack>>): void {
   report();
   const counts = (map: Iterable<readonly [string, number]>): string =>
     [...map].map(([name, count]) => `${count} ${name}`).join(', ') || 'none';
-  say(`sent ${writers.sent}, in the topic ${back.records}; sends that failed: ${counts(writers.failed)}`);
-  for (const error of writers.firstFailures) say(`  ${inspect(error, { depth: 4 })}`);
-  say(
-    `loops that failed: ${counts(readers.failed)}; kills ${cluster.kills}; connections: ${counts(Object.entries(cluster.met))}`,
+  print(`sent ${writers.sent}, in the topic ${readBackResult.records}; sends that failed: ${counts(writers.failed)}`);
+  for (const error of writers.firstFailures) print(`  ${inspect(error, { depth: 4 })}`);
+  print(
+    `loops that failed: ${counts(readers.failed)}; kills ${cluster.kills}; connections: ${counts(Object.entries(cluster.faultCounts))}`,
   );
-  if (trend !== undefined) say(`memory: ${mib(trend.earlyBytes)}, later ${mib(trend.lateBytes)}`);
-  for (const violation of violations.slice(0, 20)) say(`VIOLATION ${violation.slice(0, 1500)}`);
-  if (violations.length > 0) say(`recent events:\n  ${happened.join('\n  ')}`);
-  say(`faults: ${violations.length} violations (seed ${seed})`);
+  if (trend !== undefined) print(`memory: ${mib(trend.earlyBytes)}, later ${mib(trend.lateBytes)}`);
+  for (const violation of violations.slice(0, 20)) print(`VIOLATION ${violation.slice(0, 1500)}`);
+  if (violations.length > 0) print(`recent events:\n  ${recentEvents.join('\n  ')}`);
+  print(`faults: ${violations.length} violations (seed ${seed})`);
 }

@@ -4,7 +4,7 @@ import { runInNewContext } from 'node:vm';
 
 /** The tolerated growth from the second quarter of a run to the last, in bytes and as a fraction. */
 const TOLERATED_BYTES = 12 * 1024 * 1024;
-const TOLERATED_SHARE = 0.25;
+const TOLERATED_FRACTION = 0.25;
 
 export interface Sample {
   readonly atMs: number;
@@ -42,7 +42,7 @@ export function memoryTrend(samples: readonly Sample[]): Trend | undefined {
   const earlyBytes = median(samples.slice(quarter, 2 * quarter));
   const lateBytes = median(samples.slice(-quarter));
   const grown = lateBytes - earlyBytes;
-  return { earlyBytes, lateBytes, flat: grown <= Math.max(TOLERATED_BYTES, earlyBytes * TOLERATED_SHARE) };
+  return { earlyBytes, lateBytes, flat: grown <= Math.max(TOLERATED_BYTES, earlyBytes * TOLERATED_FRACTION) };
 }
 
 function median(samples: readonly Sample[]): number {

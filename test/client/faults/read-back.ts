@@ -1,7 +1,7 @@
 // Reads the entire topic after the faults have stopped. Checks that each acknowledged record is stored
 // exactly once, and that the records of each producer are in order within each partition.
 import type { Kafka } from '@moldau/client';
-import { recordOf, type Ledger } from './ledger.ts';
+import { decodeValue, type Ledger } from './ledger.ts';
 
 export async function readBack(
   kafka: Kafka,
@@ -20,22 +20,22 @@ export async function readBack(
   if (missing.size > 0)
     for await (const { partition, offset, value } of consumer) {
       records += 1;
-      const { producer, sequence } = recordOf(value ?? new Uint8Array(8));
+      const { producer, sequence } = decodeValue(value ?? new Uint8Array(8));
       const writer = `${partition}/${producer}`;
-      const before = last.get(writer) ?? -1;
-      if (sequence <= before)
+      const previous = last.get(writer) ?? -1;
+      if (sequence <= previous)
         violations.push(
-          `partition ${partition}: ${sequence} of producer ${producer} at offset ${offset} comes after ${before}`,
+          `partition ${partition}: ${sequence} of producer ${producer} at offset ${offset} comes after ${previous}`,
         );
-      last.set(writer, Math.max(before, sequence));
-      found.see(producer, sequence);
+      last.set(writer, Math.max(previous, sequence));
+      found.markSeen(producer, sequence);
       if (offset + 1 >= (missing.get(partition) ?? Infinity)) missing.delete(partition);
       if (missing.size === 0) break;
     }
   const lost = found.missing();
   if (lost.length > 0) {
-    const some = lost.slice(0, 5).map(({ producer, sequence }) => `${producer}/${sequence}`);
-    violations.push(`${lost.length} acknowledged records are not in the topic: ${some.join(', ')}`);
+    const examples = lost.slice(0, 5).map(({ producer, sequence }) => `${producer}/${sequence}`);
+    violations.push(`${lost.length} acknowledged records are not in the topic: ${examples.join(', ')}`);
   }
   return { records, violations };
 }

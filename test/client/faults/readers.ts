@@ -3,7 +3,7 @@
 //
 // Invariants: within one assignment of a partition, a member sees only increasing offsets.
 import { KafkaError, type Kafka } from '@moldau/client';
-import { recordOf, type Ledger } from './ledger.ts';
+import { decodeValue, type Ledger } from './ledger.ts';
 
 export interface ReaderOptions {
   readonly topic: string;
@@ -12,7 +12,7 @@ export interface ReaderOptions {
 }
 
 /** The delay before a failed loop is restarted. */
-const AFTER_FAILURE_MS = 200;
+const RESTART_DELAY_MS = 200;
 
 export class Readers {
   readonly #kafka: Kafka;
@@ -56,14 +56,14 @@ export class Readers {
   }
 
   /** Records a consumed value in the ledger. */
-  seen(value: Uint8Array | null): void {
+  onRecord(value: Uint8Array | null): void {
     this.records += 1;
     if (value === null) return void this.violations.push('a record without a value');
-    const { producer, sequence } = recordOf(value);
-    this.#ledger.see(producer, sequence);
+    const { producer, sequence } = decodeValue(value);
+    this.#ledger.markSeen(producer, sequence);
   }
 
-  failedWith(error: unknown): void {
+  onError(error: unknown): void {
     const code = error instanceof KafkaError ? error.code : String(error);
     this.failed.set(code, (this.failed.get(code) ?? 0) + 1);
   }
@@ -73,14 +73,14 @@ class Member {
   readonly #readers: Readers;
   readonly #consumer: ReturnType<Member['open']>;
   readonly #leaving = new AbortController();
-  readonly #over: Promise<void>;
+  readonly #finished: Promise<void>;
   /** The next expected offset of each assigned partition. */
   readonly #next = new Map<number, number>();
 
   constructor(kafka: Kafka, options: ReaderOptions, readers: Readers) {
     this.#readers = readers;
     this.#consumer = this.open(kafka, options);
-    this.#over = this.#read();
+    this.#finished = this.#read();
   }
 
   status(): unknown {
@@ -89,8 +89,8 @@ class Member {
 
   async leave(): Promise<void> {
     this.#leaving.abort();
-    await this.#consumer.close().catch((error: unknown) => this.#readers.failedWith(error));
-    await this.#over;
+    await this.#consumer.close().catch((error: unknown) => this.#readers.onError(error));
+    await this.#finished;
   }
 
   private open(kafka: Kafka, { topic, group }: ReaderOptions) {
@@ -119,13 +119,13 @@ class Member {
               `partition ${record.partition} went back from ${next} to ${record.offset} while it was assigned`,
             );
           this.#next.set(record.partition, record.offset + 1);
-          this.#readers.seen(record.value);
+          this.#readers.onRecord(record.value);
         }
         if (!signal.aborted) throw new Error('the loop ended unexpectedly');
       } catch (error) {
         if (signal.aborted) return;
-        this.#readers.failedWith(error);
-        await new Promise((resolve) => setTimeout(resolve, AFTER_FAILURE_MS));
+        this.#readers.onError(error);
+        await new Promise((resolve) => setTimeout(resolve, RESTART_DELAY_MS));
       }
     }
   }

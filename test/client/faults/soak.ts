@@ -11,14 +11,14 @@ const { values } = parseArgs({
 });
 const total = Number(values.records);
 /** The number of records between two memory samples. */
-const STEP = Math.max(1, Math.floor(total / 40));
+const SAMPLE_INTERVAL = Math.max(1, Math.floor(total / 40));
 const VALUE = Buffer.alloc(100, 'x');
 /**
  * The maximum number of records that are sent but not yet read. More would make this a test of the broker's
  * disk.
  */
 const MAX_AHEAD = 200_000;
-const say = (line: string): void => void process.stdout.write(`${line}\n`);
+const print = (line: string): void => void process.stdout.write(`${line}\n`);
 
 const cluster = values.bootstrap === undefined ? await startMoldau() : runningKafka(values.bootstrap);
 const kafka = connect({ brokers: cluster.bootstrap.split(','), clientId: 'soak' });
@@ -34,7 +34,7 @@ function* records() {
   for (let i = 0; i < total; i++) yield { value: VALUE };
 }
 
-async function* held() {
+async function* throttledRecords() {
   let sent = 0;
   for (const record of records()) {
     if (sent++ - read > MAX_AHEAD) await new Promise<void>((resolve) => (resume = resolve));
@@ -44,12 +44,12 @@ async function* held() {
 
 async function consume(): Promise<void> {
   const consumer = kafka.consumer({ topics: [topic], group: topic, from: 'earliest' });
-  let next = STEP;
+  let next = SAMPLE_INTERVAL;
   for await (const { records: batch } of consumer.batches()) {
     read += batch.length;
     resume?.();
     if (read >= next) {
-      next += STEP;
+      next += SAMPLE_INTERVAL;
       samples.push({ atMs: performance.now() - begin, bytes: memoryInUse() });
     }
     if (read >= total) break;
@@ -59,16 +59,16 @@ async function consume(): Promise<void> {
 
 const producer = kafka.producer();
 const consumed = consume();
-await producer.sendMany(topic, held());
+await producer.sendMany(topic, throttledRecords());
 await consumed;
-const took = (performance.now() - begin) / 1000;
+const elapsedSeconds = (performance.now() - begin) / 1000;
 const trend = memoryTrend(samples);
-say(
-  `soak: ${total} records in ${took.toFixed(0)} s; memory ${samples.map(({ bytes }) => mib(bytes).replace(' MiB', '')).join(' ')} MiB; ` +
+print(
+  `soak: ${total} records in ${elapsedSeconds.toFixed(0)} s; memory ${samples.map(({ bytes }) => mib(bytes).replace(' MiB', '')).join(' ')} MiB; ` +
     `resident ${mib(process.memoryUsage.rss())}`,
 );
 await kafka.close();
-await cluster.end();
+await cluster.stop();
 if (trend?.flat !== true)
-  say(`VIOLATION memory has grown from ${mib(trend?.earlyBytes ?? 0)} to ${mib(trend?.lateBytes ?? 0)}`);
+  print(`VIOLATION memory has grown from ${mib(trend?.earlyBytes ?? 0)} to ${mib(trend?.lateBytes ?? 0)}`);
 process.exit(trend?.flat === true ? 0 : 1);

@@ -15,7 +15,7 @@ export class StallWatch {
    * @param progress a counter of completed work
    * @param busy whether any work is pending
    */
-  look(nowMs: number, progress: number, busy: boolean): void {
+  sample(nowMs: number, progress: number, busy: boolean): void {
     if (!busy || progress !== this.#progress || this.#sinceMs === undefined) this.#sinceMs = nowMs;
     this.#progress = progress;
     this.stalledMs = nowMs - this.#sinceMs;

@@ -1,6 +1,6 @@
 // The workload of the fault test: producers, group members, partition moves and the final read-back check.
 import { KafkaError, type Kafka } from '@moldau/client';
-import { valueOf, type Ledger } from './ledger.ts';
+import { encodeValue, type Ledger } from './ledger.ts';
 
 export interface WriterOptions {
   readonly topic: string;
@@ -18,7 +18,7 @@ export interface WriterOptions {
 /** The interval between two bursts. */
 const BURST_MS = 20;
 /** The maximum number of unacknowledged sends per writer. More would only fill the producer buffer. */
-const MAX_WAITING = 5000;
+const MAX_IN_FLIGHT = 5000;
 
 /** Each producer sends its sequence at a steady rate and records acknowledgements in the ledger. */
 export class Writers {
@@ -32,7 +32,7 @@ export class Writers {
   /** The first error for each code. */
   readonly firstFailures: unknown[] = [];
   sent = 0;
-  waiting = 0;
+  inFlight = 0;
 
   constructor(kafka: Kafka, ledger: Ledger, options: WriterOptions) {
     this.#kafka = kafka;
@@ -53,29 +53,29 @@ export class Writers {
     await this.#running;
   }
 
-  async #write(number: number): Promise<void> {
+  async #write(producerIndex: number): Promise<void> {
     const { topic, partitions, rate, valueBytes, deliveryTimeout } = this.#options;
     const producer = this.#kafka.producer({ deliveryTimeout, linger: 5 });
     const begin = performance.now();
     let sequence = 0;
-    let waiting = 0;
+    let inFlight = 0;
     while (!this.#stop.signal.aborted && sequence < this.#ledger.capacity) {
       const due = Math.min(((performance.now() - begin) / 1000) * rate, this.#ledger.capacity);
-      while (sequence < due && waiting < MAX_WAITING) {
-        const mine = sequence++;
+      while (sequence < due && inFlight < MAX_IN_FLIGHT) {
+        const current = sequence++;
         this.sent += 1;
-        this.waiting += 1;
-        waiting += 1;
-        const record = { value: valueOf(number, mine, valueBytes), partition: mine % partitions };
+        this.inFlight += 1;
+        inFlight += 1;
+        const record = { value: encodeValue(producerIndex, current, valueBytes), partition: current % partitions };
         producer
           .send(topic, record)
           .then(
-            () => this.#ledger.acknowledge(number, mine),
+            () => this.#ledger.acknowledge(producerIndex, current),
             (error: unknown) => this.#failed(error),
           )
           .finally(() => {
-            this.waiting -= 1;
-            waiting -= 1;
+            this.inFlight -= 1;
+            inFlight -= 1;
           });
       }
       await new Promise((resolve) => setTimeout(resolve, BURST_MS));

@@ -7,7 +7,7 @@ import type { TopicPartition } from '@moldau/client/record.ts';
 export class GroupLedger {
   readonly owners = new Map<string, string>();
   /** All events in order, for failure messages and for comparing two runs. */
-  readonly story: string[] = [];
+  readonly events: string[] = [];
   /** The cases in which two members owned the same partition. */
   readonly violations: string[] = [];
   readonly states = new Map<string, MembershipState>();
@@ -20,12 +20,12 @@ export class GroupLedger {
   /** Returns the rebalance handler for a member. `onRevoke` runs while its partitions are being revoked. */
   handler(
     name: string,
-    giveUp: (partitions: readonly TopicPartition[], deadline: number) => Promise<void> = async () => {},
+    onRevoke: (partitions: readonly TopicPartition[], deadline: number) => Promise<void> = async () => {},
   ): MembershipHandler {
     return {
       assigned: (partitions) => {
-        this.#tell(name, 'assigned', partitions);
-        for (const key of partitions.map(keyOf)) {
+        this.#log(name, 'assigned', partitions);
+        for (const key of partitions.map(partitionKey)) {
           const other = this.owners.get(key);
           if (other !== undefined)
             this.violations.push(`${this.#now()} ${name} was assigned ${key}, which ${other} still owns`);
@@ -33,27 +33,27 @@ export class GroupLedger {
         }
       },
       revoke: async (partitions, deadline) => {
-        this.#tell(name, 'revoke', partitions);
-        await giveUp(partitions, deadline);
-        this.#tell(name, 'revoked', partitions);
+        this.#log(name, 'revoke', partitions);
+        await onRevoke(partitions, deadline);
+        this.#log(name, 'revoked', partitions);
         this.#free(name, partitions);
       },
       lost: (partitions) => {
-        this.#tell(name, 'lost', partitions);
+        this.#log(name, 'lost', partitions);
         this.#free(name, partitions);
       },
       changed: (state) => {
         this.states.set(name, state);
-        this.story.push(`${this.#now()} ${name} ${state.state}`);
+        this.events.push(`${this.#now()} ${name} ${state.state}`);
       },
     };
   }
 
   /** Removes a member that left the group or crashed. */
-  gone(name: string): void {
+  removeMember(name: string): void {
     for (const [key, owner] of this.owners) if (owner === name) this.owners.delete(key);
     this.states.delete(name);
-    this.story.push(`${this.#now()} ${name} gone`);
+    this.events.push(`${this.#now()} ${name} gone`);
   }
 
   ownedBy(name: string): string[] {
@@ -64,12 +64,12 @@ export class GroupLedger {
   }
 
   #free(name: string, partitions: readonly TopicPartition[]): void {
-    for (const key of partitions.map(keyOf)) if (this.owners.get(key) === name) this.owners.delete(key);
+    for (const key of partitions.map(partitionKey)) if (this.owners.get(key) === name) this.owners.delete(key);
   }
 
-  #tell(name: string, what: string, partitions: readonly TopicPartition[]): void {
-    this.story.push(`${this.#now()} ${name} ${what} ${partitions.map(keyOf).join(' ')}`);
+  #log(name: string, event: string, partitions: readonly TopicPartition[]): void {
+    this.events.push(`${this.#now()} ${name} ${event} ${partitions.map(partitionKey).join(' ')}`);
   }
 }
 
-const keyOf = ({ topic, partition }: TopicPartition): string => `${topic}-${partition}`;
+const partitionKey = ({ topic, partition }: TopicPartition): string => `${topic}-${partition}`;

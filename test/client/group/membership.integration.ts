@@ -7,25 +7,25 @@ import { createMembership, createOffsetStore } from '@moldau/client/consumer/gro
 import type { GroupOptions, Membership } from '@moldau/client/consumer/membership.ts';
 import { KafkaError } from '@moldau/client/errors/kafka-error.ts';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
-import { skipWithout } from '../skip-without.ts';
+import { skipUnlessSupported } from '../skip-without.ts';
 import { createTopic } from './create-topic.ts';
 import { GroupLedger } from './group-ledger.ts';
 
-const LIMIT = 20_000;
+const TIMEOUT_MS = 20_000;
 /** Static membership (KIP-345) requires JoinGroup v5. */
 const STATIC_MEMBERS = { JoinGroup: 5 };
 
-let under: ClusterUnderTest;
+let testCluster: ClusterUnderTest;
 let cluster: OpenCluster;
 
 before(async () => {
-  under = await clusterUnderTest();
-  cluster = openCluster({ brokers: under.brokers });
+  testCluster = await clusterUnderTest();
+  cluster = openCluster({ brokers: testCluster.brokers });
 });
 
 after(async () => {
   await cluster.close();
-  await under.close();
+  await testCluster.close();
 });
 
 const options = (groupId: string, more: Partial<GroupOptions> = {}): GroupOptions => ({
@@ -38,24 +38,24 @@ const options = (groupId: string, more: Partial<GroupOptions> = {}): GroupOption
   ...more,
 });
 
-async function until(what: string, holds: () => boolean, ledger: GroupLedger): Promise<void> {
-  const end = performance.now() + LIMIT;
-  while (!holds()) {
-    if (performance.now() > end) assert.fail(`timed out waiting for ${what}\n${ledger.story.join('\n')}`);
+async function until(description: string, condition: () => boolean, ledger: GroupLedger): Promise<void> {
+  const end = performance.now() + TIMEOUT_MS;
+  while (!condition()) {
+    if (performance.now() > end) assert.fail(`timed out waiting for ${description}\n${ledger.events.join('\n')}`);
     await sleep(20);
   }
 }
 
-function start(topic: string, ledger: GroupLedger, name: string, how: GroupOptions): Membership {
-  const membership = createMembership(cluster, how);
+function start(topic: string, ledger: GroupLedger, name: string, groupOptions: GroupOptions): Membership {
+  const membership = createMembership(cluster, groupOptions);
   membership.subscribe([topic]);
   membership.start(ledger.handler(name));
   return membership;
 }
 
 test('commits and fetches offsets with and without group membership', async () => {
-  const topic = under.uniqueName('offsets');
-  const group = under.uniqueName('offsets-group');
+  const topic = testCluster.uniqueName('offsets');
+  const group = testCluster.uniqueName('offsets-group');
   await createTopic(cluster, topic, 2);
   const ledger = new GroupLedger();
   const member = start(topic, ledger, 'one', options(group));
@@ -66,7 +66,7 @@ test('commits and fetches offsets with and without group membership', async () =
   await member.leave();
   await assert.rejects(member.commit([offset]), { code: 'ILLEGAL_GENERATION', retriable: false });
 
-  const store = createOffsetStore(cluster, under.uniqueName('nobody-group'));
+  const store = createOffsetStore(cluster, testCluster.uniqueName('standalone-group'));
   await store.commit([offset, { topic, partition: 1, offset: 9, leaderEpoch: -1 }]);
   const found = await store.committed([{ topic, partition: 1 }, offset]);
   assert.deepEqual(found.map((one) => `${one.partition}:${one.offset}:${one.leaderEpoch}`).toSorted(), [
@@ -76,9 +76,9 @@ test('commits and fetches offsets with and without group membership', async () =
 });
 
 test('applies concurrent commits in order', async () => {
-  const topic = under.uniqueName('offsets');
+  const topic = testCluster.uniqueName('offsets');
   await createTopic(cluster, topic, 1);
-  const store = createOffsetStore(cluster, under.uniqueName('many-group'));
+  const store = createOffsetStore(cluster, testCluster.uniqueName('many-group'));
   const commits = Array.from({ length: 50 }, (_, at) =>
     store.commit([{ topic, partition: 0, offset: at, leaderEpoch: -1 }]),
   );
@@ -88,9 +88,9 @@ test('applies concurrent commits in order', async () => {
 
 for (const protocol of ['classic', 'auto'] as const) {
   test(`${protocol}: a restarted static member gets its partitions back`, async (t) => {
-    if (await skipWithout(t, under.brokers, STATIC_MEMBERS)) return;
-    const topic = under.uniqueName('static');
-    const group = under.uniqueName('static-group');
+    if (await skipUnlessSupported(t, testCluster.brokers, STATIC_MEMBERS)) return;
+    const topic = testCluster.uniqueName('static');
+    const group = testCluster.uniqueName('static-group');
     await createTopic(cluster, topic, 4);
     const ledger = new GroupLedger();
     const one = start(topic, ledger, 'one', options(group, { protocol, groupInstanceId: 'a' }));
@@ -101,26 +101,26 @@ for (const protocol of ['classic', 'auto'] as const) {
       ledger,
     );
     const before = ledger.ownedBy('one');
-    const toldBefore = ledger.story.length;
-    ledger.gone('one');
+    const eventsBefore = ledger.events.length;
+    ledger.removeMember('one');
     await one.leave();
-    const again = start(topic, ledger, 'again', options(group, { protocol, groupInstanceId: 'a' }));
+    const restarted = start(topic, ledger, 'again', options(group, { protocol, groupInstanceId: 'a' }));
     await until('the previous partitions', () => ledger.ownedBy('again').length === 2, ledger);
     assert.deepEqual(ledger.ownedBy('again'), before);
     assert.deepEqual(ledger.violations, []);
     // No rebalance happened, so the other member received no callbacks.
-    const told = ledger.story
-      .slice(toldBefore)
+    const rebalanceEvents = ledger.events
+      .slice(eventsBefore)
       .filter((line) => / two (revoke|lost|rebalancing)/u.test(line));
-    assert.deepEqual(told, []);
-    await Promise.all([again.leave(), two.leave()]);
+    assert.deepEqual(rebalanceEvents, []);
+    await Promise.all([restarted.leave(), two.leave()]);
   });
 }
 
 test('classic: a duplicate instance ID fences the first member with FENCED_INSTANCE_ID', async (t) => {
-  if (await skipWithout(t, under.brokers, STATIC_MEMBERS)) return;
-  const topic = under.uniqueName('fenced');
-  const group = under.uniqueName('fenced-group');
+  if (await skipUnlessSupported(t, testCluster.brokers, STATIC_MEMBERS)) return;
+  const topic = testCluster.uniqueName('fenced');
+  const group = testCluster.uniqueName('fenced-group');
   await createTopic(cluster, topic, 4);
   const ledger = new GroupLedger();
   const twin = options(group, { protocol: 'classic', groupInstanceId: 'twin' });
@@ -142,8 +142,8 @@ test('classic: a duplicate instance ID fences the first member with FENCED_INSTA
 });
 
 test('auto: a member adopts the protocol of the existing group', async () => {
-  const topic = under.uniqueName('auto');
-  const group = under.uniqueName('auto-group');
+  const topic = testCluster.uniqueName('auto');
+  const group = testCluster.uniqueName('auto-group');
   await createTopic(cluster, topic, 4);
   const ledger = new GroupLedger();
   const classic = start(topic, ledger, 'classic', options(group, { protocol: 'classic' }));
@@ -165,7 +165,7 @@ test('consumer: fails with UNSUPPORTED_BY_BROKER if the brokers lack the protoco
     return;
   }
   const ledger = new GroupLedger();
-  const member = start('any', ledger, 'one', options(under.uniqueName('g'), { protocol: 'consumer' }));
+  const member = start('any', ledger, 'one', options(testCluster.uniqueName('g'), { protocol: 'consumer' }));
   await until('failed', () => member.state.state === 'failed', ledger);
   assert.ok(member.state.state === 'failed' && member.state.error instanceof KafkaError);
   assert.equal(member.state.error.code, 'UNSUPPORTED_BY_BROKER');

@@ -8,31 +8,31 @@ import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, type ConsumerOptions, type Kafka } from '@moldau/client';
-import { isToleratedGap } from '../../interop/missing-tool.ts';
+import { isSkippable } from '../../interop/missing-tool.ts';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
-import { javaMember, librdkafkaMember, type ForeignMember, type MemberOptions } from './foreign-member.ts';
+import { javaMember, librdkafkaMember, type ThirdPartyMember, type MemberOptions } from './foreign-member.ts';
 
 const RECORDS = 30_000;
 const PARTITIONS = 7;
 /** One burst every BURST_INTERVAL_MS, so producing takes 10 seconds. */
-const AT_ONCE = 300;
-const PAUSE = 100;
-const BETWEEN = 1_500;
+const BURST_SIZE = 300;
+const BURST_INTERVAL_MS = 100;
+const STEP_DELAY_MS = 1_500;
 /**
  * The time allowed after the last write for consuming everything. It covers two session timeouts and
  * rebalances.
  */
-const LIMIT = 25_000;
+const CATCH_UP_TIMEOUT_MS = 25_000;
 /** The time allowed for three concurrent JVMs to start and join. */
-const JOIN_LIMIT = 60_000;
+const JOIN_TIMEOUT_MS = 60_000;
 
-let under: ClusterUnderTest;
+let testCluster: ClusterUnderTest;
 
 before(async () => {
-  under = await clusterUnderTest();
+  testCluster = await clusterUnderTest();
 });
 
-after(() => under.close());
+after(() => testCluster.close());
 
 class RecordGroup {
   readonly topic: string;
@@ -43,14 +43,14 @@ class RecordGroup {
   readonly #readers = new Set<string>();
   readonly #killed = new Set<string>();
   readonly #ours = new Map<string, { readonly client: AbortController; leave(): Promise<void> }>();
-  readonly #theirs = new Map<string, ForeignMember>();
+  readonly #thirdParty = new Map<string, ThirdPartyMember>();
   readonly #failures: unknown[] = [];
 
   constructor(assignor: MemberOptions['assignor']) {
-    this.topic = under.uniqueName('mixed-records');
-    const group = under.uniqueName('mixed-records-group');
-    this.options = { brokers: under.brokers, group, topic: this.topic, protocol: 'classic', assignor };
-    this.#kafka = connect({ brokers: under.brokers });
+    this.topic = testCluster.uniqueName('mixed-records');
+    const group = testCluster.uniqueName('mixed-records-group');
+    this.options = { brokers: testCluster.brokers, group, topic: this.topic, protocol: 'classic', assignor };
+    this.#kafka = connect({ brokers: testCluster.brokers });
   }
 
   async create(): Promise<void> {
@@ -62,14 +62,14 @@ class RecordGroup {
 
   async write(): Promise<void> {
     const producer = this.#kafka.producer();
-    for (let from = 0; from < RECORDS; from += AT_ONCE) {
-      const numbers = Array.from({ length: AT_ONCE }, (_, at) => String(from + at));
+    for (let from = 0; from < RECORDS; from += BURST_SIZE) {
+      const numbers = Array.from({ length: BURST_SIZE }, (_, at) => String(from + at));
       await Promise.all([
         producer.sendMany(
           this.topic,
           numbers.map((value) => ({ value, partition: Number(value) % PARTITIONS })),
         ),
-        sleep(PAUSE),
+        sleep(BURST_INTERVAL_MS),
       ]);
     }
     await producer.close();
@@ -78,7 +78,7 @@ class RecordGroup {
   /** Adds one of our consumers, with its own client so that it can be killed. */
   join(name: string): void {
     const client = new AbortController();
-    const kafka = connect({ brokers: under.brokers, clientId: name, signal: client.signal });
+    const kafka = connect({ brokers: testCluster.brokers, clientId: name, signal: client.signal });
     const { group, assignor } = this.options;
     const options: ConsumerOptions<string> = {
       topics: [this.topic],
@@ -92,83 +92,83 @@ class RecordGroup {
     };
     const consumer = kafka.consumer(options);
     const read = async (): Promise<void> => {
-      for await (const { value } of consumer) this.#saw(name, Buffer.from(value!).toString());
+      for await (const { value } of consumer) this.#recordConsumed(name, Buffer.from(value!).toString());
     };
-    const over = read().catch((error: unknown) => {
+    const finished = read().catch((error: unknown) => {
       if (!client.signal.aborted) this.#failures.push(error);
     });
     this.#ours.set(name, {
       client,
       leave: async () => {
         await consumer.close();
-        await over;
+        await finished;
         await kafka.close();
       },
     });
   }
 
-  async joinTheirs(name: string, start: typeof javaMember): Promise<void> {
-    const member = await start({ ...this.options, saw: (value) => this.#saw(name, value) });
-    this.#theirs.set(name, member);
+  async joinThirdParty(name: string, start: typeof javaMember): Promise<void> {
+    const member = await start({ ...this.options, onRecord: (value) => this.#recordConsumed(name, value) });
+    this.#thirdParty.set(name, member);
   }
 
   async leave(name: string): Promise<void> {
-    await (this.#ours.get(name)?.leave() ?? this.#theirs.get(name)!.stop());
+    await (this.#ours.get(name)?.leave() ?? this.#thirdParty.get(name)!.stop());
     this.#ours.delete(name);
-    this.#theirs.delete(name);
+    this.#thirdParty.delete(name);
   }
 
   async kill(name: string): Promise<void> {
     this.#killed.add(name);
     this.#ours.get(name)?.client.abort();
-    await this.#theirs.get(name)?.kill();
+    await this.#thirdParty.get(name)?.kill();
     this.#ours.delete(name);
-    this.#theirs.delete(name);
+    this.#thirdParty.delete(name);
   }
 
   /** Waits until every third-party member has an assignment. */
-  async theirsJoined(): Promise<void> {
-    const end = performance.now() + JOIN_LIMIT;
-    const joined = (): boolean => [...this.#theirs.values()].every(({ owned }) => owned.length > 0);
+  async waitForThirdParty(): Promise<void> {
+    const end = performance.now() + JOIN_TIMEOUT_MS;
+    const joined = (): boolean => [...this.#thirdParty.values()].every(({ owned }) => owned.length > 0);
     while (performance.now() < end && !joined()) await sleep(50);
-    assert.ok(joined(), `not all members joined; ${this.#said()}`);
+    assert.ok(joined(), `not all members joined; ${this.#thirdPartyOutput()}`);
   }
 
   /** Waits until each named member has consumed a record. */
-  async seenBy(...names: readonly string[]): Promise<void> {
-    const end = performance.now() + LIMIT;
+  async waitForRecordsFrom(...names: readonly string[]): Promise<void> {
+    const end = performance.now() + CATCH_UP_TIMEOUT_MS;
     while (performance.now() < end && !names.every((name) => this.#readers.has(name))) await sleep(50);
-    for (const name of names) assert.ok(this.#readers.has(name), `${name} consumed no records; ${this.#said()}`);
+    for (const name of names) assert.ok(this.#readers.has(name), `${name} consumed no records; ${this.#thirdPartyOutput()}`);
   }
 
-  async allSeen(): Promise<void> {
-    const end = performance.now() + LIMIT;
+  async waitForAllRecords(): Promise<void> {
+    const end = performance.now() + CATCH_UP_TIMEOUT_MS;
     while (performance.now() < end && this.#seen.some((members) => members.length === 0)) await sleep(50);
   }
 
-  judge(): void {
+  verify(): void {
     const missing = this.#seen.flatMap((members, number) => (members.length === 0 ? [number] : []));
-    assert.deepEqual(missing.slice(0, 10), [], `${missing.length} records were not consumed; ${this.#said()}`);
+    assert.deepEqual(missing.slice(0, 10), [], `${missing.length} records were not consumed; ${this.#thirdPartyOutput()}`);
     const unexplained = this.#seen.flatMap((members, number) =>
       members.filter((name) => !this.#killed.has(name)).length > 1
         ? [`${number}: ${members.join(', ')}`]
         : [],
     );
-    assert.deepEqual(unexplained.slice(0, 10), [], `${unexplained.length} records were consumed twice; ${this.#said()}`);
+    assert.deepEqual(unexplained.slice(0, 10), [], `${unexplained.length} records were consumed twice; ${this.#thirdPartyOutput()}`);
     assert.deepEqual(this.#failures, []);
   }
 
   async end(): Promise<void> {
-    await Promise.all([...this.#ours.keys(), ...this.#theirs.keys()].map((name) => this.leave(name)));
+    await Promise.all([...this.#ours.keys(), ...this.#thirdParty.keys()].map((name) => this.leave(name)));
     await this.#kafka.close();
   }
 
   /** Returns the recent output of the third-party members. */
-  #said(): string {
-    return [...this.#theirs].map(([name, { lines }]) => `${name}: ${lines.slice(-8).join(' | ')}`).join('\n');
+  #thirdPartyOutput(): string {
+    return [...this.#thirdParty].map(([name, { lines }]) => `${name}: ${lines.slice(-8).join(' | ')}`).join('\n');
   }
 
-  #saw(name: string, value: string): void {
+  #recordConsumed(name: string, value: string): void {
     this.#seen[Number(value)]!.push(name);
     this.#readers.add(name);
   }
@@ -181,26 +181,26 @@ describe('a mixed group consumes every record, with duplicates only after a kill
       try {
         await group.create();
         group.join('ours-1');
-        await group.joinTheirs('java', javaMember);
-        await group.joinTheirs('librdkafka', librdkafkaMember);
-        await group.theirsJoined();
+        await group.joinThirdParty('java', javaMember);
+        await group.joinThirdParty('librdkafka', librdkafkaMember);
+        await group.waitForThirdParty();
         const written = group.write();
         group.join('ours-2');
-        await group.seenBy('ours-1', 'ours-2', 'java', 'librdkafka');
+        await group.waitForRecordsFrom('ours-1', 'ours-2', 'java', 'librdkafka');
         await group.leave('ours-1');
         group.join('ours-3');
-        await sleep(BETWEEN);
+        await sleep(STEP_DELAY_MS);
         await group.kill('ours-2');
-        await sleep(BETWEEN);
+        await sleep(STEP_DELAY_MS);
         await group.kill('librdkafka');
         group.join('ours-4');
-        await sleep(BETWEEN);
+        await sleep(STEP_DELAY_MS);
         await group.leave('java');
         await written;
-        await group.allSeen();
-        group.judge();
+        await group.waitForAllRecords();
+        group.verify();
       } catch (error) {
-        if (!isToleratedGap(error)) throw error;
+        if (!isSkippable(error)) throw error;
         t.skip((error as Error).message);
       } finally {
         await group.end();

@@ -6,33 +6,33 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { openCluster, type OpenCluster } from '@moldau/client/cluster/open-cluster.ts';
 import { createMembership } from '@moldau/client/consumer/group/create-membership.ts';
 import type { Membership } from '@moldau/client/consumer/membership.ts';
-import { isToleratedGap } from '../../interop/missing-tool.ts';
+import { isSkippable } from '../../interop/missing-tool.ts';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 import { createTopic } from './create-topic.ts';
-import { javaMember, librdkafkaMember, type ForeignMember, type MemberOptions } from './foreign-member.ts';
+import { javaMember, librdkafkaMember, type ThirdPartyMember, type MemberOptions } from './foreign-member.ts';
 import { GroupLedger } from './group-ledger.ts';
 
 const PARTITIONS = 7;
 /** The time allowed for a group to stabilize. It covers a JVM startup and a session timeout. */
-const LIMIT = 60_000;
+const TIMEOUT_MS = 60_000;
 
-let under: ClusterUnderTest;
+let testCluster: ClusterUnderTest;
 let cluster: OpenCluster;
 
 before(async () => {
-  under = await clusterUnderTest();
-  cluster = openCluster({ brokers: under.brokers });
+  testCluster = await clusterUnderTest();
+  cluster = openCluster({ brokers: testCluster.brokers });
 });
 
 after(async () => {
   await cluster.close();
-  await under.close();
+  await testCluster.close();
 });
 
 class MixedGroup {
   readonly ledger = new GroupLedger();
   readonly options: MemberOptions;
-  readonly foreign: ForeignMember[] = [];
+  readonly thirdParty: ThirdPartyMember[] = [];
   readonly #ours = new Map<string, Membership>();
 
   constructor(options: MemberOptions) {
@@ -55,19 +55,19 @@ class MixedGroup {
   }
 
   async leave(name: string): Promise<void> {
-    this.ledger.gone(name);
+    this.ledger.removeMember(name);
     await this.#ours.get(name)!.leave();
     this.#ours.delete(name);
   }
 
   /** Waits until each partition has one owner and the assignment sizes differ by at most one. */
-  async rest(what: string): Promise<void> {
-    const end = performance.now() + LIMIT;
-    while (!this.#rests()) {
+  async waitUntilStable(step: string): Promise<void> {
+    const end = performance.now() + TIMEOUT_MS;
+    while (!this.#isStable()) {
       if (performance.now() > end) {
         assert.fail(
-          `${what}: the group did not stabilize; ours ${JSON.stringify([...this.ledger.owners])}, theirs ` + `${JSON.stringify(this.foreign.map(({ owned }) => owned))}\n` +
-            [...this.ledger.story, ...this.foreign.flatMap(({ lines }) => lines.slice(-12))].join('\n'),
+          `${step}: the group did not stabilize; ours ${JSON.stringify([...this.ledger.owners])}, theirs ` + `${JSON.stringify(this.thirdParty.map(({ owned }) => owned))}\n` +
+            [...this.ledger.events, ...this.thirdParty.flatMap(({ lines }) => lines.slice(-12))].join('\n'),
         );
       }
       await sleep(50);
@@ -75,13 +75,13 @@ class MixedGroup {
     assert.deepEqual(this.ledger.violations, []);
   }
 
-  #rests(): boolean {
-    const shares = [
+  #isStable(): boolean {
+    const assignments = [
       ...[...this.#ours.keys()].map((name) => this.ledger.ownedBy(name)),
-      ...this.foreign.map(({ owned }) => owned),
+      ...this.thirdParty.map(({ owned }) => owned),
     ];
-    const sizes = shares.map((share) => share.length);
-    const all = shares.flat();
+    const sizes = assignments.map((assignment) => assignment.length);
+    const all = assignments.flat();
     return (
       all.length === PARTITIONS &&
       new Set(all).size === PARTITIONS &&
@@ -91,25 +91,25 @@ class MixedGroup {
 
   async end(): Promise<void> {
     await Promise.all([
-      ...this.foreign.map((member) => member.stop()),
+      ...this.thirdParty.map((member) => member.stop()),
       ...[...this.#ours.values()].map((member) => member.leave()),
     ]);
   }
 }
 
-const THEIRS = { java: javaMember, librdkafka: librdkafkaMember };
+const THIRD_PARTY_CLIENTS = { java: javaMember, librdkafka: librdkafkaMember };
 
 // Run the tests concurrently, because they mostly wait for JVMs, sessions and heartbeats.
 describe('groups with third-party members', { concurrency: 4 }, () => {
-  for (const [library, start] of Object.entries(THEIRS)) {
+  for (const [library, start] of Object.entries(THIRD_PARTY_CLIENTS)) {
     for (const assignor of ['cooperative-sticky', 'range'] as const) {
       for (const first of ['ours', 'theirs'] as const) {
         test(`${library}, ${assignor}: ${first} joins first`, async (t) => {
-          const topic = under.uniqueName('mixed');
-          const group = under.uniqueName('mixed-group');
+          const topic = testCluster.uniqueName('mixed');
+          const group = testCluster.uniqueName('mixed-group');
           await createTopic(cluster, topic, PARTITIONS);
           const mixed = new MixedGroup({
-            brokers: under.brokers,
+            brokers: testCluster.brokers,
             group,
             topic,
             protocol: 'classic',
@@ -118,22 +118,22 @@ describe('groups with third-party members', { concurrency: 4 }, () => {
           try {
             if (first === 'ours') {
               mixed.join('one');
-              await mixed.rest('one of ours');
+              await mixed.waitUntilStable('one of ours');
             }
-            mixed.foreign.push(await start(mixed.options));
-            if (first === 'theirs') await mixed.rest('one of theirs');
-            else await mixed.rest('ours and theirs');
+            mixed.thirdParty.push(await start(mixed.options));
+            if (first === 'theirs') await mixed.waitUntilStable('one of theirs');
+            else await mixed.waitUntilStable('ours and theirs');
             mixed.join('two');
-            await mixed.rest('another of ours');
+            await mixed.waitUntilStable('another of ours');
             if (first === 'ours') {
               await mixed.leave('one');
-              await mixed.rest('our first left');
+              await mixed.waitUntilStable('our first left');
             } else {
-              await mixed.foreign.shift()!.stop();
-              await mixed.rest('theirs left');
+              await mixed.thirdParty.shift()!.stop();
+              await mixed.waitUntilStable('theirs left');
             }
           } catch (error) {
-            if (!isToleratedGap(error)) throw error;
+            if (!isSkippable(error)) throw error;
             t.skip((error as Error).message);
           } finally {
             await mixed.end();
@@ -153,11 +153,11 @@ describe('groups with third-party members', { concurrency: 4 }, () => {
       t.skip('these brokers do not support the consumer protocol');
       return;
     }
-    const topic = under.uniqueName('mixed');
-    const group = under.uniqueName('mixed-group');
+    const topic = testCluster.uniqueName('mixed');
+    const group = testCluster.uniqueName('mixed-group');
     await createTopic(cluster, topic, PARTITIONS);
     const mixed = new MixedGroup({
-      brokers: under.brokers,
+      brokers: testCluster.brokers,
       group,
       topic,
       protocol: 'consumer',
@@ -165,17 +165,17 @@ describe('groups with third-party members', { concurrency: 4 }, () => {
     });
     try {
       mixed.join('one');
-      await mixed.rest('one of ours');
+      await mixed.waitUntilStable('one of ours');
       mixed.join('two');
-      await mixed.rest('two of ours');
-      mixed.foreign.push(await javaMember(mixed.options));
-      await mixed.rest('ours and theirs');
+      await mixed.waitUntilStable('two of ours');
+      mixed.thirdParty.push(await javaMember(mixed.options));
+      await mixed.waitUntilStable('ours and theirs');
       await mixed.leave('one');
-      await mixed.rest('one of ours left');
-      await mixed.foreign.shift()!.stop();
-      await mixed.rest('theirs left');
+      await mixed.waitUntilStable('one of ours left');
+      await mixed.thirdParty.shift()!.stop();
+      await mixed.waitUntilStable('theirs left');
     } catch (error) {
-      if (!isToleratedGap(error)) throw error;
+      if (!isSkippable(error)) throw error;
       t.skip((error as Error).message);
     } finally {
       await mixed.end();

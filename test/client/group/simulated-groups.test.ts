@@ -17,15 +17,15 @@ import { GroupLedger } from './group-ledger.ts';
 
 const TOPICS = ['apples', 'pears', 'plums'];
 const PARTITIONS = 5;
-const SESSION = 6_000;
+const SESSION_TIMEOUT_MS = 6_000;
 /** The time within which a group must stabilize. */
-const REST = 60_000;
+const STABILIZE_MS = 60_000;
 
 const OPTIONS: GroupOptions = {
   groupId: 'group',
   protocol: 'auto',
   assignors: ['cooperative-sticky'],
-  sessionTimeout: SESSION,
+  sessionTimeout: SESSION_TIMEOUT_MS,
   heartbeatInterval: 1_000,
   rebalanceTimeout: 10_000,
 };
@@ -37,19 +37,19 @@ interface SimulatedMember {
   readonly membership: Membership;
 }
 
-class GroupWorld {
+class GroupSimulation {
   readonly ledger: GroupLedger;
-  readonly #world: SimulatedCluster;
+  readonly #simulation: SimulatedCluster;
   readonly #random: SeededRandom;
   readonly #options: GroupOptions;
   readonly #members: SimulatedMember[] = [];
   #count = 0;
 
-  constructor(world: SimulatedCluster, options: GroupOptions) {
-    this.#world = world;
-    this.#random = world.random.fork();
+  constructor(simulation: SimulatedCluster, options: GroupOptions) {
+    this.#simulation = simulation;
+    this.#random = simulation.random.fork();
     this.#options = options;
-    this.ledger = new GroupLedger(() => Math.round(world.scheduler.clock.monotonic()));
+    this.ledger = new GroupLedger(() => Math.round(simulation.scheduler.clock.monotonic()));
   }
 
   get members(): readonly SimulatedMember[] {
@@ -57,16 +57,16 @@ class GroupWorld {
   }
 
   async open(host: string): Promise<{ cluster: OpenCluster; clock: SimulatedProcessClock }> {
-    const clock = this.#world.scheduler.clock.forProcess();
-    const { host: broker, port } = this.#world.address();
+    const clock = this.#simulation.scheduler.clock.forProcess();
+    const { host: broker, port } = this.#simulation.address();
     const cluster = openCluster({
       brokers: [`${broker}:${port}`],
       clientId: host,
       requestTimeout: 5_000,
       runtime: {
         clock,
-        random: this.#world.scheduler.random.fork(),
-        network: this.#world.network.host(host),
+        random: this.#simulation.scheduler.random.fork(),
+        network: this.#simulation.network.host(host),
       },
     });
     return { cluster, clock };
@@ -77,13 +77,13 @@ class GroupWorld {
     const { cluster, clock } = await this.open(name);
     const membership = createMembership(cluster, this.#options);
     membership.subscribe(TOPICS);
-    membership.start(this.ledger.handler(name, (partitions) => this.#giveUp(membership, partitions)));
+    membership.start(this.ledger.handler(name, (partitions) => this.#onRevoke(membership, partitions)));
     this.#members.push({ name, clock, cluster, membership });
   }
 
   /** Simulates finishing the processing and committing. */
-  async #giveUp(membership: Membership, partitions: readonly TopicPartition[]): Promise<void> {
-    if (this.#random.integer(2) === 0) await this.#world.sleep(this.#random.integer(3_000));
+  async #onRevoke(membership: Membership, partitions: readonly TopicPartition[]): Promise<void> {
+    if (this.#random.integer(2) === 0) await this.#simulation.sleep(this.#random.integer(3_000));
     await this.commit(membership, partitions);
   }
 
@@ -96,7 +96,7 @@ class GroupWorld {
   }
 
   async act(): Promise<void> {
-    const { network, random } = this.#world;
+    const { network, random } = this.#simulation;
     const victim = this.#members[random.integer(Math.max(1, this.#members.length))];
     const action = random.integer(8);
     if (action <= 2 || victim === undefined) {
@@ -104,15 +104,15 @@ class GroupWorld {
     } else if (action === 3) {
       await this.leave(victim);
     } else if (action === 4) {
-      this.#die(victim);
+      this.#crash(victim);
     } else if (action === 5) {
-      this.ledger.story.push(`cut ${victim.name}`);
-      network.cut(victim.name, BROKER_HOST);
+      this.ledger.events.push(`cut ${victim.name}`);
+      network.resetConnections(victim.name, BROKER_HOST);
     } else if (action === 6) {
-      const ms = random.integer(2 * SESSION);
-      this.ledger.story.push(`partition ${victim.name} for ${ms} ms`);
+      const ms = random.integer(2 * SESSION_TIMEOUT_MS);
+      this.ledger.events.push(`partition ${victim.name} for ${ms} ms`);
       network.partition(victim.name, BROKER_HOST);
-      this.#world.scheduler.clock.setTimer(ms, () => network.heal(victim.name, BROKER_HOST));
+      this.#simulation.scheduler.clock.setTimer(ms, () => network.heal(victim.name, BROKER_HOST));
     } else {
       victim.membership.subscribe(TOPICS.slice(random.integer(2)));
     }
@@ -121,34 +121,34 @@ class GroupWorld {
   async leave(member: SimulatedMember): Promise<void> {
     this.#members.splice(this.#members.indexOf(member), 1);
     // Like a consumer, stop processing first and then leave.
-    this.ledger.gone(member.name);
+    this.ledger.removeMember(member.name);
     await member.membership.leave();
     await member.cluster.close();
   }
 
-  #die(member: SimulatedMember): void {
+  #crash(member: SimulatedMember): void {
     this.#members.splice(this.#members.indexOf(member), 1);
-    this.ledger.gone(member.name);
+    this.ledger.removeMember(member.name);
     member.clock.kill();
-    this.#world.network.crash(member.name);
+    this.#simulation.network.crash(member.name);
   }
 }
 
 async function run(seed: number, options: GroupOptions): Promise<readonly string[]> {
-  let story: readonly string[] = [];
+  let events: readonly string[] = [];
   try {
-    await simulate({ seed, settings: ['group.min.session.timeout.ms=1000'] }, async (world) => {
-      const groups = new GroupWorld(world, options);
-      story = groups.ledger.story;
+    await simulate({ seed, config: ['group.min.session.timeout.ms=1000'] }, async (simulation) => {
+      const groups = new GroupSimulation(simulation, options);
+      events = groups.ledger.events;
       const admin = await groups.open('admin');
       for (const topic of TOPICS) await createTopic(admin.cluster, topic, PARTITIONS);
       for (let i = 0; i < 12; i++) {
         await groups.act();
-        await world.sleep(world.random.integer(i % 3 === 0 ? 8_000 : 1_500));
+        await simulation.sleep(simulation.random.integer(i % 3 === 0 ? 8_000 : 1_500));
       }
       if (groups.members.length === 0) await groups.join();
       for (const { membership } of groups.members) membership.subscribe(TOPICS);
-      await world.sleep(REST);
+      await simulation.sleep(STABILIZE_MS);
       assert.deepEqual(groups.ledger.violations, []);
       assert.equal(groups.ledger.owners.size, TOPICS.length * PARTITIONS, 'every partition has an owner');
       const sizes = groups.members.map(({ name }) => groups.ledger.ownedBy(name).length);
@@ -157,9 +157,9 @@ async function run(seed: number, options: GroupOptions): Promise<readonly string
       }
       for (const { name, membership } of groups.members) {
         assert.equal(groups.ledger.states.get(name)?.state, 'running');
-        const own = groups.ledger.ownedBy(name)[0];
-        if (own === undefined) continue;
-        const [topic, partition] = own.split('-');
+        const firstOwned = groups.ledger.ownedBy(name)[0];
+        if (firstOwned === undefined) continue;
+        const [topic, partition] = firstOwned.split('-');
         await membership.commit([
           { topic: topic!, partition: Number(partition), offset: 7, leaderEpoch: -1 },
         ]);
@@ -170,10 +170,10 @@ async function run(seed: number, options: GroupOptions): Promise<readonly string
       await admin.cluster.close();
     });
   } catch (error) {
-    process.stderr.write(`seed ${seed}\n${story.slice(-60).join('\n')}\n`);
+    process.stderr.write(`seed ${seed}\n${events.slice(-60).join('\n')}\n`);
     throw error;
   }
-  return story;
+  return events;
 }
 
 const SEEDS = Number(process.env['GROUP_SEEDS'] ?? 12);

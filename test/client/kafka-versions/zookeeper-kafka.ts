@@ -2,7 +2,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { JavaServer } from '../../interop/adopt/java-server.ts';
-import { NODE_SETTINGS, type KafkaInstallation } from '../../interop/adopt/kafka-process.ts';
+import { NODE_CONFIGS, type KafkaInstallation } from '../../interop/adopt/kafka-process.ts';
 import { freePort } from '../../interop/moldau-process.ts';
 
 const JVM = ['-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-Dorg.slf4j.simpleLogger.defaultLogLevel=error'];
@@ -20,13 +20,13 @@ export class ZookeeperKafka {
   /** @param overrides broker configs as `key=value`, which override the defaults of this suite */
   static async start(
     { java, classPath }: KafkaInstallation,
-    folder: string,
-    further: readonly string[] = [],
+    directory: string,
+    overrides: readonly string[] = [],
   ): Promise<ZookeeperKafka> {
-    mkdirSync(folder, { recursive: true });
+    mkdirSync(directory, { recursive: true });
     const file = (name: string, lines: readonly string[]): string => {
-      writeFileSync(join(folder, name), `${lines.join('\n')}\n`);
-      return join(folder, name);
+      writeFileSync(join(directory, name), `${lines.join('\n')}\n`);
+      return join(directory, name);
     };
     const zookeeperPort = await freePort();
     const zookeeper = await JavaServer.start(
@@ -41,7 +41,7 @@ export class ZookeeperKafka {
         classPath,
         'org.apache.zookeeper.server.quorum.QuorumPeerMain',
         file('zookeeper.properties', [
-          `dataDir=${join(folder, 'zookeeper')}`,
+          `dataDir=${join(directory, 'zookeeper')}`,
           'clientPortAddress=127.0.0.1',
           `clientPort=${zookeeperPort}`,
           'maxClientCnxns=0',
@@ -67,21 +67,21 @@ export class ZookeeperKafka {
             `zookeeper.connect=127.0.0.1:${zookeeperPort}`,
             `listeners=PLAINTEXT://${bootstrap}`,
             `advertised.listeners=PLAINTEXT://${bootstrap}`,
-            `log.dirs=${join(folder, 'data')}`,
-            ...NODE_SETTINGS,
-            ...further,
+            `log.dirs=${join(directory, 'data')}`,
+            ...NODE_CONFIGS,
+            ...overrides,
           ]),
         ],
         '] started',
       );
       return new ZookeeperKafka(bootstrap, [kafka, zookeeper]);
     } catch (error) {
-      await zookeeper.end('SIGKILL');
+      await zookeeper.stop('SIGKILL');
       throw error;
     }
   }
 
-  async end(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
-    for (const server of this.#servers) await server.end(signal);
+  async stop(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
+    for (const server of this.#servers) await server.stop(signal);
   }
 }

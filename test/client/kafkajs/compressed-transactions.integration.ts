@@ -8,27 +8,27 @@ import { connect, type Kafka } from '@moldau/client';
 import * as facade from '@moldau/kafkajs';
 
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
-import { readAll, sceneOf, type Scene } from './scene.ts';
+import { readAll, createExampleFixture, type ExampleFixture } from './scene.ts';
 
 const { CompressionTypes } = facade;
 
 describe('compression within transactions', { timeout: 120_000 }, () => {
   let cluster: ClusterUnderTest;
-  let scene: Scene;
+  let fixture: ExampleFixture;
   let client: Kafka;
   before(async () => {
     cluster = await clusterUnderTest();
-    scene = sceneOf(facade, cluster);
+    fixture = createExampleFixture(facade, cluster);
     client = connect({ brokers: cluster.brokers });
   });
   after(async () => {
     await client.close();
-    await scene.close();
+    await fixture.close();
     await cluster.close();
   });
 
   /** Returns the size of the only partition of the topic, in bytes. */
-  async function sizeOf(topic: string): Promise<number> {
+  async function partitionSize(topic: string): Promise<number> {
     const described = await client.admin.logDirs.describe('all', { partitions: [{ topic, partition: 0 }] });
     return Math.max(
       ...[...described].flatMap(({ value = [] }) =>
@@ -40,21 +40,21 @@ describe('compression within transactions', { timeout: 120_000 }, () => {
   }
 
   it('uses the compression of the first send, regardless of the previous transaction', async () => {
-    const producer = scene.kafka.producer({ transactionalId: scene.uniqueName('tx'), idempotent: true });
+    const producer = fixture.kafka.producer({ transactionalId: fixture.uniqueName('tx'), idempotent: true });
     await producer.connect();
     const value = 'x'.repeat(50_000);
     const sizes: number[] = [];
     for (const compression of [CompressionTypes.None, CompressionTypes.GZIP, CompressionTypes.GZIP]) {
-      const topic = await scene.topic();
+      const topic = await fixture.topic();
       const transaction = await producer.transaction();
       await Promise.all([
         transaction.send({ topic, compression, messages: [{ key: 'a', value }] }),
         transaction.send({ topic, messages: [{ key: 'b', value: 'second' }] }),
       ]);
       await transaction.commit();
-      const read = await readAll(scene, topic, 2);
+      const read = await readAll(fixture, topic, 2);
       assert.equal(read.length, 2);
-      sizes.push(await sizeOf(topic));
+      sizes.push(await partitionSize(topic));
     }
     await producer.disconnect();
     const [plain = 0, first = 0, second = 0] = sizes;
@@ -62,8 +62,8 @@ describe('compression within transactions', { timeout: 120_000 }, () => {
   });
 
   it('starts a new transaction after an aborted or empty one', async () => {
-    const topic = await scene.topic();
-    const producer = scene.kafka.producer({ transactionalId: scene.uniqueName('tx'), idempotent: true });
+    const topic = await fixture.topic();
+    const producer = fixture.kafka.producer({ transactionalId: fixture.uniqueName('tx'), idempotent: true });
     await producer.connect();
     const aborted = await producer.transaction();
     await aborted.send({ topic, compression: CompressionTypes.LZ4, messages: [{ value: 'never read' }] });
@@ -74,7 +74,7 @@ describe('compression within transactions', { timeout: 120_000 }, () => {
     await last.send({ topic, compression: CompressionTypes.ZSTD, messages: [{ value: 'read' }] });
     await last.commit();
     await producer.disconnect();
-    const read = await readAll(scene, topic, 1);
+    const read = await readAll(fixture, topic, 1);
     assert.equal(read.length, 1);
   });
 });

@@ -8,47 +8,47 @@ import { processChannel, type ProcessContext } from '@moldau/client/diagnostics/
 import * as ours from '@moldau/kafkajs';
 
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
-import { readAll, sceneOf, type Scene } from './scene.ts';
+import { readAll, createExampleFixture, type ExampleFixture } from './scene.ts';
 
 const { CompressionTypes, KafkaJSProtocolError } = ours;
 
 describe('differences from KafkaJS', { timeout: 120_000 }, () => {
   let cluster: ClusterUnderTest;
-  let scene: Scene;
+  let fixture: ExampleFixture;
   before(async () => {
     cluster = await clusterUnderTest();
-    scene = sceneOf(ours, cluster);
+    fixture = createExampleFixture(ours, cluster);
   });
   after(async () => {
-    await scene.close();
+    await fixture.close();
     await cluster.close();
   });
 
-  async function sent(topic: string, values: readonly string[], partition = 0): Promise<void> {
-    const producer = scene.kafka.producer();
+  async function send(topic: string, values: readonly string[], partition = 0): Promise<void> {
+    const producer = fixture.kafka.producer();
     await producer.connect();
     await producer.send({ topic, messages: values.map((value) => ({ value, partition })) });
     await producer.disconnect();
   }
 
   it('supports all codecs without plugins and ignores registered codecs', async () => {
-    const topic = await scene.topic();
+    const topic = await fixture.topic();
     ours.CompressionCodecs[CompressionTypes.ZSTD] = () => assert.fail('a registered codec must not be called');
-    const producer = scene.kafka.producer();
+    const producer = fixture.kafka.producer();
     await producer.connect();
     const { None, GZIP, Snappy, LZ4, ZSTD } = CompressionTypes;
     for (const compression of [None, GZIP, Snappy, LZ4, ZSTD])
       await producer.send({ topic, compression, messages: [{ value: 'x'.repeat(1_000) }] });
     await producer.disconnect();
-    assert.equal((await readAll(scene, topic, 5)).length, 5);
+    assert.equal((await readAll(fixture, topic, 5)).length, 5);
   });
 
   it('a failing partition does not block the others', async () => {
-    const topic = await scene.topic(2);
-    await sent(topic, ['bad'], 0);
-    await sent(topic, ['good 1', 'good 2'], 1);
-    const consumer = scene.kafka.consumer({
-      groupId: scene.uniqueName('group'),
+    const topic = await fixture.topic(2);
+    await send(topic, ['bad'], 0);
+    await send(topic, ['good 1', 'good 2'], 1);
+    const consumer = fixture.kafka.consumer({
+      groupId: fixture.uniqueName('group'),
       retry: { initialRetryTime: 60_000, maxRetryTime: 60_000 },
     });
     await consumer.connect();
@@ -69,10 +69,10 @@ describe('differences from KafkaJS', { timeout: 120_000 }, () => {
   });
 
   it('applies fromBeginning per topic when there is no committed offset', async () => {
-    const [early, late] = [await scene.topic(), await scene.topic()];
-    await sent(early, ['early 1']);
-    await sent(late, ['late 1']);
-    const consumer = scene.kafka.consumer({ groupId: scene.uniqueName('group') });
+    const [early, late] = [await fixture.topic(), await fixture.topic()];
+    await send(early, ['early 1']);
+    await send(late, ['late 1']);
+    const consumer = fixture.kafka.consumer({ groupId: fixture.uniqueName('group') });
     await consumer.connect();
     await consumer.subscribe({ topic: early, fromBeginning: true });
     await consumer.subscribe({ topic: late });
@@ -86,7 +86,7 @@ describe('differences from KafkaJS', { timeout: 120_000 }, () => {
     // until a message arrives.
     let next = 2;
     while (!read.includes('early 1') || !read.some((value) => value.startsWith('late'))) {
-      await sent(late, [`late ${next++}`]);
+      await send(late, [`late ${next++}`]);
       await sleep(100);
     }
     await consumer.disconnect();
@@ -94,11 +94,11 @@ describe('differences from KafkaJS', { timeout: 120_000 }, () => {
   });
 
   it('a pattern subscription includes topics that are created later', async () => {
-    const prefix = scene.uniqueName('pattern');
-    const admin = scene.kafka.admin();
+    const prefix = fixture.uniqueName('pattern');
+    const admin = fixture.kafka.admin();
     await admin.connect();
     await admin.createTopics({ topics: [{ topic: `${prefix}-1`, numPartitions: 1 }] });
-    const consumer = scene.kafka.consumer({ groupId: scene.uniqueName('group'), metadataMaxAge: 200 });
+    const consumer = fixture.kafka.consumer({ groupId: fixture.uniqueName('group'), metadataMaxAge: 200 });
     await consumer.connect();
     await consumer.subscribe({ topic: new RegExp(`^${prefix}-`), fromBeginning: true });
     const topics = new Set<string>();
@@ -109,18 +109,18 @@ describe('differences from KafkaJS', { timeout: 120_000 }, () => {
         if (topics.size === 2) second.resolve();
       },
     });
-    await sent(`${prefix}-1`, ['a']);
+    await send(`${prefix}-1`, ['a']);
     await admin.createTopics({ topics: [{ topic: `${prefix}-2`, numPartitions: 1 }] });
-    await sent(`${prefix}-2`, ['b']);
+    await send(`${prefix}-2`, ['b']);
     await second.promise;
     await consumer.disconnect();
     await admin.disconnect();
   });
 
   it('does not retry or restart after a programming error', async () => {
-    const topic = await scene.topic();
-    await sent(topic, ['x']);
-    const consumer = scene.kafka.consumer({ groupId: scene.uniqueName('group') });
+    const topic = await fixture.topic();
+    await send(topic, ['x']);
+    const consumer = fixture.kafka.consumer({ groupId: fixture.uniqueName('group') });
     const crash = Promise.withResolvers<ours.ConsumerCrashEvent>();
     consumer.on(consumer.events.CRASH, crash.resolve);
     await consumer.connect();
@@ -136,16 +136,16 @@ describe('differences from KafkaJS', { timeout: 120_000 }, () => {
   });
 
   it('a handler can await disconnect() of its own consumer, and its message is committed', async () => {
-    const topic = await scene.topic();
-    await sent(topic, ['first', 'second']);
-    const groupId = scene.uniqueName('group');
-    const consumer = scene.kafka.consumer({ groupId });
+    const topic = await fixture.topic();
+    await send(topic, ['first', 'second']);
+    const groupId = fixture.uniqueName('group');
+    const consumer = fixture.kafka.consumer({ groupId });
     await consumer.connect();
     await consumer.subscribe({ topic, fromBeginning: true });
     const read: string[] = [];
     const returned = Promise.withResolvers<void>();
-    const gone = Promise.withResolvers<void>();
-    consumer.on(consumer.events.DISCONNECT, () => gone.resolve());
+    const disconnected = Promise.withResolvers<void>();
+    consumer.on(consumer.events.DISCONNECT, () => disconnected.resolve());
     await consumer.run({
       eachMessage: async ({ message }) => {
         read.push(message.value!.toString());
@@ -154,8 +154,8 @@ describe('differences from KafkaJS', { timeout: 120_000 }, () => {
       },
     });
     await returned.promise;
-    await gone.promise;
-    const admin = scene.kafka.admin();
+    await disconnected.promise;
+    const admin = fixture.kafka.admin();
     const [committed] = await admin.fetchOffsets({ groupId, topics: [topic] });
     await admin.disconnect();
     assert.deepEqual(read, ['first']);
@@ -163,26 +163,26 @@ describe('differences from KafkaJS', { timeout: 120_000 }, () => {
   });
 
   it('publishes each processed message on the diagnostics channel', async () => {
-    const topic = await scene.topic();
-    await sent(topic, ['first', 'second']);
-    const told: string[] = [];
-    const tell = (context: unknown): void => {
+    const topic = await fixture.topic();
+    await send(topic, ['first', 'second']);
+    const offsets: string[] = [];
+    const onProcessed = (context: unknown): void => {
       const { topic: of, offset } = context as ProcessContext;
-      if (of === topic) told.push(String(offset));
+      if (of === topic) offsets.push(String(offset));
     };
-    processChannel.asyncEnd.subscribe(tell);
-    const read = await readAll(scene, topic, 2);
-    processChannel.asyncEnd.unsubscribe(tell);
+    processChannel.asyncEnd.subscribe(onProcessed);
+    const read = await readAll(fixture, topic, 2);
+    processChannel.asyncEnd.unsubscribe(onProcessed);
     assert.deepEqual(
-      told,
+      offsets,
       read.map(({ offset }) => offset),
     );
   });
 
   it('a broker error has its type and code, and the client error as its cause', async () => {
-    const admin = scene.kafka.admin();
+    const admin = fixture.kafka.admin();
     await admin.connect();
-    await assert.rejects(admin.deleteTopics({ topics: [scene.uniqueName('no')] }), (error: unknown) => {
+    await assert.rejects(admin.deleteTopics({ topics: [fixture.uniqueName('no')] }), (error: unknown) => {
       assert(error instanceof KafkaJSProtocolError);
       assert.deepEqual([error.type, error.code], ['UNKNOWN_TOPIC_OR_PARTITION', 3]);
       assert.equal((error.cause as { code?: string } | undefined)?.code, 'UNKNOWN_TOPIC_OR_PARTITION');

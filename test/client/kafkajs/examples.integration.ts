@@ -7,7 +7,7 @@ import { after, before, describe, it } from 'node:test';
 import * as ours from '@moldau/kafkajs';
 
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
-import { skipWithout, type Needs } from '../skip-without.ts';
+import { skipUnlessSupported, type RequiredApis } from '../skip-without.ts';
 import * as administration from './examples/administration.ts';
 import * as assigning from './examples/assigning.ts';
 import * as connecting from './examples/connecting.ts';
@@ -15,7 +15,7 @@ import * as consuming from './examples/consuming.ts';
 import * as control from './examples/consumer-control.ts';
 import * as producing from './examples/producing.ts';
 import * as transactions from './examples/transactions.ts';
-import { realKafkajs, sceneOf, type Example, type Library } from './scene.ts';
+import { realKafkajs, createExampleFixture, type Example, type Library } from './scene.ts';
 
 const EXAMPLES: Record<string, Record<string, Example>> = {
   connecting,
@@ -28,7 +28,7 @@ const EXAMPLES: Record<string, Record<string, Example>> = {
 };
 
 /** The API versions that individual examples require. */
-const NEEDS: Readonly<Record<string, Needs>> = {
+const REQUIRED_APIS: Readonly<Record<string, RequiredApis>> = {
   'administration: topics': { AlterPartitionReassignments: 0 },
 };
 
@@ -43,13 +43,13 @@ describe('KafkaJS examples with only the import changed', () => {
   });
   after(() => cluster.close());
 
-  async function resultOf(example: Example, lib: Library): Promise<unknown> {
-    const scene = sceneOf(lib, cluster);
+  async function runExample(example: Example, lib: Library): Promise<unknown> {
+    const fixture = createExampleFixture(lib, cluster);
     const began = performance.now();
     try {
-      return plain(await example(scene));
+      return plain(await example(fixture));
     } finally {
-      await scene.close();
+      await fixture.close();
       if (process.env['KAFKAJS_EXAMPLE_TIMES'] !== undefined)
         console.log(lib === ours ? 'ours' : 'kafkajs', Math.round(performance.now() - began), 'ms');
     }
@@ -58,10 +58,10 @@ describe('KafkaJS examples with only the import changed', () => {
   for (const [area, examples] of Object.entries(EXAMPLES)) {
     for (const [name, example] of Object.entries(examples)) {
       it(`${area}: ${name}`, { timeout: 60_000 }, async (t) => {
-        if (await skipWithout(t, cluster.brokers, NEEDS[`${area}: ${name}`] ?? {})) return;
-        const result = await resultOf(example, ours);
+        if (await skipUnlessSupported(t, cluster.brokers, REQUIRED_APIS[`${area}: ${name}`] ?? {})) return;
+        const result = await runExample(example, ours);
         assert.notEqual(result, null);
-        if (real !== undefined) assert.deepEqual(result, await resultOf(example, real));
+        if (real !== undefined) assert.deepEqual(result, await runExample(example, real));
       });
     }
   }

@@ -9,31 +9,31 @@ import { mock } from 'node:test';
 /** The simulated milliseconds per real millisecond when fast-forwarding. */
 const SPEED = 25;
 
-export class LeapingProcess implements Disposable {
+export class FastForwardTimers implements Disposable {
   #speed = 1;
   readonly #steps: NodeJS.Timeout;
   readonly #monotonic;
 
   constructor() {
     const real = performance.now.bind(performance);
-    const begun = real();
-    let last = begun;
+    const start = real();
+    let last = start;
     this.#steps = setInterval(() => {
-      const passed = Math.floor(real() - last);
-      last += passed;
+      const elapsed = Math.floor(real() - last);
+      last += elapsed;
       // Advance in small steps, so that the effects of one timer complete before the next fires.
-      mock.timers.tick(this.#speed === 1 ? passed : SPEED);
+      mock.timers.tick(this.#speed === 1 ? elapsed : SPEED);
     }, 1);
     mock.timers.enable({ apis: ['setTimeout', 'Date'], now: Date.now() });
     const first = Date.now();
-    this.#monotonic = mock.method(performance, 'now', () => begun + Date.now() - first);
+    this.#monotonic = mock.method(performance, 'now', () => start + Date.now() - first);
   }
 
   /** Starts fast-forwarding. Returns a function that gives the milliseconds elapsed since. */
-  leap(): () => number {
+  fastForward(): () => number {
     this.#speed = SPEED;
-    const begun = Date.now();
-    return () => Date.now() - begun;
+    const start = Date.now();
+    return () => Date.now() - start;
   }
 
   [Symbol.dispose](): void {

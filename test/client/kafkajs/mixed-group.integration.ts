@@ -11,12 +11,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import * as ours from '@moldau/kafkajs';
 
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
-import { realKafkajs, sceneOf, type Library, type Scene } from './scene.ts';
+import { realKafkajs, createExampleFixture, type Library, type ExampleFixture } from './scene.ts';
 
 const PARTITIONS = 6;
 
 interface Member {
-  readonly scene: Scene;
+  readonly fixture: ExampleFixture;
   readonly consumer: ours.Consumer;
   /** The assignment from the last GROUP_JOIN event. */
   assigned: number[];
@@ -36,19 +36,19 @@ describe('a group with both KafkaJS members and ours', () => {
   ] as const) {
     it(`${first} first, then ${second}`, { skip: real === undefined, timeout: 150_000 }, async () => {
       const libraries: Record<string, Library> = { kafkajs: real!, ours };
-      const scene = sceneOf(libraries[first]!, cluster);
-      const topic = await scene.topic(PARTITIONS);
-      const groupId = scene.uniqueName('mixed');
+      const fixture = createExampleFixture(libraries[first]!, cluster);
+      const topic = await fixture.topic(PARTITIONS);
+      const groupId = fixture.uniqueName('mixed');
       /** The library that first consumed each record. */
       const read = new Map<string, Library>();
-      const again: { readonly partition: number; readonly offset: number }[] = [];
+      const duplicates: { readonly partition: number; readonly offset: number }[] = [];
       /** The next offset that our members committed, by partition. */
       const committed = new Map<number, number>();
       const members: Member[] = [];
       const join = async (library: Library): Promise<void> => {
-        const own = sceneOf(library, cluster);
-        const consumer = own.kafka.consumer({ groupId, maxWaitTimeInMs: 100, heartbeatInterval: 200 });
-        const member: Member = { scene: own, consumer, assigned: [] };
+        const memberFixture = createExampleFixture(library, cluster);
+        const consumer = memberFixture.kafka.consumer({ groupId, maxWaitTimeInMs: 100, heartbeatInterval: 200 });
+        const member: Member = { fixture: memberFixture, consumer, assigned: [] };
         members.push(member);
         consumer.on(consumer.events.GROUP_JOIN, ({ payload }) => {
           member.assigned = payload.memberAssignment[topic] ?? [];
@@ -63,20 +63,20 @@ describe('a group with both KafkaJS members and ours', () => {
         await consumer.run({
           eachMessage: async ({ partition, message }) => {
             const value = message.value!.toString();
-            if (read.get(value) === ours) again.push({ partition, offset: Number(message.offset) });
+            if (read.get(value) === ours) duplicates.push({ partition, offset: Number(message.offset) });
             if (!read.has(value)) read.set(value, library);
           },
         });
       };
-      const shared = async (): Promise<void> => {
+      const waitUntilBalanced = async (): Promise<void> => {
         // The assignments may be from different generations, in which case they overlap.
         const each = PARTITIONS / members.length;
-        const isShared = (): boolean =>
+        const isBalanced = (): boolean =>
           members.every(({ assigned }) => assigned.length === each) &&
           new Set(members.flatMap(({ assigned }) => assigned)).size === PARTITIONS;
-        while (!isShared()) await sleep(50);
+        while (!isBalanced()) await sleep(50);
       };
-      const producer = scene.kafka.producer();
+      const producer = fixture.kafka.producer();
       await producer.connect();
       let sent = 0;
       const send = async (): Promise<void> => {
@@ -91,21 +91,21 @@ describe('a group with both KafkaJS members and ours', () => {
       await join(libraries[first]!);
       await send();
       await join(libraries[second]!);
-      await shared();
+      await waitUntilBalanced();
       await send();
       // The group leader leaves.
       await members.shift()!.consumer.disconnect();
-      await shared();
+      await waitUntilBalanced();
       await send();
       await members[0]!.consumer.disconnect();
       await producer.disconnect();
-      await scene.close();
+      await fixture.close();
       assert.deepEqual(
         [...read.keys()].toSorted(),
         Array.from({ length: sent }, (_, index) => `m${index}`).toSorted(),
       );
       assert.deepEqual(
-        again.filter(({ partition, offset }) => offset >= (committed.get(partition) ?? 0)),
+        duplicates.filter(({ partition, offset }) => offset >= (committed.get(partition) ?? 0)),
         [],
       );
     });

@@ -13,8 +13,8 @@ import { eventually } from '../admin/eventually.ts';
  * Runs `first` with the first consumer of a new group, then checks that the next consumer receives the
  * message.
  */
-async function comesTo(
-  first: (consumer: Consumer, begun: () => Promise<void>, send: () => Promise<void>) => Promise<void>,
+async function assertNextMemberReceives(
+  first: (consumer: Consumer, waitForInitialCommit: () => Promise<void>, send: () => Promise<void>) => Promise<void>,
 ): Promise<void> {
   await using broker = await startBroker({ topics: { orders: 1 } });
   const kafka = new Kafka({ brokers: broker.brokers, logLevel: logLevel.NOTHING });
@@ -30,7 +30,7 @@ async function comesTo(
     await consumer.subscribe({ topic: 'orders' });
     return consumer;
   };
-  const begun = (): Promise<void> =>
+  const waitForInitialCommit = (): Promise<void> =>
     eventually(async () => {
       const [orders] = await admin.fetchOffsets({ groupId: 'g', topics: ['orders'] });
       assert.equal(orders?.partitions[0]?.offset, '0');
@@ -38,19 +38,19 @@ async function comesTo(
   const send = async (): Promise<void> => {
     await producer.send({ topic: 'orders', messages: [{ value: 'one' }] });
   };
-  await first(await member(), begun, send);
+  await first(await member(), waitForInitialCommit, send);
   const second = await member();
-  const got = Promise.withResolvers<string>();
-  await second.run({ eachMessage: async ({ message }) => got.resolve(String(message.value)) });
-  assert.equal(await got.promise, 'one');
-  await Promise.all([second, producer, admin].map((one) => one.disconnect()));
+  const received = Promise.withResolvers<string>();
+  await second.run({ eachMessage: async ({ message }) => received.resolve(String(message.value)) });
+  assert.equal(await received.promise, 'one');
+  await Promise.all([second, producer, admin].map((client) => client.disconnect()));
 }
 
 test('redelivers a message that the first member failed to process', { timeout: 60_000 }, () =>
-  comesTo(async (consumer, begun, send) => {
+  assertNextMemberReceives(async (consumer, waitForInitialCommit, send) => {
     const crashed = new Promise((resolve) => consumer.on(consumer.events.CRASH, resolve));
     await consumer.run({ eachMessage: () => Promise.reject(new Error('out of order')) });
-    await begun();
+    await waitForInitialCommit();
     await send();
     await crashed;
     await consumer.disconnect();
@@ -58,19 +58,19 @@ test('redelivers a message that the first member failed to process', { timeout: 
 );
 
 test('delivers a message that arrived while the group was empty', { timeout: 60_000 }, () =>
-  comesTo(async (consumer, begun, send) => {
+  assertNextMemberReceives(async (consumer, waitForInitialCommit, send) => {
     await consumer.run({ eachMessage: async () => {} });
-    await begun();
+    await waitForInitialCommit();
     await consumer.disconnect();
     await send();
   }),
 );
 
 test('delivers a message that arrived after the first member stopped immediately', { timeout: 60_000 }, () =>
-  comesTo(async (consumer, begun, send) => {
+  assertNextMemberReceives(async (consumer, waitForInitialCommit, send) => {
     await consumer.run({ eachMessage: async () => {} });
     await consumer.disconnect();
     await send();
-    await begun();
+    await waitForInitialCommit();
   }),
 );

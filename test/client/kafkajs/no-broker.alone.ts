@@ -7,17 +7,17 @@ import { test } from 'node:test';
 import { Kafka, logLevel, type KafkaConfig } from '@moldau/kafkajs';
 import { startBroker, type TestBroker } from '@moldau/testing';
 
-import { LeapingProcess } from './leaping-process.ts';
+import { FastForwardTimers } from './leaping-process.ts';
 
 /** The time for six connection attempts with their backoffs, plus one that was in flight. */
-const GIVEN_UP = 18_000;
-const WHO = /kafka-in-docker\.invalid:9092.*The broker advertises .*advertised\.listeners/;
+const RETRY_BUDGET_MS = 18_000;
+const UNREACHABLE_HOST_ERROR = /kafka-in-docker\.invalid:9092.*The broker advertises .*advertised\.listeners/;
 
 interface Failure extends Error {
   readonly cause?: Error & { readonly code?: string };
 }
 
-const failure = (call: Promise<unknown>): Promise<Failure> =>
+const captureError = (call: Promise<unknown>): Promise<Failure> =>
   call.then(
     () => assert.fail('the call should have failed'),
     (error: Failure) => error,
@@ -30,52 +30,52 @@ const misadvertised = (): Promise<TestBroker> =>
   startBroker({
     clock: 'manual',
     topics: { orders: 1 },
-    settings: { 'advertised.listeners': 'PLAINTEXT://kafka-in-docker.invalid:9092' },
+    config: { 'advertised.listeners': 'PLAINTEXT://kafka-in-docker.invalid:9092' },
   });
 
 test('a send to an unresolvable advertised host names the host and its origin', async () => {
-  using time = new LeapingProcess();
+  using time = new FastForwardTimers();
   await using broker = await misadvertised();
   const producer = client(broker).producer();
   await producer.connect();
-  const passed = time.leap();
+  const elapsed = time.fastForward();
   const send = (): Promise<unknown> => producer.send({ topic: 'orders', messages: [{ value: 'x' }] });
-  const error = await failure(send());
+  const error = await captureError(send());
   assert.equal(error.name, 'KafkaJSNumberOfRetriesExceeded');
   assert.equal(error.cause?.name, 'KafkaJSConnectionError');
-  assert.match(error.message, WHO);
-  assert.ok(passed() < GIVEN_UP, `${passed()} ms`);
-  const again = passed();
-  assert.match((await failure(send())).message, WHO);
-  assert.ok(passed() - again < 5_000, 'later sends must fail after one attempt');
+  assert.match(error.message, UNREACHABLE_HOST_ERROR);
+  assert.ok(elapsed() < RETRY_BUDGET_MS, `${elapsed()} ms`);
+  const secondStart = elapsed();
+  assert.match((await captureError(send())).message, UNREACHABLE_HOST_ERROR);
+  assert.ok(elapsed() - secondStart < 5_000, 'later sends must fail after one attempt');
   await producer.disconnect();
 });
 
 test('starting a transaction fails with the same error each time', async () => {
-  using time = new LeapingProcess();
+  using time = new FastForwardTimers();
   await using broker = await misadvertised();
   const producer = client(broker).producer({ transactionalId: 'shop' });
   await producer.connect();
-  const passed = time.leap();
-  for (const _ of [1, 2]) assert.match((await failure(producer.transaction())).message, WHO);
-  assert.ok(passed() < GIVEN_UP + 5_000, `${passed()} ms`);
+  const elapsed = time.fastForward();
+  for (const _ of [1, 2]) assert.match((await captureError(producer.transaction())).message, UNREACHABLE_HOST_ERROR);
+  assert.ok(elapsed() < RETRY_BUDGET_MS + 5_000, `${elapsed()} ms`);
   await producer.disconnect();
 });
 
 test('an admin call throws that error instead of per-topic errors', async () => {
-  using time = new LeapingProcess();
+  using time = new FastForwardTimers();
   await using broker = await misadvertised();
   const admin = client(broker).admin();
   await admin.connect();
-  time.leap();
-  const error = await failure(admin.createTopics({ topics: [{ topic: 'new' }], timeout: 5_000 }));
+  time.fastForward();
+  const error = await captureError(admin.createTopics({ topics: [{ topic: 'new' }], timeout: 5_000 }));
   assert.equal(error.name, 'KafkaJSNumberOfRetriesExceeded');
-  assert.match(error.message, WHO);
+  assert.match(error.message, UNREACHABLE_HOST_ERROR);
   await admin.disconnect();
 });
 
 test('a consumer crashes with that error without joining its group', async () => {
-  using time = new LeapingProcess();
+  using time = new FastForwardTimers();
   await using broker = await misadvertised();
   const consumer = client(broker).consumer({ groupId: 'g', retry: { restartOnFailure: async () => false } });
   await consumer.connect();
@@ -85,15 +85,15 @@ test('a consumer crashes with that error without joining its group', async () =>
   const crashed = new Promise<Error>((resolve) => {
     consumer.on('consumer.crash', ({ payload }) => resolve(payload.error));
   });
-  const passed = time.leap();
+  const elapsed = time.fastForward();
   await consumer.run({ eachMessage: async () => {} });
-  assert.match((await crashed).message, WHO);
-  assert.ok(passed() < GIVEN_UP, `${passed()} ms`);
+  assert.match((await crashed).message, UNREACHABLE_HOST_ERROR);
+  assert.ok(elapsed() < RETRY_BUDGET_MS, `${elapsed()} ms`);
   assert.deepEqual(joined, []);
 });
 
 test('disconnect finishes in time without brokers and fails pending sends', async () => {
-  using time = new LeapingProcess();
+  using time = new FastForwardTimers();
   await using broker = await startBroker({ clock: 'manual', topics: { orders: 1 } });
   const producer = client(broker).producer();
   const consumer = client(broker).consumer({ groupId: 'g' });
@@ -106,11 +106,11 @@ test('disconnect finishes in time without brokers and fails pending sends', asyn
   await read.promise;
   await broker.stop('kill');
   const sent = ['orders', 'never-heard-of'].map((topic) =>
-    failure(producer.send({ topic, messages: [{ value: 'lost' }] })),
+    captureError(producer.send({ topic, messages: [{ value: 'lost' }] })),
   );
-  const passed = time.leap();
+  const elapsed = time.fastForward();
   await Promise.allSettled([producer.disconnect(), consumer.disconnect(), admin.disconnect()]);
   // Container platforms kill a process ten seconds after asking it to stop.
-  assert.ok(passed() < 10_000, `${passed()} ms`);
+  assert.ok(elapsed() < 10_000, `${elapsed()} ms`);
   for (const error of await Promise.all(sent)) assert.match(error.message, /closed/);
 });

@@ -11,7 +11,7 @@ import type Kafkajs from '@moldau/kafkajs';
 
 export type Library = typeof Kafkajs;
 
-export interface Scene {
+export interface ExampleFixture {
   readonly lib: Library;
   /** A client with logging disabled. */
   readonly kafka: Kafkajs.Kafka;
@@ -23,21 +23,21 @@ export interface Scene {
   close(): Promise<void>;
 }
 
-export type Example = (scene: Scene) => Promise<unknown>;
+export type Example = (fixture: ExampleFixture) => Promise<unknown>;
 
-export function sceneOf(
+export function createExampleFixture(
   lib: Library,
   cluster: { readonly brokers: string[]; uniqueName(prefix: string): string },
-): Scene {
+): ExampleFixture {
   const { brokers } = cluster;
   const kafka = new lib.Kafka({ clientId: 'examples', brokers, logLevel: lib.logLevel.NOTHING });
-  const made: { disconnect(): Promise<void> }[] = [];
-  for (const what of ['producer', 'consumer', 'admin'] as const) {
-    const make = kafka[what].bind(kafka) as (options: never) => { disconnect(): Promise<void> };
-    kafka[what] = ((options: never) => {
-      const one = make(options);
-      made.push(one);
-      return one;
+  const clients: { disconnect(): Promise<void> }[] = [];
+  for (const kind of ['producer', 'consumer', 'admin'] as const) {
+    const create = kafka[kind].bind(kafka) as (options: never) => { disconnect(): Promise<void> };
+    kafka[kind] = ((options: never) => {
+      const client = create(options);
+      clients.push(client);
+      return client;
     }) as never;
   }
   const uniqueName = (prefix: string): string => cluster.uniqueName(`kafkajs-${prefix}`);
@@ -54,7 +54,7 @@ export function sceneOf(
       await admin.disconnect();
       return topic;
     },
-    close: async () => void (await Promise.allSettled(made.map((one) => one.disconnect()))),
+    close: async () => void (await Promise.allSettled(clients.map((client) => client.disconnect()))),
   };
 }
 
@@ -72,7 +72,7 @@ export function realKafkajs(): Library | undefined {
 
 /** Reads `count` messages from the start of the topic, sorted by partition and offset. */
 export async function readAll(
-  { kafka, uniqueName }: Scene,
+  { kafka, uniqueName }: ExampleFixture,
   topic: string,
   count: number,
 ): Promise<{ key: string | null; value: string | null; partition: number; offset: string }[]> {

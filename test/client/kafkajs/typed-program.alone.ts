@@ -15,11 +15,11 @@ const root = join(here, '../../..');
 
 it('compiles against kafkajs', { skip: realKafkajs() === undefined, timeout: 120_000 }, async () => {
   // Compile next to kafkajs, so that the import resolves to it.
-  const folder = await mkdtemp(join(root, 'bench/clients/node_modules/.typed-program-'));
+  const directory = await mkdtemp(join(root, 'bench/clients/node_modules/.typed-program-'));
   try {
     const program = await readFile(join(here, 'typed-program.ts'), 'utf8');
-    await writeFile(join(folder, 'package.json'), '{"type": "commonjs"}');
-    await writeFile(join(folder, 'program.ts'), program.replace("from '@moldau/kafkajs'", "from 'kafkajs'"));
+    await writeFile(join(directory, 'package.json'), '{"type": "commonjs"}');
+    await writeFile(join(directory, 'program.ts'), program.replace("from '@moldau/kafkajs'", "from 'kafkajs'"));
     const options = [
       '--ignoreConfig',
       '--noEmit',
@@ -35,11 +35,11 @@ it('compiles against kafkajs', { skip: realKafkajs() === undefined, timeout: 120
     const tsc = join(root, 'node_modules/typescript/bin/tsc');
     const { stdout } = await promisify(execFile)(
       process.execPath,
-      [tsc, ...options, '--typeRoots', join(root, 'node_modules/@types'), join(folder, 'program.ts')],
-      { cwd: folder },
+      [tsc, ...options, '--typeRoots', join(root, 'node_modules/@types'), join(directory, 'program.ts')],
+      { cwd: directory },
     ).catch((error: { stdout: string }) => error);
     assert.equal(stdout, '');
   } finally {
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
   }
 });

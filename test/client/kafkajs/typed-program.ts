@@ -51,7 +51,7 @@ const creator: logCreator = (_level) => {
   };
 };
 
-const logins: SASLOptions[] = [
+const saslOptions: SASLOptions[] = [
   { mechanism: 'plain', username: 'my-username', password: 'my-password' },
   { mechanism: 'scram-sha-256', username: 'my-username', password: 'my-password' },
   { mechanism: 'scram-sha-512', username: 'my-username', password: 'my-password' },
@@ -62,7 +62,7 @@ export const config: KafkaConfig = {
   clientId: 'producer-client',
   brokers: async () => ['localhost:9092'],
   ssl: { rejectUnauthorized: false, ca: ['a certificate'] },
-  sasl: logins[0]!,
+  sasl: saslOptions[0]!,
   connectionTimeout: 3000,
   authenticationTimeout: 10_000,
   requestTimeout: 25_000,
@@ -149,8 +149,8 @@ export class ExampleConsumer {
     await this.#consumer.run({
       eachBatch: async ({ batch, resolveOffset, heartbeat, isRunning, isStale }: EachBatchPayload) => {
         for (const message of batch.messages) {
-          const again: KafkaMessage = message;
-          if (again.value === null) continue;
+          const typed: KafkaMessage = message;
+          if (typed.value === null) continue;
           if (!isRunning() || isStale()) break;
           resolveOffset(message.offset);
           await heartbeat();
@@ -167,10 +167,10 @@ export class ExampleConsumer {
   }
 }
 
-export const roundTheKey: ICustomPartitioner = () => {
-  const otherwise = Partitioners.DefaultPartitioner();
+export const customPartitioner: ICustomPartitioner = () => {
+  const fallback = Partitioners.DefaultPartitioner();
   return (args: PartitionerArgs): number =>
-    args.message.key === 'first' ? args.partitionMetadata[0]!.partitionId : otherwise(args);
+    args.message.key === 'first' ? args.partitionMetadata[0]!.partitionId : fallback(args);
 };
 
 export async function setUp(options: AdminConfig): Promise<void> {

@@ -7,33 +7,33 @@ import { test } from 'node:test';
 import { connect, UnacknowledgedRecords, type Kafka, type KafkaError } from '@moldau/client';
 import { startBroker } from '@moldau/testing';
 
-import { LeapingClock } from '../leaping-clock.ts';
+import { FastForwardClock } from '../leaping-clock.ts';
 
-const GRACE = 10_000;
+const GRACE_PERIOD_MS = 10_000;
 
 /** Starts `work`, stops the broker and closes the client. Returns the error of `close`, if any. */
-async function closed(work: (kafka: Kafka) => Promise<unknown>): Promise<KafkaError | undefined> {
+async function closeWithoutBrokers(work: (kafka: Kafka) => Promise<unknown>): Promise<KafkaError | undefined> {
   await using broker = await startBroker({ topics: { orders: 1, copies: 1 } });
-  const clock = new LeapingClock();
+  const clock = new FastForwardClock();
   const kafka = connect({ brokers: broker.brokers, runtime: { clock } });
   await kafka.producer().sendMany('orders', [{ value: 'one' }, { value: 'two' }]);
   await work(kafka);
   await broker.stop();
-  using _ = clock.leap();
+  using _ = clock.fastForward();
   const begun = clock.monotonic();
   const failure = await kafka.close().then(
     () => undefined,
     (error: KafkaError) => error,
   );
-  const took = clock.monotonic() - begun;
-  assert.ok(took < GRACE, `${took} ms`);
+  const elapsedMs = clock.monotonic() - begun;
+  assert.ok(elapsedMs < GRACE_PERIOD_MS, `${elapsedMs} ms`);
   return failure;
 }
 
 const GROUP = { topics: ['orders'], group: 'g', from: 'earliest', sessionTimeout: 600_000 } as const;
 
 test('reports that the final commit of a consumer failed', async () => {
-  const error = await closed(async (kafka) => {
+  const error = await closeWithoutBrokers(async (kafka) => {
     const consumer = kafka.consumer({ ...GROUP, autoCommit: { interval: 600_000 } });
     for await (const { offset } of consumer) if (offset === 1) break;
   });
@@ -42,7 +42,7 @@ test('reports that the final commit of a consumer failed', async () => {
 });
 
 test('closes in time while a consumer is joining its group', async () => {
-  await closed(async (kafka) => {
+  await closeWithoutBrokers(async (kafka) => {
     kafka.consumer(GROUP).start();
     await new Promise(setImmediate);
   });
@@ -50,7 +50,7 @@ test('closes in time while a consumer is joining its group', async () => {
 
 test('reports unacknowledged records that handlers were sending', async () => {
   const calls: Promise<unknown>[] = [];
-  const error = await closed(async (kafka) => {
+  const error = await closeWithoutBrokers(async (kafka) => {
     const producer = kafka.producer({ linger: 60_000, eager: false });
     const begun = Promise.withResolvers<void>();
     const handler = async (): Promise<void> => {
@@ -70,7 +70,7 @@ test('reports unacknowledged records that handlers were sending', async () => {
 
 test('closes in time during an exactlyOnce transaction', async () => {
   const calls: Promise<unknown>[] = [];
-  await closed(async (kafka) => {
+  await closeWithoutBrokers(async (kafka) => {
     const begun = Promise.withResolvers<void>();
     const running = kafka.exactlyOnce(kafka.consumer(GROUP), { transactionalId: 'copy' }, async (_, tx) => {
       await tx.send('copies', { value: 'copy' });
@@ -85,7 +85,7 @@ test('closes in time during an exactlyOnce transaction', async () => {
 
 test('closes in time during an admin call', async () => {
   const calls: Promise<unknown>[] = [];
-  await closed(async (kafka) => {
+  await closeWithoutBrokers(async (kafka) => {
     calls.push(kafka.admin.topics.create({ topic: 'more', partitions: 1 }).catch(String));
   });
   await Promise.all(calls);

@@ -8,16 +8,16 @@ import { connect, type Kafka } from '@moldau/client';
 
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 
-let under: ClusterUnderTest;
+let testCluster: ClusterUnderTest;
 
 before(async () => {
-  under = await clusterUnderTest();
+  testCluster = await clusterUnderTest();
 });
 
-after(() => under.close());
+after(() => testCluster.close());
 
-async function filled(kafka: Kafka): Promise<string> {
-  const topic = under.uniqueName('close');
+async function createFilledTopic(kafka: Kafka): Promise<string> {
+  const topic = testCluster.uniqueName('close');
   await kafka.admin.topics.create({ topic, partitions: 1 });
   await using producer = kafka.producer();
   await producer.sendMany(
@@ -28,15 +28,15 @@ async function filled(kafka: Kafka): Promise<string> {
 }
 
 async function committed(topic: string, group: string): Promise<number | undefined> {
-  await using kafka = connect({ brokers: under.brokers });
+  await using kafka = connect({ brokers: testCluster.brokers });
   await using consumer = kafka.consumer({ assign: [{ topic, partition: 0 }], group });
   return (await consumer.committed())[0]?.offset;
 }
 
 test('running handlers can still send while the client closes', async () => {
-  const kafka = connect({ brokers: under.brokers });
-  const [topic, group] = [await filled(kafka), under.uniqueName('close-group')];
-  const output = await filled(kafka);
+  const kafka = connect({ brokers: testCluster.brokers });
+  const [topic, group] = [await createFilledTopic(kafka), testCluster.uniqueName('close-group')];
+  const output = await createFilledTopic(kafka);
   const producer = kafka.producer();
   const consumer = kafka.consumer({ topics: [topic], group, from: 'earliest' });
   const copied = new Set<number>();
@@ -45,7 +45,7 @@ test('running handlers can still send while the client closes', async () => {
     concurrency: 4,
     order: 'none',
     retry: { attempts: 1 },
-    otherwise: 'skip',
+    onFailure: 'skip',
     handler: async ({ offset, value }) => {
       if (offset === 20) begun.resolve();
       await sleep(20);
@@ -62,8 +62,8 @@ test('running handlers can still send while the client closes', async () => {
 });
 
 test('a loop receives no more records once its consumer is closing', async () => {
-  await using kafka = connect({ brokers: under.brokers });
-  const [topic, group] = [await filled(kafka), under.uniqueName('close-group')];
+  await using kafka = connect({ brokers: testCluster.brokers });
+  const [topic, group] = [await createFilledTopic(kafka), testCluster.uniqueName('close-group')];
   const consumer = kafka.consumer({ topics: [topic], group, from: 'earliest' });
   const seen: number[] = [];
   let closing: Promise<void> | undefined;

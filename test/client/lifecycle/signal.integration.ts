@@ -9,10 +9,10 @@ import { connect } from '@moldau/client';
 import { clusterUnderTest } from '../cluster-under-test.ts';
 
 test('aborting the signal commits processed records and flushes pending sends', async () => {
-  await using under = await clusterUnderTest();
-  const [topic, group] = [under.uniqueName('signal'), under.uniqueName('signal-group')];
+  await using testCluster = await clusterUnderTest();
+  const [topic, group] = [testCluster.uniqueName('signal'), testCluster.uniqueName('signal-group')];
   const shutdown = new AbortController();
-  const kafka = connect({ brokers: under.brokers, signal: shutdown.signal });
+  const kafka = connect({ brokers: testCluster.brokers, signal: shutdown.signal });
   await kafka.admin.topics.create({ topic, partitions: 1 });
   const producer = kafka.producer({ linger: 50, eager: false });
   await producer.sendMany(
@@ -34,7 +34,7 @@ test('aborting the signal commits processed records and flushes pending sends', 
   assert.equal((await sent).offset, 100);
   await running;
   await kafka.close();
-  await using after = connect({ brokers: under.brokers });
+  await using after = connect({ brokers: testCluster.brokers });
   await using reader = after.consumer({ assign: [{ topic, partition: 0 }], group });
   assert.equal((await reader.committed())[0]?.offset, processed);
 });

@@ -21,22 +21,22 @@ import { build } from 'esbuild';
 import { buildPackages, packPackages, PUBLISHED } from '../../../tools/build-packages.ts';
 import { runCommand } from '../../interop/run-command.ts';
 
-const LIMIT_MS = 120_000;
+const TIMEOUT_MS = 120_000;
 const BUNDLER = ['rollup@4.71.1', '@rollup/plugin-node-resolve@16.1.0'];
 const AS_OLD_NODE = `Object.defineProperty(process, 'versions', { value: { ...process.versions, node: '20.1.0' } });`;
 const root = join(import.meta.dirname, '..', '..', '..');
-const folder = mkdtempSync(join(tmpdir(), 'moldau-packages-'));
-const project = join(folder, 'project');
+const directory = mkdtempSync(join(tmpdir(), 'moldau-packages-'));
+const project = join(directory, 'project');
 const npm = process.platform === 'win32' ? 'npm.cmd' : 'npm';
 
-const install = (...what: readonly string[]): Promise<string> =>
-  runCommand(npm, ['install', '--prefer-offline', '--no-audit', '--no-fund', '--silent', ...what], {
+const install = (...packages: readonly string[]): Promise<string> =>
+  runCommand(npm, ['install', '--prefer-offline', '--no-audit', '--no-fund', '--silent', ...packages], {
     cwd: project,
-    deadlineMs: LIMIT_MS,
+    deadlineMs: TIMEOUT_MS,
   });
 
 before(async () => {
-  const built = join(folder, 'built');
+  const built = join(directory, 'built');
   const tarballs = packPackages(built, await buildPackages(built));
   mkdirSync(project);
   writeFileSync(join(project, 'package.json'), JSON.stringify({ private: true, type: 'module' }));
@@ -45,14 +45,14 @@ before(async () => {
   await install(...BUNDLER);
 });
 
-after(() => rmSync(folder, { recursive: true, force: true }));
+after(() => rmSync(directory, { recursive: true, force: true }));
 
 /** Returns the packages that the code imports or requires. A subpath import counts as its package. */
-async function packagesNamedBy(files: readonly string[], folder: string): Promise<string[]> {
+async function findImportedPackages(files: readonly string[], directory: string): Promise<string[]> {
   const { metafile } = await build({
-    absWorkingDir: folder,
+    absWorkingDir: directory,
     entryPoints: [...files],
-    outdir: folder,
+    outdir: directory,
     write: false,
     bundle: true,
     format: 'esm',
@@ -71,8 +71,8 @@ void describe('the packages', { concurrency: 4 }, () => {
   void test('a JavaScript program runs', async () => {
     const program = readFileSync(join(import.meta.dirname, 'installed-program.ts'), 'utf8');
     writeFileSync(join(project, 'program.js'), stripTypeScriptTypes(program));
-    const said = await runCommand(process.execPath, ['program.js'], { cwd: project });
-    assert.equal(said, 'stored at 0\no-1 TWELVE\n');
+    const output = await runCommand(process.execPath, ['program.js'], { cwd: project });
+    assert.equal(output, 'stored at 0\no-1 TWELVE\n');
   });
 
   void test('a CommonJS program runs without ES module support, as in Jest', async () => {
@@ -95,7 +95,7 @@ void describe('the packages', { concurrency: 4 }, () => {
   void test('TypeScript programs compile', async () => {
     const files = ['installed-program.ts', 'bundled-program.ts'];
     for (const file of files) copyFileSync(join(import.meta.dirname, file), join(project, file));
-    const settings = {
+    const config = {
       compilerOptions: {
         target: 'esnext',
         module: 'nodenext',
@@ -106,9 +106,9 @@ void describe('the packages', { concurrency: 4 }, () => {
       },
       files,
     };
-    writeFileSync(join(project, 'tsconfig.json'), JSON.stringify(settings));
+    writeFileSync(join(project, 'tsconfig.json'), JSON.stringify(config));
     // Omit skipLibCheck, so that the published types are checked too.
-    await runCommand(join(root, 'node_modules', '.bin', 'tsc'), ['-p', project], { deadlineMs: LIMIT_MS });
+    await runCommand(join(root, 'node_modules', '.bin', 'tsc'), ['-p', project], { deadlineMs: TIMEOUT_MS });
   });
 
   void test('the packages are installed as copies, without sources or tests', () => {
@@ -125,7 +125,7 @@ void describe('the packages', { concurrency: 4 }, () => {
       const { dependencies, optionalDependencies } = JSON.parse(
         readFileSync(join(installed, 'package.json'), 'utf8'),
       ) as Record<string, Readonly<Record<string, string>>>;
-      const imported = await packagesNamedBy(globSync('dist/**/*.js', { cwd: installed }), installed);
+      const imported = await findImportedPackages(globSync('dist/**/*.js', { cwd: installed }), installed);
       const others = [...new Set(imported)].filter((from) => !isBuiltin(from));
       assert.deepEqual(
         others.filter((from) => !(from in dependencies!)),
@@ -141,9 +141,9 @@ void describe('the packages', { concurrency: 4 }, () => {
     const program = `${AS_OLD_NODE}
     for (const name of ${JSON.stringify(libraries)})
       try { require(name); } catch (error) { console.log(error.message); }`;
-    const said = await runCommand(process.execPath, ['--eval', program], { cwd: project });
+    const output = await runCommand(process.execPath, ['--eval', program], { cwd: project });
     assert.deepEqual(
-      said.match(/^.* needs Node.js 24 or newer; this is 20.1.0 /gm),
+      output.match(/^.* needs Node.js 24 or newer; this is 20.1.0 /gm),
       libraries.map((name) => `${name} needs Node.js 24 or newer; this is 20.1.0 `),
     );
   });
@@ -151,7 +151,7 @@ void describe('the packages', { concurrency: 4 }, () => {
   void test('a CommonJS bundle from esbuild runs without node_modules', async () => {
     const esbuild = join(root, 'node_modules', '.bin', 'esbuild');
     const options = ['--bundle', '--platform=node', '--log-level=warning'];
-    await runsAlone('esbuild.cjs', (program, bundle) =>
+    await assertBundleRuns('esbuild.cjs', (program, bundle) =>
       runCommand(esbuild, [program, ...options, `--outfile=${bundle}`]),
     );
   });
@@ -159,8 +159,8 @@ void describe('the packages', { concurrency: 4 }, () => {
   void test('an ES module bundle from rollup runs without node_modules', async () => {
     const rollup = join(project, 'node_modules', '.bin', 'rollup');
     const options = ['--plugin', 'node-resolve', '--inlineDynamicImports', '--no-treeshake', '--silent'];
-    await runsAlone('rollup.mjs', (program, bundle) =>
-      runCommand(rollup, [program, ...options, '--file', bundle], { cwd: project, deadlineMs: LIMIT_MS }),
+    await assertBundleRuns('rollup.mjs', (program, bundle) =>
+      runCommand(rollup, [program, ...options, '--file', bundle], { cwd: project, deadlineMs: TIMEOUT_MS }),
     );
   });
 
@@ -180,8 +180,8 @@ void describe('the packages', { concurrency: 4 }, () => {
     await run(['topics', 'create', 'greetings']);
     await run(['produce', 'greetings', '-z', 'snappy', '-q'], 'hello\nworld\n');
     assert.equal(await run(['consume', 'greetings', '--exit']), 'hello\nworld\n');
-    assert.match(proxy.said(), /→ Produce .*greetings-0/);
-    assert.doesNotMatch(proxy.said(), /cannot be decoded/);
+    assert.match(proxy.output(), /→ Produce .*greetings-0/);
+    assert.doesNotMatch(proxy.output(), /cannot be decoded/);
   });
 });
 
@@ -189,44 +189,44 @@ void describe('the packages', { concurrency: 4 }, () => {
  * Bundles `bundled-program.ts` and runs it from an empty directory. Also checks the error on an unsupported
  * Node version.
  */
-async function runsAlone(
+async function assertBundleRuns(
   name: string,
   bundle: (program: string, bundled: string) => Promise<string>,
 ): Promise<void> {
   const program = join(project, `to-${name}.js`);
   const source = readFileSync(join(import.meta.dirname, 'bundled-program.ts'), 'utf8');
   writeFileSync(program, stripTypeScriptTypes(source));
-  const alone = mkdtempSync(join(folder, 'alone-'));
-  const file = join(alone, name);
+  const emptyDirectory = mkdtempSync(join(directory, 'alone-'));
+  const file = join(emptyDirectory, name);
   await bundle(program, file);
-  assert.equal(await runCommand(process.execPath, [file], { cwd: alone }), 'none gzip snappy lz4 zstd');
+  assert.equal(await runCommand(process.execPath, [file], { cwd: emptyDirectory }), 'none gzip snappy lz4 zstd');
   const old = ['--import', `data:text/javascript,${AS_OLD_NODE}`, file];
   await assert.rejects(
-    runCommand(process.execPath, old, { cwd: alone }),
+    runCommand(process.execPath, old, { cwd: emptyDirectory }),
     /needs Node.js 24 or newer; this is 20.1.0 /,
   );
 }
 
 interface Background {
   readonly address: string;
-  readonly said: () => string;
+  readonly output: () => string;
 }
 
 /** Starts a process that runs until the test ends. Resolves once it prints an address. */
 async function background(t: TestContext, command: string, args: readonly string[]): Promise<Background> {
   const child = spawn(command, args, { cwd: project, stdio: ['ignore', 'pipe', 'pipe'] });
   t.after(() => child.kill());
-  let said = '';
+  let output = '';
   const address = await new Promise<string>((resolve, reject) => {
     const read = (chunk: Buffer): void => {
-      said += chunk.toString();
-      const found = /127\.0\.0\.1:[1-9]\d*/.exec(said);
+      output += chunk.toString();
+      const found = /127\.0\.0\.1:[1-9]\d*/.exec(output);
       if (found !== null) resolve(found[0]);
     };
     child.stdout.on('data', read);
     child.stderr.on('data', read);
     child.once('error', reject);
-    child.once('exit', () => reject(new Error(`the process exited: ${said}`)));
+    child.once('exit', () => reject(new Error(`the process exited: ${output}`)));
   });
-  return { address, said: () => said };
+  return { address, output: () => output };
 }

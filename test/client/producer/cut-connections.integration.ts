@@ -5,24 +5,24 @@ import { after, before, test } from 'node:test';
 import { openCluster } from '@moldau/client/cluster/open-cluster.ts';
 import { createProducer } from '@moldau/client/producer/producer.ts';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
-import { CuttingNetwork } from '../transactions/cutting-network.ts';
+import { DisconnectingNetwork } from '../transactions/cutting-network.ts';
 import { createTopic, storedRecords } from './stored-records.ts';
 
 const RECORDS = 20_000;
 const PARTITIONS = 3;
 /** The number of records between two disconnects. */
-const CUT_EVERY = 1500;
+const DISCONNECT_EVERY = 1500;
 
-let under: ClusterUnderTest;
+let testCluster: ClusterUnderTest;
 before(async () => {
-  under = await clusterUnderTest();
+  testCluster = await clusterUnderTest();
 });
-after(() => under.close());
+after(() => testCluster.close());
 
 for (const compression of ['none', 'lz4'] as const) {
   test(`stores each record once despite disconnects, with compression ${compression}`, async () => {
-    const network = new CuttingNetwork();
-    const cluster = openCluster({ brokers: under.brokers, runtime: { network } });
+    const network = new DisconnectingNetwork();
+    const cluster = openCluster({ brokers: testCluster.brokers, runtime: { network } });
     const producer = createProducer(cluster, {
       compression,
       batchSize: 20_000,
@@ -30,17 +30,17 @@ for (const compression of ['none', 'lz4'] as const) {
       retryBackoff: { initial: 5, max: 20 },
     });
     try {
-      const name = under.uniqueName('cut');
+      const name = testCluster.uniqueName('cut');
       await createTopic(cluster, name, PARTITIONS);
       function* records(): Generator<{ value: string; partition: number }> {
         for (let index = 0; index < RECORDS; index++) {
-          if (index % CUT_EVERY === CUT_EVERY - 1) network.cutAll();
+          if (index % DISCONNECT_EVERY === DISCONNECT_EVERY - 1) network.disconnectAll();
           yield { value: `${index}`.padEnd(200, '.'), partition: index % PARTITIONS };
         }
       }
       const result = await producer.sendMany(name, records());
       assert.equal(result.records, RECORDS);
-      assert.ok(network.cuts > 0);
+      assert.ok(network.disconnects > 0);
       assert.ok(producer.status.retries > 0, 'expected at least one retry');
       assert.equal(producer.status.bufferedBytes, 0);
       for (let partition = 0; partition < PARTITIONS; partition++) {

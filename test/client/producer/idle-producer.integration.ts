@@ -11,30 +11,30 @@ import type { Timer } from '@moldau/runtime';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 
 /** Fires timers of a minute or more after 50 ms. */
-class HastyClock extends NodeClock {
+class ShortenedTimerClock extends NodeClock {
   override setTimer(delayMs: number, callback: () => void): Timer {
     return super.setTimer(delayMs >= 60_000 ? 50 : delayMs, callback);
   }
 }
 
-let under: ClusterUnderTest;
+let testCluster: ClusterUnderTest;
 
 before(async () => {
-  under = await clusterUnderTest();
+  testCluster = await clusterUnderTest();
 });
 
-after(() => under.close());
+after(() => testCluster.close());
 
 test('records sent after a long idle period are not mistaken for duplicates', async () => {
-  const clock = new HastyClock({ holdsProcess: true });
+  const clock = new ShortenedTimerClock({ keepAlive: true });
   await using kafka = connect({
-    brokers: under.brokers,
+    brokers: testCluster.brokers,
     runtime: { clock },
     metadataMaxAge: 50_000,
     rebootstrapAfter: 50_000,
     connectionIdle: 50_000,
   });
-  const topic = under.uniqueName('idle-producer');
+  const topic = testCluster.uniqueName('idle-producer');
   await kafka.admin.topics.create({ topic, partitions: 1 });
   const producer = kafka.producer({ maxBlock: 50_000, deliveryTimeout: 50_000 });
   const offsets: number[] = [];

@@ -3,14 +3,14 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { test } from 'node:test';
-import { murmur2, partitionOfKey } from '@moldau/client/producer/partitioner/murmur2.ts';
+import { murmur2, partitionForKey } from '@moldau/client/producer/partitioner/murmur2.ts';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import { installKafka } from '../../interop/java/tools.ts';
-import { isToleratedGap } from '../../interop/missing-tool.ts';
+import { isSkippable } from '../../interop/missing-tool.ts';
 
 const KEYS = 100_000;
-const LONGEST = 64;
-const COUNTS = [3, 6, 7, 12, 50];
+const MAX_KEY_BYTES = 64;
+const PARTITION_COUNTS = [3, 6, 7, 12, 50];
 const SOURCE = fileURLToPath(new URL('Partitions.java', import.meta.url));
 
 test('100,000 random keys go to the partitions that Java chooses', async (t) => {
@@ -18,16 +18,16 @@ test('100,000 random keys go to the partitions that Java chooses', async (t) => 
   try {
     kafka = await installKafka();
   } catch (error) {
-    if (!isToleratedGap(error)) throw error;
+    if (!isSkippable(error)) throw error;
     t.skip((error as Error).message);
     return;
   }
   const seed = Date.now() % 2 ** 31;
   t.diagnostic(`seed ${seed}`);
   const random = new SeededRandom(seed);
-  const keys = Array.from({ length: KEYS }, () => Buffer.from(random.bytes(random.integer(LONGEST))));
+  const keys = Array.from({ length: KEYS }, () => Buffer.from(random.bytes(random.integer(MAX_KEY_BYTES))));
   const input = keys.map((key) => `${key.toString('hex')}\n`).join('');
-  const java = spawnSync(kafka.java, ['-cp', kafka.classPath, SOURCE, ...COUNTS.map(String)], {
+  const java = spawnSync(kafka.java, ['-cp', kafka.classPath, SOURCE, ...PARTITION_COUNTS.map(String)], {
     input,
     encoding: 'utf8',
     maxBuffer: 64 * 1024 * 1024,
@@ -37,7 +37,7 @@ test('100,000 random keys go to the partitions that Java chooses', async (t) => 
   assert.equal(lines.length, KEYS);
   for (let index = 0; index < KEYS; index++) {
     const key = keys[index]!;
-    const ours = [murmur2(key), ...COUNTS.map((count) => partitionOfKey(key, count))].join(' ');
+    const ours = [murmur2(key), ...PARTITION_COUNTS.map((count) => partitionForKey(key, count))].join(' ');
     assert.equal(ours, lines[index], key.toString('hex'));
   }
 });

@@ -12,22 +12,22 @@ const TOPICS = 5;
 const PARTITIONS = 40;
 const RECORDS = 4_000;
 
-let under: ClusterUnderTest;
+let testCluster: ClusterUnderTest;
 let kafka: Kafka;
 
 before(async () => {
-  under = await clusterUnderTest();
-  kafka = connect({ brokers: under.brokers, clientId: 'new-topic-test' });
+  testCluster = await clusterUnderTest();
+  kafka = connect({ brokers: testCluster.brokers, clientId: 'new-topic-test' });
 });
 
 after(async () => {
   await kafka.close();
-  await under.close();
+  await testCluster.close();
 });
 
 test('stores a burst to a newly created topic once and in order', async () => {
   for (let round = 0; round < TOPICS; round++) {
-    const topic = under.uniqueName('new-topic');
+    const topic = testCluster.uniqueName('new-topic');
     await using producer = kafka.producer({ batchSize: 2_000 });
     await kafka.admin.topics.create({ topic, partitions: PARTITIONS });
     const sent = Array.from({ length: RECORDS }, (_, index) =>

@@ -8,14 +8,14 @@ import { setImmediate } from 'node:timers/promises';
 import { connect } from '@moldau/client';
 import { startBroker } from '@moldau/testing';
 
-import { LeapingClock } from '../leaping-clock.ts';
+import { FastForwardClock } from '../leaping-clock.ts';
 
 const MAX_BLOCK = 60_000;
 const DELIVERY_TIMEOUT = 120_000;
 
 test('a record for an unknown partition times out after maxBlock', async () => {
   await using broker = await startBroker({ topics: { orders: 1 } });
-  const clock = new LeapingClock();
+  const clock = new FastForwardClock();
   await using kafka = connect({ brokers: broker.brokers, runtime: { clock } });
   const producer = kafka.producer({
     maxBlock: MAX_BLOCK,
@@ -24,7 +24,7 @@ test('a record for an unknown partition times out after maxBlock', async () => {
   });
   await producer.send('orders', { value: 'stored' });
   await broker.stop();
-  using _ = clock.leap();
+  using _ = clock.fastForward();
   const begun = clock.monotonic();
   await assert.rejects(producer.send('orders', { partition: 7, value: 'beyond' }), { code: 'TIMED_OUT' });
   const waited = clock.monotonic() - begun;
@@ -64,10 +64,10 @@ test('sendMany stops on abort while waiting for responses or memory', async () =
 test('a transaction that cannot start reports the connection error', async () => {
   await using broker = await startBroker();
   await broker.stop();
-  const clock = new LeapingClock();
+  const clock = new FastForwardClock();
   await using kafka = connect({ brokers: broker.brokers, runtime: { clock } });
   const producer = kafka.producer({ transactionalId: 'shop' });
-  using _ = clock.leap();
+  using _ = clock.fastForward();
   await assert.rejects(
     producer.transaction(() => {}),
     {
@@ -78,8 +78,8 @@ test('a transaction that cannot start reports the connection error', async () =>
 });
 
 test('an aborted send names the unresolvable advertised host', async () => {
-  const settings = { 'advertised.listeners': 'PLAINTEXT://kafka-in-docker.invalid:9092' };
-  await using broker = await startBroker({ topics: { orders: 1 }, settings });
+  const config = { 'advertised.listeners': 'PLAINTEXT://kafka-in-docker.invalid:9092' };
+  await using broker = await startBroker({ topics: { orders: 1 }, config });
   const kafka = connect({ brokers: broker.brokers });
   const limit = new AbortController();
   const sent = kafka.producer({ closeTimeout: 0 }).send('orders', { value: 'x' }, { signal: limit.signal });

@@ -8,25 +8,25 @@ import { topic } from '@moldau/client';
 import { openCluster, type OpenCluster } from '@moldau/client/cluster/open-cluster.ts';
 import { sendChannel } from '@moldau/client/diagnostics/channels.ts';
 import { createProducer } from '@moldau/client/producer/producer.ts';
-import { partitionOfKey } from '@moldau/client/producer/partitioner/murmur2.ts';
+import { partitionForKey } from '@moldau/client/producer/partitioner/murmur2.ts';
 import { string } from '@moldau/client/serde/string.ts';
 import { eventually } from '../admin/eventually.ts';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 import { createTopic, storedRecords } from './stored-records.ts';
 
-let under: ClusterUnderTest;
+let testCluster: ClusterUnderTest;
 let cluster: OpenCluster;
 before(async () => {
-  under = await clusterUnderTest();
-  cluster = openCluster({ brokers: under.brokers });
+  testCluster = await clusterUnderTest();
+  cluster = openCluster({ brokers: testCluster.brokers });
 });
 after(async () => {
   await cluster.close();
-  await under.close();
+  await testCluster.close();
 });
 
 async function newTopic(partitions = 1, configs: Record<string, string> = {}): Promise<string> {
-  const name = under.uniqueName('producer');
+  const name = testCluster.uniqueName('producer');
   await createTopic(cluster, name, partitions, configs);
   return name;
 }
@@ -41,7 +41,7 @@ describe('send', () => {
       ['b', new Uint8Array([255])],
     ] as const;
     const stored = await producer.send(name, { key: 'k', value: 'v', headers, timestamp: 1_700_000_000_123 });
-    const partition = partitionOfKey(Buffer.from('k'), 3);
+    const partition = partitionForKey(Buffer.from('k'), 3);
     assert.deepEqual(stored, { topic: name, partition, offset: 0, timestamp: 1_700_000_000_123 });
     const [record] = await storedRecords(cluster, name, partition);
     assert.equal(record?.key, 'k');
@@ -125,7 +125,7 @@ describe('send', () => {
     await assert.rejects(producer.send(name, { value: 'v', partition: 2 }), {
       code: 'UNKNOWN_TOPIC_OR_PARTITION',
     });
-    await assert.rejects(producer.send(under.uniqueName('nowhere'), { value: 'v' }), {
+    await assert.rejects(producer.send(testCluster.uniqueName('nowhere'), { value: 'v' }), {
       code: 'UNKNOWN_TOPIC_OR_PARTITION',
     });
   });
@@ -242,12 +242,12 @@ describe('many records', () => {
   it('accepts async iterables, and streams through pipeline and pipeTo', async () => {
     const name = await newTopic();
     await using producer = createProducer(cluster);
-    async function* some(from: number): AsyncGenerator<{ value: string }> {
+    async function* generate(from: number): AsyncGenerator<{ value: string }> {
       for (let index = from; index < from + 10; index++) yield { value: `${index}` };
     }
-    await producer.sendMany(name, some(0));
-    await pipeline(Readable.from(some(10)), producer.writable(name));
-    await ReadableStream.from(some(20)).pipeTo(producer.writable(name));
+    await producer.sendMany(name, generate(0));
+    await pipeline(Readable.from(generate(10)), producer.writable(name));
+    await ReadableStream.from(generate(20)).pipeTo(producer.writable(name));
     const records = await storedRecords(cluster, name, 0);
     assert.deepEqual(
       records.map(({ value }) => Number(value)),

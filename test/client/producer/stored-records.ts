@@ -15,7 +15,7 @@ import {
   newFetchRequest,
   newFetchTopic,
 } from '@moldau/protocol/generated/fetch.ts';
-import { inOnePiece } from '@moldau/protocol/records/record-pieces.ts';
+import { concatRecords } from '@moldau/protocol/records/record-pieces.ts';
 import {
   batchCodecId,
   batchSizeInBytes,
@@ -23,7 +23,7 @@ import {
   type RecordHeader,
 } from '@moldau/protocol/records/index.ts';
 
-export interface ReadBack {
+export interface StoredRecord {
   readonly offset: number;
   readonly timestamp: number;
   readonly key: string | null;
@@ -34,7 +34,7 @@ export interface ReadBack {
 }
 
 /** The last Fetch version that uses topic names. */
-const WITH_NAMES = 12;
+const FETCH_BY_NAME_MAX_VERSION = 12;
 const MAX_BYTES = 8 * 1024 * 1024;
 
 export async function createTopic(
@@ -59,8 +59,8 @@ export async function storedRecords(
   cluster: OpenCluster,
   topic: string,
   partition: number,
-): Promise<ReadBack[]> {
-  const found: ReadBack[] = [];
+): Promise<StoredRecord[]> {
+  const found: StoredRecord[] = [];
   let offset = 0;
   for (;;) {
     const info = (await cluster.topics([topic])).get(topic)!;
@@ -72,12 +72,12 @@ export async function storedRecords(
       topics: [newFetchTopic({ topic, partitions })],
     });
     const api = { request: fetchRequest, response: fetchResponse };
-    const answer = await cluster.request(info.partitions[partition]!.leader, api, request, {
-      maxVersion: WITH_NAMES,
+    const response = await cluster.request(info.partitions[partition]!.leader, api, request, {
+      maxVersion: FETCH_BY_NAME_MAX_VERSION,
     });
-    const data = answer.message.responses[0]?.partitions[0];
+    const data = response.message.responses[0]?.partitions[0];
     assert.equal(data?.errorCode, 0);
-    const bytes = inOnePiece(data.records);
+    const bytes = concatRecords(data.records);
     for (
       let at = 0;
       at + 12 < bytes.length && at + batchSizeInBytes(bytes, at) <= bytes.length;

@@ -7,31 +7,31 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, KafkaError, type Kafka } from '@moldau/client';
 
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
-import { skipWithout } from '../skip-without.ts';
+import { skipUnlessSupported } from '../skip-without.ts';
 
-let under: ClusterUnderTest;
+let testCluster: ClusterUnderTest;
 let kafka: Kafka;
 
 before(async () => {
-  under = await clusterUnderTest();
-  kafka = connect({ brokers: under.brokers, clientId: 'moved-and-closed-test' });
+  testCluster = await clusterUnderTest();
+  kafka = connect({ brokers: testCluster.brokers, clientId: 'moved-and-closed-test' });
 });
 
 after(async () => {
   await kafka.close();
-  await under.close();
+  await testCluster.close();
 });
 
 /** Creates a single-partition topic with these values, and a new group name. */
-async function scene(values: readonly string[]): Promise<{ readonly topic: string; readonly group: string }> {
-  const topic = under.uniqueName('moved-topic');
+async function createTopicWith(values: readonly string[]): Promise<{ readonly topic: string; readonly group: string }> {
+  const topic = testCluster.uniqueName('moved-topic');
   await kafka.admin.topics.create({ topic, partitions: 1 });
   await using producer = kafka.producer();
   await producer.sendMany(
     topic,
     values.map((value) => ({ value })),
   );
-  return { topic, group: under.uniqueName('moved-group') };
+  return { topic, group: testCluster.uniqueName('moved-group') };
 }
 
 function text(value: Uint8Array | null): string {
@@ -39,39 +39,39 @@ function text(value: Uint8Array | null): string {
 }
 
 test('after a backward seek during a handler, replayed records are committed only once processed', async () => {
-  const { topic, group } = await scene(['a', 'b', 'c', 'd']);
+  const { topic, group } = await createTopicWith(['a', 'b', 'c', 'd']);
   const consumer = kafka.consumer({ topics: [topic], group, from: 'earliest', autoCommit: { interval: 50 } });
   const called: string[] = [];
-  const inC = Promise.withResolvers<AbortSignal>();
-  const letC = Promise.withResolvers<void>();
-  const inReplay = Promise.withResolvers<void>();
-  const letReplay = Promise.withResolvers<void>();
+  const enteredC = Promise.withResolvers<AbortSignal>();
+  const releaseC = Promise.withResolvers<void>();
+  const enteredReplay = Promise.withResolvers<void>();
+  const releaseReplay = Promise.withResolvers<void>();
   const running = consumer.run({
     concurrency: 4,
     handler: async ({ value }, { signal }) => {
       called.push(text(value));
       if (called.length === 3) {
-        inC.resolve(signal);
-        await letC.promise;
+        enteredC.resolve(signal);
+        await releaseC.promise;
       } else if (called.length === 4) {
-        inReplay.resolve();
-        await letReplay.promise;
+        enteredReplay.resolve();
+        await releaseReplay.promise;
       }
     },
   });
-  const signal = await inC.promise;
+  const signal = await enteredC.promise;
   consumer.seek({ topic, partition: 0 }, 0);
   assert.ok(signal.reason instanceof KafkaError);
   assert.equal(signal.reason.code, 'POSITION_MOVED');
   // The replay is queued until the handler from before the seek finishes.
   await sleep(300);
   assert.deepEqual(called, ['a', 'b', 'c']);
-  letC.resolve();
-  await inReplay.promise;
+  releaseC.resolve();
+  await enteredReplay.promise;
   await consumer.commit();
   const [committed] = await consumer.committed();
   assert.equal(committed?.offset, 0, 'a crash at this point must replay all records');
-  letReplay.resolve();
+  releaseReplay.resolve();
   while (called.length < 7) await sleep(20);
   await consumer.close();
   await running;
@@ -79,7 +79,7 @@ test('after a backward seek during a handler, replayed records are committed onl
 });
 
 test('when a handler closes the consumer, its record is committed and later records are not', async () => {
-  const { topic, group } = await scene(['a', 'b', 'end', 'x']);
+  const { topic, group } = await createTopicWith(['a', 'b', 'end', 'x']);
   const began = performance.now();
   const seen: string[] = [];
   await using consumer = kafka.consumer({ topics: [topic], group, from: 'earliest' });
@@ -101,25 +101,25 @@ test('when a handler closes the consumer, its record is committed and later reco
 });
 
 test('a handler of run or exactlyOnce can close the client', async (t) => {
-  if (await skipWithout(t, under.brokers, { TxnOffsetCommit: 3 })) return;
-  const { topic, group } = await scene(['a', 'b']);
+  if (await skipUnlessSupported(t, testCluster.brokers, { TxnOffsetCommit: 3 })) return;
+  const { topic, group } = await createTopicWith(['a', 'b']);
   const began = performance.now();
   for (const value of ['a', 'b']) {
-    const own = connect({ brokers: under.brokers, clientId: 'closed-by-its-handler' });
-    const consumer = own.consumer({ topics: [topic], group, from: 'earliest' });
+    const client = connect({ brokers: testCluster.brokers, clientId: 'closed-by-its-handler' });
+    const consumer = client.consumer({ topics: [topic], group, from: 'earliest' });
     const seen: string[] = [];
     const handler = async (record: { readonly value: Uint8Array | null }): Promise<void> => {
       seen.push(text(record.value));
-      if (seen.length === 1) await own.close();
+      if (seen.length === 1) await client.close();
     };
     if (value === 'a') await consumer.run({ handler });
     else
-      await own.exactlyOnce(
+      await client.exactlyOnce(
         consumer,
-        { transactionalId: under.uniqueName('closed'), maxRecords: 1 },
+        { transactionalId: testCluster.uniqueName('closed'), maxRecords: 1 },
         async ([record]) => handler(record!),
       );
-    await own.close();
+    await client.close();
     assert.deepEqual(seen, [value]);
   }
   await using reader = kafka.consumer({ assign: [{ topic, partition: 0 }], group });

@@ -9,21 +9,21 @@ import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.t
 
 const RECORDS = 1_000;
 
-let under: ClusterUnderTest;
+let testCluster: ClusterUnderTest;
 let kafka: Kafka;
 
 before(async () => {
-  under = await clusterUnderTest();
-  kafka = connect({ brokers: under.brokers, clientId: 'run-again-test' });
+  testCluster = await clusterUnderTest();
+  kafka = connect({ brokers: testCluster.brokers, clientId: 'run-again-test' });
 });
 
 after(async () => {
   await kafka.close();
-  await under.close();
+  await testCluster.close();
 });
 
-async function filled(): Promise<string> {
-  const topic = under.uniqueName('run-again');
+async function createFilledTopic(): Promise<string> {
+  const topic = testCluster.uniqueName('run-again');
   await kafka.admin.topics.create({ topic, partitions: 1 });
   await using producer = kafka.producer();
   await producer.sendMany(
@@ -34,10 +34,10 @@ async function filled(): Promise<string> {
 }
 
 test('the next run receives records that were prefetched but not processed', async () => {
-  const topic = await filled();
+  const topic = await createFilledTopic();
   await using consumer = kafka.consumer({
     topics: [topic],
-    group: under.uniqueName('run-again-group'),
+    group: testCluster.uniqueName('run-again-group'),
     from: 'earliest',
   });
   const seen: number[] = [];
@@ -59,10 +59,10 @@ test('the next run receives records that were prefetched but not processed', asy
 });
 
 test('after a handler error, the next run or loop starts with the failed record', async () => {
-  const topic = await filled();
+  const topic = await createFilledTopic();
   await using consumer = kafka.consumer({
     topics: [topic],
-    group: under.uniqueName('run-again-group'),
+    group: testCluster.uniqueName('run-again-group'),
     from: 'earliest',
   });
   for (let round = 0; round < 2; round++) {

@@ -14,31 +14,31 @@ import { json } from '@moldau/client/serde/json.ts';
 import { string } from '@moldau/client/serde/string.ts';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 
-let under: ClusterUnderTest;
+let testCluster: ClusterUnderTest;
 let cluster: OpenCluster;
 let producer: Producer;
 
 before(async () => {
-  under = await clusterUnderTest();
-  cluster = openCluster({ brokers: under.brokers, clientId: 'run-test' });
+  testCluster = await clusterUnderTest();
+  cluster = openCluster({ brokers: testCluster.brokers, clientId: 'run-test' });
   producer = createProducer(cluster);
 });
 
 after(async () => {
   await producer.close();
   await cluster.close();
-  await under.close();
+  await testCluster.close();
 });
 
 async function newTopic(partitions: number): Promise<string> {
-  const name = under.uniqueName('run-topic');
+  const name = testCluster.uniqueName('run-topic');
   await createAdmin(cluster).topics.create({ topic: name, partitions });
   return name;
 }
 
 test('order by key: keeps each key in order, retries in place, and dead-letters handler and serde failures', async () => {
-  const [input, letters] = [await newTopic(3), await newTopic(1)];
-  const group = under.uniqueName('run-group');
+  const [input, deadLetterTopic] = [await newTopic(3), await newTopic(1)];
+  const group = testCluster.uniqueName('run-group');
   for (let i = 0; i < 300; i++)
     void producer.send(input, { key: `k${i % 10}`, value: JSON.stringify({ n: i }) });
   void producer.send(input, { key: 'k3', value: 'this is no JSON', headers: { trace: 'abc' } });
@@ -58,19 +58,19 @@ test('order by key: keeps each key in order, retries in place, and dead-letters 
     concurrency: 8,
     order: 'key',
     retry: { attempts: 3, backoff: { initial: 10 } },
-    otherwise: deadLetter(letters),
+    onFailure: deadLetter(deadLetterTopic),
     signal: stop.signal,
     handler: async ({ key, value: { n } }) => {
       calls.set(n, (calls.get(n) ?? 0) + 1);
       await sleep(n % 5);
       if (n === 42) throw new Error('poison');
       if (n === 43 && calls.get(n) === 1) throw new Error('only once');
-      const ofKey = seen.get(key) ?? [];
-      seen.set(key, [...ofKey, n]);
+      const previous = seen.get(key) ?? [];
+      seen.set(key, [...previous, n]);
       if (++handled === 299) all.resolve();
     },
   });
-  const dead = await readSome(letters, 2);
+  const dead = await readSome(deadLetterTopic, 2);
   await Promise.race([all.promise, running]);
   stop.abort();
   await running;
@@ -83,21 +83,21 @@ test('order by key: keeps each key in order, retries in place, and dead-letters 
   assert.deepEqual([calls.get(42), calls.get(43), calls.get(44)], [3, 2, 1]);
   const lag = await createAdmin(cluster).groups.lag(group);
   assert.equal(lag.total, 0, 'everything is committed');
-  const of = (name: string): (string | undefined)[] =>
+  const headerValues = (name: string): (string | undefined)[] =>
     dead.map(({ headers }) => headers.text(name)).sort((a, b) => String(a).localeCompare(String(b)));
   assert.deepEqual(dead.map(({ value }) => Buffer.from(value as Uint8Array).toString()).sort(), [
     'this is no JSON',
     '{"n":42}',
   ]);
-  assert.deepEqual(of('moldau.dlt.topic'), [input, input]);
-  assert.deepEqual(of('moldau.dlt.attempts'), ['0', '3']);
-  assert.deepEqual(of('moldau.dlt.error.code'), ['DESERIALIZATION_FAILED', undefined]);
-  assert.deepEqual(of('trace'), ['abc', undefined]);
+  assert.deepEqual(headerValues('moldau.dlt.topic'), [input, input]);
+  assert.deepEqual(headerValues('moldau.dlt.attempts'), ['0', '3']);
+  assert.deepEqual(headerValues('moldau.dlt.error.code'), ['DESERIALIZATION_FAILED', undefined]);
+  assert.deepEqual(headerValues('trace'), ['abc', undefined]);
 });
 
 test('stop: the next run resumes at the failed record', async () => {
   const input = await newTopic(1);
-  const group = under.uniqueName('run-group');
+  const group = testCluster.uniqueName('run-group');
   for (let i = 0; i < 20; i++) void producer.send(input, { value: String(i) });
   await producer.flush();
   const run = async (fails: boolean): Promise<string[]> => {
@@ -133,7 +133,7 @@ test('stop: the next run resumes at the failed record', async () => {
 
 test('a stuck handler keeps its assignment and membership while other partitions progress', async () => {
   const input = await newTopic(2);
-  const group = under.uniqueName('run-group');
+  const group = testCluster.uniqueName('run-group');
   for (let i = 0; i < 10; i++) void producer.send(input, { partition: i % 2, value: String(i) });
   await producer.flush();
   const consumer = createConsumer(
@@ -168,7 +168,7 @@ test('a stuck handler keeps its assignment and membership while other partitions
   assert.equal(generation(), before);
   assert.equal(consumer.assignment.length, 2);
   const { status } = consumer;
-  assert.match(status.state === 'stalled' ? status.why : status.state, /-0 offset 0/);
+  assert.match(status.state === 'stalled' ? status.reason : status.state, /-0 offset 0/);
   stop.abort();
   await running;
   await consumer.close();
@@ -183,7 +183,7 @@ async function readSome(topic: string, count: number): Promise<ConsumerRecord[]>
   );
   const records: ConsumerRecord[] = [];
   while (records.length < count) {
-    const taken = await consumer.source.take(100, AbortSignal.timeout(20_000));
+    const taken = await consumer.source.poll(100, AbortSignal.timeout(20_000));
     records.push(...(taken?.records ?? []));
   }
   await consumer.close();

@@ -14,25 +14,25 @@ import { topic, type Topic } from '@moldau/client/topic.ts';
 import { eventually } from '../admin/eventually.ts';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 
-let under: ClusterUnderTest;
+let testCluster: ClusterUnderTest;
 let cluster: OpenCluster;
 let admin: Admin;
 let producer: Producer;
-let shares = false;
+let supportsShareGroups = false;
 
 before(async () => {
-  under = await clusterUnderTest();
-  cluster = openCluster({ brokers: under.brokers, clientId: 'share-test' });
+  testCluster = await clusterUnderTest();
+  cluster = openCluster({ brokers: testCluster.brokers, clientId: 'share-test' });
   admin = createAdmin(cluster);
   producer = createProducer(cluster);
   const features = await admin.cluster.features();
-  shares = features.some(({ name, level }) => name === 'share.version' && level >= 1);
+  supportsShareGroups = features.some(({ name, level }) => name === 'share.version' && level >= 1);
 });
 
 after(async () => {
   await producer.close();
   await cluster.close();
-  await under.close();
+  await testCluster.close();
 });
 
 type Texts = Topic<string, Uint8Array | null, string>;
@@ -41,9 +41,9 @@ type Texts = Topic<string, Uint8Array | null, string>;
  * Creates a topic with the values 0 to count - 1, and a group that starts at the earliest offset. The group
  * config is set first, so any broker that knows the topic also knows the config.
  */
-async function prepared(count: number, partitions = 1): Promise<{ texts: Texts; group: string }> {
-  const name = under.uniqueName('share');
-  const group = under.uniqueName('share-group');
+async function prepare(count: number, partitions = 1): Promise<{ texts: Texts; group: string }> {
+  const name = testCluster.uniqueName('share');
+  const group = testCluster.uniqueName('share-group');
   const resource = { type: 'group', name: group } as const;
   await admin.configs.alter({ ...resource, set: { 'share.auto.offset.reset': 'earliest' } });
   await eventually(async () => {
@@ -62,7 +62,7 @@ async function send(name: string, partition: number, value: string): Promise<voi
 
 describe('share groups', () => {
   test('reports the requirements if the broker does not support them', async (t) => {
-    if (shares) return t.skip('this broker has share groups');
+    if (supportsShareGroups) return t.skip('this broker has share groups');
     await using consumer = createShareConsumer(cluster, { group: 'g', topics: ['t'] });
     await assert.rejects(consumer[Symbol.asyncIterator]().next(), {
       code: 'UNSUPPORTED_BY_BROKER',
@@ -72,13 +72,13 @@ describe('share groups', () => {
   });
 
   test('accepts records one by one across several partitions', async (t) => {
-    if (!shares) return t.skip('no share groups');
-    const { texts, group } = await prepared(20, 3);
+    if (!supportsShareGroups) return t.skip('no share groups');
+    const { texts, group } = await prepare(20, 3);
     const results: AcknowledgeResult[] = [];
     const consumer = createShareConsumer(cluster, {
       group,
       topics: [texts],
-      onAcknowledged: (some) => results.push(...some),
+      onAcknowledged: (batch) => results.push(...batch),
     });
     const seen: number[] = [];
     for await (const record of consumer) {
@@ -110,8 +110,8 @@ describe('share groups', () => {
   });
 
   test('redelivers released records but not accepted or rejected ones', async (t) => {
-    if (!shares) return t.skip('no share groups');
-    const { texts, group } = await prepared(3);
+    if (!supportsShareGroups) return t.skip('no share groups');
+    const { texts, group } = await prepare(3);
     await using consumer = createShareConsumer(cluster, { group, topics: [texts], acknowledge: 'explicit' });
     const deliveries: string[] = [];
     for await (const record of consumer) {
@@ -134,8 +134,8 @@ describe('share groups', () => {
   });
 
   test('releases the current record when a loop exits, and undelivered records on close', async (t) => {
-    if (!shares) return t.skip('no share groups');
-    const { texts, group } = await prepared(5);
+    if (!supportsShareGroups) return t.skip('no share groups');
+    const { texts, group } = await prepare(5);
     const first = createShareConsumer(cluster, { group, topics: [texts] });
     for await (const record of first) {
       if (record.value === '1') break;
@@ -151,8 +151,8 @@ describe('share groups', () => {
   });
 
   test('two members share a partition', async (t) => {
-    if (!shares) return t.skip('no share groups');
-    const { texts, group } = await prepared(40);
+    if (!supportsShareGroups) return t.skip('no share groups');
+    const { texts, group } = await prepare(40);
     await using a = createShareConsumer(cluster, {
       group,
       topics: [texts],
@@ -167,12 +167,12 @@ describe('share groups', () => {
     });
     const seen = new Map<string, string>();
     const begun = { a: Promise.withResolvers<void>(), b: Promise.withResolvers<void>() };
-    const work = async (consumer: typeof a, who: 'a' | 'b'): Promise<void> => {
+    const work = async (consumer: typeof a, member: 'a' | 'b'): Promise<void> => {
       for await (const record of consumer) {
-        seen.set(record.value, who);
+        seen.set(record.value, member);
         // Each member holds its first record until both have one. Otherwise the first to join could consume
         // everything.
-        begun[who].resolve();
+        begun[member].resolve();
         await Promise.all([begun.a.promise, begun.b.promise]);
         if (seen.size === 40) {
           record.accept();
@@ -186,8 +186,8 @@ describe('share groups', () => {
   });
 
   test('a renewed record stays with its member', async (t) => {
-    if (!shares) return t.skip('no share groups');
-    const { texts, group } = await prepared(1);
+    if (!supportsShareGroups) return t.skip('no share groups');
+    const { texts, group } = await prepare(1);
     await using consumer = createShareConsumer(cluster, { group, topics: [texts], acknowledge: 'explicit' });
     for await (const record of consumer) {
       record.renew();

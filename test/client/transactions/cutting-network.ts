@@ -4,11 +4,11 @@
 import type { Connection, ConnectionHandler, Network } from '@moldau/runtime';
 import { NodeNetwork } from '@moldau/runtime/node/node-network.ts';
 
-export class CuttingNetwork implements Network {
+export class DisconnectingNetwork implements Network {
   readonly #inner: Network = new NodeNetwork();
   readonly #open = new Set<Connection>();
   /** The number of connections that were broken. */
-  cuts = 0;
+  disconnects = 0;
 
   listen(...args: Parameters<Network['listen']>): ReturnType<Network['listen']> {
     return this.#inner.listen(...args);
@@ -32,9 +32,9 @@ export class CuttingNetwork implements Network {
     });
   }
 
-  cutAll(): void {
+  disconnectAll(): void {
     for (const connection of this.#open) {
-      this.cuts++;
+      this.disconnects++;
       connection.destroy(new Error('disconnected by the test'));
     }
   }

@@ -7,23 +7,23 @@ import { after, before, test } from 'node:test';
 import { connect, deadLetter, json, string, topic as topicOf, type Kafka } from '@moldau/client';
 
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
-import { skipWithout } from '../skip-without.ts';
+import { skipUnlessSupported } from '../skip-without.ts';
 
-let under: ClusterUnderTest;
+let testCluster: ClusterUnderTest;
 let kafka: Kafka;
 
 before(async () => {
-  under = await clusterUnderTest();
-  kafka = connect({ brokers: under.brokers, clientId: 'exactly-once-dead-letters-test' });
+  testCluster = await clusterUnderTest();
+  kafka = connect({ brokers: testCluster.brokers, clientId: 'exactly-once-dead-letters-test' });
 });
 
 after(async () => {
   await kafka.close();
-  await under.close();
+  await testCluster.close();
 });
 
 async function newTopic(partitions: number): Promise<string> {
-  const topic = under.uniqueName('eo-letters');
+  const topic = testCluster.uniqueName('eo-letters');
   await kafka.admin.topics.create({ topic, partitions });
   return topic;
 }
@@ -48,9 +48,9 @@ async function read(
 }
 
 test('dead-letters permanent handler failures and serde failures without loss or duplicates', async (t) => {
-  if (await skipWithout(t, under.brokers, { TxnOffsetCommit: 3 })) return;
-  const [input, output, letters] = [await newTopic(2), await newTopic(1), await newTopic(1)];
-  const group = under.uniqueName('eo-letters-group');
+  if (await skipUnlessSupported(t, testCluster.brokers, { TxnOffsetCommit: 3 })) return;
+  const [input, output, deadLetterTopic] = [await newTopic(2), await newTopic(1), await newTopic(1)];
+  const group = testCluster.uniqueName('eo-letters-group');
   await using producer = kafka.producer();
   const values = Array.from({ length: 60 }, (_, n) => (n === 31 ? 'this is no JSON' : JSON.stringify({ n })));
   await producer.sendMany(
@@ -63,10 +63,10 @@ test('dead-letters permanent handler failures and serde failures without loss or
   const running = kafka.exactlyOnce(
     consumer,
     {
-      transactionalId: under.uniqueName('eo-letters-id'),
+      transactionalId: testCluster.uniqueName('eo-letters-id'),
       maxRecords: 20,
       retry: { attempts: 2, backoff: { initial: 10 } },
-      otherwise: deadLetter(letters),
+      onFailure: deadLetter(deadLetterTopic),
       signal: stop.signal,
     },
     async (records, tx) => {
@@ -77,7 +77,7 @@ test('dead-letters permanent handler failures and serde failures without loss or
     },
   );
   const passed = await read(output, 56);
-  const failed = await read(letters, 4);
+  const failed = await read(deadLetterTopic, 4);
   const end = await consumer.endOffsets();
   stop.abort();
   await running;

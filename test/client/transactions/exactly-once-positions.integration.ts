@@ -7,26 +7,26 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, type Kafka } from '@moldau/client';
 
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
-import { skipWithout } from '../skip-without.ts';
+import { skipUnlessSupported } from '../skip-without.ts';
 
 /** TxnOffsetCommit v3 identifies the member, so that the coordinator can fence former members (KIP-447). */
-const COMMITS_OF_MEMBERS = { TxnOffsetCommit: 3 };
+const MEMBER_FENCING = { TxnOffsetCommit: 3 };
 
-let under: ClusterUnderTest;
+let testCluster: ClusterUnderTest;
 let kafka: Kafka;
 
 before(async () => {
-  under = await clusterUnderTest();
-  kafka = connect({ brokers: under.brokers, clientId: 'exactly-once-positions-test' });
+  testCluster = await clusterUnderTest();
+  kafka = connect({ brokers: testCluster.brokers, clientId: 'exactly-once-positions-test' });
 });
 
 after(async () => {
   await kafka.close();
-  await under.close();
+  await testCluster.close();
 });
 
-async function filled(count: number, bytes: number): Promise<string> {
-  const topic = under.uniqueName('eo-positions');
+async function createFilledTopic(count: number, bytes: number): Promise<string> {
+  const topic = testCluster.uniqueName('eo-positions');
   await kafka.admin.topics.create({ topic, partitions: 1 });
   await using producer = kafka.producer();
   await producer.sendMany(
@@ -37,11 +37,11 @@ async function filled(count: number, bytes: number): Promise<string> {
 }
 
 test('auto-commit does not overwrite offsets that transactions committed', async (t) => {
-  if (await skipWithout(t, under.brokers, COMMITS_OF_MEMBERS)) return;
-  const topic = await filled(100, 10);
+  if (await skipUnlessSupported(t, testCluster.brokers, MEMBER_FENCING)) return;
+  const topic = await createFilledTopic(100, 10);
   await using consumer = kafka.consumer({
     topics: [topic],
-    group: under.uniqueName('eo-positions-group'),
+    group: testCluster.uniqueName('eo-positions-group'),
     from: 'earliest',
     autoCommit: { interval: 300 },
   });
@@ -49,7 +49,7 @@ test('auto-commit does not overwrite offsets that transactions committed', async
   let handled = 0;
   await kafka.exactlyOnce(
     consumer,
-    { transactionalId: under.uniqueName('eo-positions-id'), signal: stop.signal },
+    { transactionalId: testCluster.uniqueName('eo-positions-id'), signal: stop.signal },
     (records) => {
       handled += records.length;
       // Keep running for several auto-commit intervals after this transaction.
@@ -62,12 +62,12 @@ test('auto-commit does not overwrite offsets that transactions committed', async
 });
 
 test('processes more data than the consumer buffer holds', async (t) => {
-  if (await skipWithout(t, under.brokers, COMMITS_OF_MEMBERS)) return;
+  if (await skipUnlessSupported(t, testCluster.brokers, MEMBER_FENCING)) return;
   const count = 12_000;
-  const topic = await filled(count, 1_000);
+  const topic = await createFilledTopic(count, 1_000);
   await using consumer = kafka.consumer({
     topics: [topic],
-    group: under.uniqueName('eo-positions-group'),
+    group: testCluster.uniqueName('eo-positions-group'),
     from: 'earliest',
     bufferBytes: 2 * 1024 * 1024,
   });
@@ -76,7 +76,7 @@ test('processes more data than the consumer buffer holds', async (t) => {
   await kafka.exactlyOnce(
     consumer,
     {
-      transactionalId: under.uniqueName('eo-positions-id'),
+      transactionalId: testCluster.uniqueName('eo-positions-id'),
       signal: AbortSignal.any([stop.signal, AbortSignal.timeout(30_000)]),
     },
     (records) => {
@@ -88,9 +88,9 @@ test('processes more data than the consumer buffer holds', async (t) => {
 });
 
 test('commits past the markers of trailing aborted transactions', async (t) => {
-  if (await skipWithout(t, under.brokers, COMMITS_OF_MEMBERS)) return;
-  const topic = await filled(3, 10);
-  const aborts = kafka.producer({ transactionalId: under.uniqueName('eo-aborts') });
+  if (await skipUnlessSupported(t, testCluster.brokers, MEMBER_FENCING)) return;
+  const topic = await createFilledTopic(3, 10);
+  const aborts = kafka.producer({ transactionalId: testCluster.uniqueName('eo-aborts') });
   const abort = async (): Promise<void> =>
     assert.rejects(
       aborts.transaction(async (tx) => {
@@ -99,16 +99,16 @@ test('commits past the markers of trailing aborted transactions', async (t) => {
       }),
       /abort it/,
     );
-  const group = under.uniqueName('eo-positions-group');
+  const group = testCluster.uniqueName('eo-positions-group');
   await using consumer = kafka.consumer({ topics: [topic], group, from: 'earliest' });
   const stop = new AbortController();
   const copying = kafka.exactlyOnce(
     consumer,
-    { transactionalId: under.uniqueName('eo-positions-id'), signal: stop.signal },
+    { transactionalId: testCluster.uniqueName('eo-positions-id'), signal: stop.signal },
     () => {},
   );
   /** Waits until the group has committed `end`. */
-  const reaches = async (end: number): Promise<void> => {
+  const waitForCommit = async (end: number): Promise<void> => {
     for (const until = performance.now() + 60_000; performance.now() < until;) {
       const [committed] = consumer.assignment.length === 0 ? [] : await consumer.committed();
       if (committed?.offset === end) return;
@@ -116,10 +116,10 @@ test('commits past the markers of trailing aborted transactions', async (t) => {
     }
     assert.fail(`offset ${end} was not committed within a minute`);
   };
-  await reaches(3);
+  await waitForCommit(3);
   await abort();
   await abort();
-  await reaches(7);
+  await waitForCommit(7);
   stop.abort();
   await copying;
 });

@@ -14,24 +14,24 @@ import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
-import { skipWithout } from '../skip-without.ts';
-import { CuttingNetwork } from './cutting-network.ts';
+import { skipUnlessSupported } from '../skip-without.ts';
+import { DisconnectingNetwork } from './cutting-network.ts';
 import { readCommitted } from './read-committed.ts';
 
 const RECORDS = 2_000;
 const PARTITIONS = 3;
 
-let under: ClusterUnderTest;
+let testCluster: ClusterUnderTest;
 let cluster: OpenCluster;
 
 before(async () => {
-  under = await clusterUnderTest();
-  cluster = openCluster({ brokers: under.brokers, clientId: 'exactly-once-test' });
+  testCluster = await clusterUnderTest();
+  cluster = openCluster({ brokers: testCluster.brokers, clientId: 'exactly-once-test' });
 });
 
 after(async () => {
   await cluster.close();
-  await under.close();
+  await testCluster.close();
 });
 
 interface Names {
@@ -43,7 +43,7 @@ interface Names {
 
 /** One copying client with its own network. */
 class Copier {
-  readonly network = new CuttingNetwork();
+  readonly network = new DisconnectingNetwork();
   readonly stop = new AbortController();
   readonly ended: Promise<void>;
   failure: { readonly error: unknown } | undefined;
@@ -56,13 +56,13 @@ class Copier {
   }
 
   async #run(names: Names, random: SeededRandom, transactionalId: string): Promise<void> {
-    const own = openCluster({
-      brokers: under.brokers,
+    const ownCluster = openCluster({
+      brokers: testCluster.brokers,
       clientId: transactionalId,
       runtime: { clock: new NodeClock(), random: new NodeRandom(), network: this.network },
     });
     const consumer = createConsumer(
-      own,
+      ownCluster,
       {
         topics: [names.input],
         group: names.group,
@@ -73,7 +73,7 @@ class Copier {
       },
       { createMembership },
     );
-    const producer = createTransactionalProducer(own, { transactionalId });
+    const producer = createTransactionalProducer(ownCluster, { transactionalId });
     try {
       await exactlyOnce(
         consumer,
@@ -92,21 +92,21 @@ class Copier {
           }
           this.copied += records.length;
         },
-        own,
+        ownCluster,
       );
     } finally {
       await consumer.close();
       await producer.close();
-      await own.close();
+      await ownCluster.close();
     }
   }
 }
 
 async function copied(protocol: Names['protocol']): Promise<void> {
   const names: Names = {
-    input: under.uniqueName('eo-in'),
-    output: under.uniqueName('eo-out'),
-    group: under.uniqueName('eo-group'),
+    input: testCluster.uniqueName('eo-in'),
+    output: testCluster.uniqueName('eo-out'),
+    group: testCluster.uniqueName('eo-group'),
     protocol,
   };
   const admin = createAdmin(cluster);
@@ -115,15 +115,15 @@ async function copied(protocol: Names['protocol']): Promise<void> {
   const values = Array.from({ length: RECORDS }, (_, i) => `v${i}`);
   const feeder = createProducer(cluster);
   const random = new SeededRandom(7);
-  const copiers = [new Copier(names, random, under.uniqueName('eo-tx'))];
+  const copiers = [new Copier(names, random, testCluster.uniqueName('eo-tx'))];
   for (const [i, value] of values.entries()) {
     void feeder.send(names.input, { key: `k${i % 97}`, value });
     if (i % 40 === 0) await new Promise((resolve) => setTimeout(resolve, 10));
-    if (i % 400 === 399) copiers.at(-1)!.network.cutAll();
+    if (i % 400 === 399) copiers.at(-1)!.network.disconnectAll();
     // Members join and leave, causing rebalances in the middle of transactions.
-    if (i === 600) copiers.push(new Copier(names, random, under.uniqueName('eo-tx')));
+    if (i === 600) copiers.push(new Copier(names, random, testCluster.uniqueName('eo-tx')));
     if (i === 1_200) copiers[0]!.stop.abort();
-    if (i === 1_500) copiers.push(new Copier(names, random, under.uniqueName('eo-tx')));
+    if (i === 1_500) copiers.push(new Copier(names, random, testCluster.uniqueName('eo-tx')));
   }
   await feeder.close();
   await until(async () => {
@@ -139,14 +139,14 @@ async function copied(protocol: Names['protocol']): Promise<void> {
     'no handler threw',
   );
   assert(
-    copiers.some((copier) => copier.network.cuts > 0),
+    copiers.some((copier) => copier.network.disconnects > 0),
     'no connection was broken',
   );
 }
 
-async function until(holds: () => Promise<boolean>): Promise<void> {
+async function until(condition: () => Promise<boolean>): Promise<void> {
   const end = performance.now() + 60_000;
-  while (!(await holds())) {
+  while (!(await condition())) {
     assert(performance.now() < end, 'not everything was copied within 60 s');
     await new Promise((resolve) => setTimeout(resolve, 200));
   }
@@ -154,7 +154,7 @@ async function until(holds: () => Promise<boolean>): Promise<void> {
 
 test('classic group: disconnects, handler errors and rebalances cause no loss or duplicates', async (t) => {
   // TxnOffsetCommit v3 identifies the member, so that the coordinator can fence former members (KIP-447).
-  if (await skipWithout(t, under.brokers, { TxnOffsetCommit: 3 })) return;
+  if (await skipUnlessSupported(t, testCluster.brokers, { TxnOffsetCommit: 3 })) return;
   await copied('classic');
 });
 test('KIP-848 group: disconnects, handler errors and rebalances cause no loss or duplicates', async (t) => {

@@ -12,11 +12,11 @@ export async function readCommitted(cluster: Cluster, topic: string, partitions:
   const assign = Array.from({ length: partitions }, (_, partition) => ({ topic, partition, offset: 0 }));
   const consumer = createConsumer(cluster, { assign, from: 'earliest' }, { createMembership });
   try {
-    const ends = await settledEnds(cluster, assign);
+    const ends = await waitForStableEnds(cluster, assign);
     const missing = new Set([...ends].filter(([, end]) => end > 0).map(([partition]) => partition));
     const values: string[] = [];
     while (missing.size > 0) {
-      const taken = await consumer.source.take(1000, AbortSignal.timeout(20_000));
+      const taken = await consumer.source.poll(1000, AbortSignal.timeout(20_000));
       if (taken === undefined) break;
       for (const { value } of taken.records) values.push(Buffer.from(value as Uint8Array).toString());
       if (taken.nextOffset >= ends.get(taken.partition.partition)!) missing.delete(taken.partition.partition);
@@ -32,7 +32,7 @@ export async function readCommitted(cluster: Cluster, topic: string, partitions:
  * `take` does not report a fetch that contains only markers. Reading up to an earlier end offset could
  * therefore hang.
  */
-async function settledEnds(
+async function waitForStableEnds(
   cluster: Cluster,
   assign: readonly { readonly topic: string; readonly partition: number }[],
 ): Promise<ReadonlyMap<number, number>> {

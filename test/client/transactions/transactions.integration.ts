@@ -12,24 +12,24 @@ import {
 } from '@moldau/client/producer/transaction/transactional-producer.ts';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 import { eventually } from '../admin/eventually.ts';
-import { highestVersions, skipWithout } from '../skip-without.ts';
+import { highestVersions, skipUnlessSupported } from '../skip-without.ts';
 import { readCommitted } from './read-committed.ts';
 
-let under: ClusterUnderTest;
+let testCluster: ClusterUnderTest;
 let cluster: OpenCluster;
 
 before(async () => {
-  under = await clusterUnderTest();
-  cluster = openCluster({ brokers: under.brokers, clientId: 'transaction-test' });
+  testCluster = await clusterUnderTest();
+  cluster = openCluster({ brokers: testCluster.brokers, clientId: 'transaction-test' });
 });
 
 after(async () => {
   await cluster.close();
-  await under.close();
+  await testCluster.close();
 });
 
 async function newTopic(partitions: number): Promise<string> {
-  const name = under.uniqueName('tx-topic');
+  const name = testCluster.uniqueName('tx-topic');
   await createAdmin(cluster).topics.create({ topic: name, partitions });
   return name;
 }
@@ -46,11 +46,11 @@ async function assertOffsets(group: string, expected: readonly number[]): Promis
       expected,
     );
   };
-  const stable = ((await highestVersions(under.brokers)).get('OffsetFetch') ?? 0) >= 7;
+  const stable = ((await highestVersions(testCluster.brokers)).get('OffsetFetch') ?? 0) >= 7;
   await (stable ? check() : eventually(check));
 }
 
-function producer(transactionalId = under.uniqueName('tx-id')): TransactionalProducer {
+function producer(transactionalId = testCluster.uniqueName('tx-id')): TransactionalProducer {
   return createTransactionalProducer(cluster, { transactionalId });
 }
 
@@ -72,13 +72,13 @@ describe('transactions', () => {
   test('aborts on an application error, rethrows it, and allows the next transaction', async () => {
     const topic = await newTopic(2);
     await using p = producer();
-    const mine = new Error('not today');
+    const appError = new Error('not today');
     await assert.rejects(
       p.transaction(async (tx) => {
         await tx.send(topic, { value: 'aborted' });
-        throw mine;
+        throw appError;
       }),
-      (error) => error === mine,
+      (error) => error === appError,
     );
     for (let i = 0; i < 5; i++) await p.transaction((tx) => tx.send(topic, { value: `kept ${i}` }));
     assert.deepEqual(
@@ -121,7 +121,7 @@ describe('transactions', () => {
 
   test('a new producer permanently fences the old one and aborts its transaction', async () => {
     const topic = await newTopic(1);
-    const id = under.uniqueName('tx-id');
+    const id = testCluster.uniqueName('tx-id');
     await using first = producer(id);
     await using second = producer(id);
     await first.transaction((tx) => tx.send(topic, { value: 'first' }));
@@ -160,7 +160,7 @@ describe('transactions', () => {
 
   test('commits offsets only if the transaction commits', async () => {
     const topic = await newTopic(1);
-    const group = under.uniqueName('tx-group');
+    const group = testCluster.uniqueName('tx-group');
     await using p = producer();
     const metadata = { groupId: group, generationId: -1, memberId: '', groupInstanceId: null };
     await p.transaction(async (tx) => {
@@ -178,22 +178,22 @@ describe('transactions', () => {
   });
 
   test('rejects offsets from a non-member', async (t) => {
-    if (await skipWithout(t, under.brokers, { TxnOffsetCommit: 3 })) return;
+    if (await skipUnlessSupported(t, testCluster.brokers, { TxnOffsetCommit: 3 })) return;
     const topic = await newTopic(1);
     await using p = producer();
-    const metadata = { groupId: under.uniqueName('tx-group'), groupInstanceId: null };
-    const stranger = { ...metadata, generationId: 7, memberId: 'nobody' };
+    const metadata = { groupId: testCluster.uniqueName('tx-group'), groupInstanceId: null };
+    const nonMember = { ...metadata, generationId: 7, memberId: 'nobody' };
     await assert.rejects(
-      p.transaction((tx) => tx.sendOffsets(stranger, [{ topic, partition: 0, offset: 9 }])),
+      p.transaction((tx) => tx.sendOffsets(nonMember, [{ topic, partition: 0, offset: 9 }])),
       (error) => error instanceof KafkaError && error.abortable,
     );
   });
 
   test('works with transaction version 1, which adds partitions and groups explicitly', async () => {
     const topic = await newTopic(3);
-    const group = under.uniqueName('tx-group');
-    await using p = createTransactionalProducer(withoutTransactions2(cluster), {
-      transactionalId: under.uniqueName('tx-id'),
+    const group = testCluster.uniqueName('tx-group');
+    await using p = createTransactionalProducer(withTransactionVersion1(cluster), {
+      transactionalId: testCluster.uniqueName('tx-id'),
     });
     const metadata = { groupId: group, generationId: -1, memberId: '', groupInstanceId: null };
     const kept: string[] = [];
@@ -217,7 +217,7 @@ describe('transactions', () => {
 });
 
 /** Returns a view of the cluster that reports `transaction.version` 1. */
-function withoutTransactions2(real: OpenCluster): OpenCluster {
+function withTransactionVersion1(real: OpenCluster): OpenCluster {
   return new Proxy(real, {
     get: (target, name) => {
       if (name === 'feature')

@@ -9,7 +9,7 @@
 // Invariants:
 // - An outcome that was not reported to the client proves nothing. Such a transaction must still be atomic.
 import type { RecordName, Report } from './report.ts';
-import { wentBack, type Sight } from './only-grows.ts';
+import { findDecrease, type Observation } from './only-grows.ts';
 
 /** Name of the reader that reads all records once after writing has stopped. */
 export const END = 'end';
@@ -20,15 +20,15 @@ const MUST = 1;
 const MUST_NOT = 2;
 
 /** Upper bound on a writer's record numbers. A record ID is writer index * WRITER_STRIDE + number. */
-const WRITER = 2 ** 32;
-const SHOWN = 3;
+const WRITER_STRIDE = 2 ** 32;
+const MAX_SHOWN = 3;
 
 interface Writer {
   readonly name: string;
   readonly index: number;
   readonly transactional: boolean;
   /** Indexed by record number: MUST, MUST_NOT, or undefined if unknown. */
-  readonly fates: number[];
+  readonly expectations: number[];
   /** Transactions with an unknown outcome. Each must be stored completely or not at all. */
   readonly unknown: { readonly first: number; readonly last: number }[];
 }
@@ -50,7 +50,7 @@ export class History {
   readonly #readers = new Map<string, Reader>();
   /** The record ID that clients saw, by topic-partition and then by offset. */
   readonly #records = new Map<string, number[]>();
-  readonly #growing = new Map<string, Sight[]>();
+  readonly #observations = new Map<string, Observation[]>();
   readonly #violations: string[] = [];
   #acknowledged = 0;
 
@@ -59,21 +59,21 @@ export class History {
     return this.#acknowledged;
   }
 
-  take(report: Report): void {
+  record(report: Report): void {
     switch (report.kind) {
       case 'stored': {
-        const { time, place, offset, record } = report;
+        const { time, topicPartition, offset, record } = report;
         const writer = this.#writer(record.writer);
         if (offset !== undefined) {
-          this.#identify(place, offset, record, 'acknowledged');
-          this.#sight(`the high watermark of ${place}`, { asked: -Infinity, told: time, value: offset + 1 });
+          this.#checkOffset(topicPartition, offset, record, 'acknowledged');
+          this.#observe(`the high watermark of ${topicPartition}`, { requestedAt: -Infinity, receivedAt: time, value: offset + 1 });
         }
-        if (!writer.transactional) this.#decide(writer, record.number, record.number, MUST);
+        if (!writer.transactional) this.#expect(writer, record.number, record.number, MUST);
         return;
       }
       case 'committed':
       case 'aborted':
-        return this.#decide(
+        return this.#expect(
           this.#writer(report.writer),
           report.first,
           report.last,
@@ -84,9 +84,9 @@ export class History {
       case 'read':
         return this.#read(report);
       case 'offset committed': {
-        const { time, reader, place, offset } = report;
-        this.#reader(reader).committed.set(place, offset);
-        return this.sawCommitted(reader, place, { asked: -Infinity, told: time, value: offset });
+        const { time, reader, topicPartition, offset } = report;
+        this.#reader(reader).committed.set(topicPartition, offset);
+        return this.observeCommitted(reader, topicPartition, { requestedAt: -Infinity, receivedAt: time, value: offset });
       }
       case 'not sent':
       case 'error':
@@ -94,12 +94,12 @@ export class History {
     }
   }
 
-  sawHighWatermark(place: string, sight: Sight): void {
-    this.#sight(`the high watermark of ${place}`, sight);
+  observeHighWatermark(topicPartition: string, observation: Observation): void {
+    this.#observe(`the high watermark of ${topicPartition}`, observation);
   }
 
-  sawCommitted(reader: string, place: string, sight: Sight): void {
-    this.#sight(`the committed offset of ${reader} for ${place}`, sight);
+  observeCommitted(reader: string, topicPartition: string, observation: Observation): void {
+    this.#observe(`the committed offset of ${reader} for ${topicPartition}`, observation);
   }
 
   /** Returns the number of acknowledged records that the reader has not seen yet. */
@@ -108,95 +108,95 @@ export class History {
   }
 
   /** Returns a description of each violation. Call it after END has read all records. */
-  judge(): readonly string[] {
+  check(): readonly string[] {
     const found = [...this.#violations];
     const end = this.#reader(END);
     for (const reader of this.#readers.values()) {
-      const unseen = reader.name.startsWith(LATE) ? this.#leftOut(reader, end) : this.#unseen(reader);
+      const unseen = reader.name.startsWith(LATE) ? this.#skipped(reader, end) : this.#unseen(reader);
       const what =
         reader === end ? 'acknowledged records are lost' : `records were not seen by ${reader.name}`;
-      if (unseen.length > 0) found.push(`${unseen.length} ${what}: ${this.#named(unseen)}`);
-      const aborted = this.#withFate(MUST_NOT, (writer, number) => seen(reader, writer, number));
+      if (unseen.length > 0) found.push(`${unseen.length} ${what}: ${this.#formatRecords(unseen)}`);
+      const aborted = this.#withExpectation(MUST_NOT, (writer, number) => seen(reader, writer, number));
       if (aborted.length > 0)
-        found.push(`${aborted.length} aborted records were read by ${reader.name}: ${this.#named(aborted)}`);
-      const gone = this.#seenOnlyBy(reader, end);
-      if (gone.length > 0)
-        found.push(`${gone.length} records read by ${reader.name} no longer exist: ${this.#named(gone)}`);
+        found.push(`${aborted.length} aborted records were read by ${reader.name}: ${this.#formatRecords(aborted)}`);
+      const missing = this.#seenOnlyBy(reader, end);
+      if (missing.length > 0)
+        found.push(`${missing.length} records read by ${reader.name} no longer exist: ${this.#formatRecords(missing)}`);
     }
-    for (const writer of this.#byIndex) found.push(...tornTransactions(writer, end));
-    for (const [what, sights] of this.#growing) {
-      const back = wentBack(sights);
-      if (back === undefined) continue;
-      const { from, to } = back;
+    for (const writer of this.#byIndex) found.push(...partialTransactions(writer, end));
+    for (const [what, series] of this.#observations) {
+      const decrease = findDecrease(series);
+      if (decrease === undefined) continue;
+      const { from, to } = decrease;
       found.push(
-        `${what} decreased from ${from.value} (received at ${from.told}) to ${to.value} (requested at ` + `${to.asked})`,
+        `${what} decreased from ${from.value} (received at ${from.receivedAt}) to ${to.value} (requested at ` + `${to.requestedAt})`,
       );
     }
     return found;
   }
 
-  #read({ reader: name, place, offset, record }: Report & { kind: 'read' }): void {
+  #read({ reader: name, topicPartition, offset, record }: Report & { kind: 'read' }): void {
     const reader = this.#reader(name);
     const writer = this.#writer(record.writer);
-    this.#identify(place, offset, record, `read by ${name}`);
-    const next = reader.next.get(place) ?? 0;
-    const committed = reader.committed.get(place) ?? 0;
+    this.#checkOffset(topicPartition, offset, record, `read by ${name}`);
+    const next = reader.next.get(topicPartition) ?? 0;
+    const committed = reader.committed.get(topicPartition) ?? 0;
     if (offset < committed)
-      this.#violations.push(`${name} read ${place} at ${offset}, below its committed offset ${committed}`);
-    reader.next.set(place, offset + 1);
+      this.#violations.push(`${name} read ${topicPartition} at ${offset}, below its committed offset ${committed}`);
+    reader.next.set(topicPartition, offset + 1);
     const numbers = (reader.seen[writer.index] ??= []);
     const times = (numbers[record.number] = (numbers[record.number] ?? 0) + 1);
     if (name !== END && !name.startsWith(LATE)) return;
-    const which = `${record.writer}/${record.number} at ${offset} of ${place}`;
-    if (offset < next) this.#violations.push(`offsets do not ascend: ${which} comes after ${next - 1}`);
-    if (times > 1) this.#violations.push(`stored ${times} times: ${which}`);
-    const line = `${place} ${record.writer}`;
+    const label = `${record.writer}/${record.number} at ${offset} of ${topicPartition}`;
+    if (offset < next) this.#violations.push(`offsets do not ascend: ${label} comes after ${next - 1}`);
+    if (times > 1) this.#violations.push(`stored ${times} times: ${label}`);
+    const line = `${topicPartition} ${record.writer}`;
     const last = reader.order.get(line) ?? -1;
-    if (record.number < last) this.#violations.push(`out of order: ${which} comes after number ${last}`);
+    if (record.number < last) this.#violations.push(`out of order: ${label} comes after number ${last}`);
     reader.order.set(line, Math.max(last, record.number));
   }
 
   /** Checks that every report of an offset names the same record. */
-  #identify(place: string, offset: number, record: RecordName, how: string): void {
-    let records = this.#records.get(place);
-    if (records === undefined) this.#records.set(place, (records = []));
-    const id = this.#writer(record.writer).index * WRITER + record.number;
+  #checkOffset(topicPartition: string, offset: number, record: RecordName, how: string): void {
+    let records = this.#records.get(topicPartition);
+    if (records === undefined) this.#records.set(topicPartition, (records = []));
+    const id = this.#writer(record.writer).index * WRITER_STRIDE + record.number;
     const before = records[offset];
     if (before === undefined) records[offset] = id;
     else if (before !== id)
       this.#violations.push(
-        `offset ${offset} of ${place} was ${this.#name(before)}, and ${record.writer}/${record.number} was ${how} there`,
+        `offset ${offset} of ${topicPartition} was ${this.#name(before)}, and ${record.writer}/${record.number} was ${how} there`,
       );
   }
 
-  #decide(writer: Writer, first: number, last: number, fate: number): void {
-    for (let number = first; number <= last; number++) writer.fates[number] = fate;
-    if (fate === MUST) this.#acknowledged += last - first + 1;
+  #expect(writer: Writer, first: number, last: number, expectation: number): void {
+    for (let number = first; number <= last; number++) writer.expectations[number] = expectation;
+    if (expectation === MUST) this.#acknowledged += last - first + 1;
   }
 
-  #sight(what: string, value: Sight): void { const sights = this.#growing.get(what); if (sights === undefined) this.#growing.set(what, [value]); else sights.push(value); }
+  #observe(what: string, value: Observation): void { const series = this.#observations.get(what); if (series === undefined) this.#observations.set(what, [value]); else series.push(value); }
 
   #unseen(reader: Reader): number[] {
-    return this.#withFate(MUST, (writer, number) => !seen(reader, writer, number));
+    return this.#withExpectation(MUST, (writer, number) => !seen(reader, writer, number));
   }
 
   /**
    * Returns the records that this reader skipped: END saw them below the reader's last offset, but the reader
    * did not.
    */
-  #leftOut(reader: Reader, end: Reader): number[] {
-    return [...reader.next].flatMap(([place, next]) =>
-      (this.#records.get(place) ?? []).slice(0, next).filter((id) => {
-        const [writer, number] = [this.#byIndex[Math.floor(id / WRITER)] as Writer, id % WRITER];
+  #skipped(reader: Reader, end: Reader): number[] {
+    return [...reader.next].flatMap(([topicPartition, next]) =>
+      (this.#records.get(topicPartition) ?? []).slice(0, next).filter((id) => {
+        const [writer, number] = [this.#byIndex[Math.floor(id / WRITER_STRIDE)] as Writer, id % WRITER_STRIDE];
         return seen(end, writer, number) && !seen(reader, writer, number);
       }),
     );
   }
 
-  #withFate(fate: number, condition: (writer: Writer, number: number) => boolean): number[] {
+  #withExpectation(expectation: number, condition: (writer: Writer, number: number) => boolean): number[] {
     return this.#byIndex.flatMap((writer) =>
-      writer.fates.flatMap((is, number) =>
-        is === fate && condition(writer, number) ? [writer.index * WRITER + number] : [],
+      writer.expectations.flatMap((actual, number) =>
+        actual === expectation && condition(writer, number) ? [writer.index * WRITER_STRIDE + number] : [],
       ),
     );
   }
@@ -206,7 +206,7 @@ export class History {
       const writer = this.#byIndex[index] as Writer;
       // A missing acknowledged record is already reported as lost.
       return numbers.flatMap((_, number) =>
-        seen(end, writer, number) || writer.fates[number] !== undefined ? [] : [index * WRITER + number],
+        seen(end, writer, number) || writer.expectations[number] !== undefined ? [] : [index * WRITER_STRIDE + number],
       );
     });
   }
@@ -215,7 +215,7 @@ export class History {
     let writer = this.#writers.get(name);
     if (writer === undefined) {
       const transactional = name.startsWith('tx-');
-      writer = { name, index: this.#byIndex.length, transactional, fates: [], unknown: [] };
+      writer = { name, index: this.#byIndex.length, transactional, expectations: [], unknown: [] };
       this.#writers.set(name, writer);
       this.#byIndex.push(writer);
     }
@@ -232,19 +232,19 @@ export class History {
   }
 
   #name(id: number): string {
-    return `${this.#byIndex[Math.floor(id / WRITER)]?.name}/${id % WRITER}`;
+    return `${this.#byIndex[Math.floor(id / WRITER_STRIDE)]?.name}/${id % WRITER_STRIDE}`;
   }
 
   /** Formats the first few records with their reported offsets. */
-  #named(ids: readonly number[]): string {
-    const some = ids.slice(0, SHOWN).map((id) => {
-      for (const [place, records] of this.#records) {
+  #formatRecords(ids: readonly number[]): string {
+    const some = ids.slice(0, MAX_SHOWN).map((id) => {
+      for (const [topicPartition, records] of this.#records) {
         const offset = records.indexOf(id);
-        if (offset >= 0) return `${this.#name(id)} (offset ${offset} of ${place})`;
+        if (offset >= 0) return `${this.#name(id)} (offset ${offset} of ${topicPartition})`;
       }
       return this.#name(id);
     });
-    return ids.length > SHOWN ? `${some.join(', ')} ...` : some.join(', ');
+    return ids.length > MAX_SHOWN ? `${some.join(', ')} ...` : some.join(', ');
   }
 }
 
@@ -252,13 +252,13 @@ function seen(reader: Reader, writer: Writer, number: number): boolean {
   return (reader.seen[writer.index]?.[number] ?? 0) > 0;
 }
 
-function tornTransactions(writer: Writer, end: Reader): string[] {
+function partialTransactions(writer: Writer, end: Reader): string[] {
   return writer.unknown.flatMap(({ first, last }) => {
-    let there = 0;
-    for (let number = first; number <= last; number++) if (seen(end, writer, number)) there += 1;
+    let stored = 0;
+    for (let number = first; number <= last; number++) if (seen(end, writer, number)) stored += 1;
     const all = last - first + 1;
-    return there === 0 || there === all
+    return stored === 0 || stored === all
       ? []
-      : [`partial transaction: ${there} of the ${all} records starting at ${writer.name}/${first} are stored`];
+      : [`partial transaction: ${stored} of the ${all} records starting at ${writer.name}/${first} are stored`];
   });
 }

@@ -5,28 +5,28 @@
 //   client B                               [request ... response 90]    violation
 //   client C               [request .......... response 95]             allowed: concurrent with A
 
-export interface Sight {
+export interface Observation {
   /**
    * When the request was sent. -Infinity if the value is only a lower bound, such as an acknowledgement that
    * may arrive late.
    */
-  readonly asked: number;
-  readonly told: number;
+  readonly requestedAt: number;
+  readonly receivedAt: number;
   readonly value: number;
 }
 
 /** Returns the first observation that is lower than an earlier one, together with the earlier one. */
-export function wentBack(sights: readonly Sight[]): { readonly from: Sight; readonly to: Sight } | undefined {
-  const byEnd = sights.toSorted((a, b) => a.told - b.told);
-  const byBegin = sights.toSorted((a, b) => a.asked - b.asked);
-  let largest: Sight | undefined;
+export function findDecrease(observations: readonly Observation[]): { readonly from: Observation; readonly to: Observation } | undefined {
+  const byResponseTime = observations.toSorted((a, b) => a.receivedAt - b.receivedAt);
+  const byRequestTime = observations.toSorted((a, b) => a.requestedAt - b.requestedAt);
+  let largest: Observation | undefined;
   let next = 0;
-  for (const sight of byBegin) {
-    for (; next < byEnd.length && byEnd[next]!.told < sight.asked; next++) {
-      const before = byEnd[next]!;
+  for (const observation of byRequestTime) {
+    for (; next < byResponseTime.length && byResponseTime[next]!.receivedAt < observation.requestedAt; next++) {
+      const before = byResponseTime[next]!;
       if (largest === undefined || before.value > largest.value) largest = before;
     }
-    if (largest !== undefined && sight.value < largest.value) return { from: largest, to: sight };
+    if (largest !== undefined && observation.value < largest.value) return { from: largest, to: observation };
   }
   return undefined;
 }

@@ -2,13 +2,13 @@
 // since the last `reset`.
 
 export interface Pause {
-  readonly what: string;
+  readonly key: string;
   readonly ms: number;
 }
 
-const NONE: Pause = { what: 'nothing', ms: 0 };
+const NONE: Pause = { key: 'nothing', ms: 0 };
 
-export class Pauses {
+export class PauseTracker {
   readonly #last = new Map<string, number>();
   #longest = NONE;
 
@@ -18,30 +18,30 @@ export class Pauses {
   }
 
   /** Records progress. Reports from several processes may arrive out of order. */
-  mark(what: string, time: number): void {
-    const last = this.#last.get(what);
+  mark(key: string, time: number): void {
+    const last = this.#last.get(key);
     if (last !== undefined && last >= time) return;
-    if (last !== undefined) this.#take({ what, ms: time - last });
-    this.#last.set(what, time);
+    if (last !== undefined) this.#consider({ key, ms: time - last });
+    this.#last.set(key, time);
   }
 
   /** Discards completed pauses. Pauses that are still in progress are kept. */
-  begin(): void {
+  reset(): void {
     this.#longest = NONE;
   }
 
   /** Returns the longest pause since `reset`, including pauses still in progress at `now`. */
   longest(now: number): Pause {
-    for (const [what, last] of this.#last) this.#take({ what, ms: now - last });
+    for (const [key, last] of this.#last) this.#consider({ key, ms: now - last });
     return this.#longest;
   }
 
   /** Returns the keys that have made no progress since `time`. */
-  silentSince(time: number): string[] {
-    return [...this.#last].filter(([, last]) => last < time).map(([what]) => what);
+  idleSince(time: number): string[] {
+    return [...this.#last].filter(([, last]) => last < time).map(([key]) => key);
   }
 
-  #take(pause: Pause): void {
+  #consider(pause: Pause): void {
     if (pause.ms > this.#longest.ms) this.#longest = pause;
   }
 }

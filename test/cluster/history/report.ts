@@ -25,24 +25,24 @@ export type Report =
   | {
       readonly kind: 'stored';
       readonly time: number;
-      readonly place: string;
+      readonly topicPartition: string;
       readonly offset: number | undefined;
       readonly record: RecordName;
     }
-  | { readonly kind: 'not sent'; readonly time: number; readonly record: RecordName; readonly why: string }
+  | { readonly kind: 'not sent'; readonly time: number; readonly record: RecordName; readonly reason: string }
   | {
       readonly kind: 'committed' | 'aborted' | 'ended unknown';
       readonly time: number;
       readonly writer: string;
       readonly first: number;
       readonly last: number;
-      readonly why: string;
+      readonly reason: string;
     }
   | {
       readonly kind: 'read';
       readonly time: number;
       readonly reader: string;
-      readonly place: string;
+      readonly topicPartition: string;
       readonly offset: number;
       readonly record: RecordName;
     }
@@ -50,12 +50,12 @@ export type Report =
       readonly kind: 'offset committed';
       readonly time: number;
       readonly reader: string;
-      readonly place: string;
+      readonly topicPartition: string;
       readonly offset: number;
     }
-  | { readonly kind: 'error'; readonly time: number; readonly who: string; readonly why: string };
+  | { readonly kind: 'error'; readonly time: number; readonly client: string; readonly reason: string };
 
-const ENDS = { T: 'committed', X: 'aborted', U: 'ended unknown' } as const;
+const TRANSACTION_OUTCOMES = { T: 'committed', X: 'aborted', U: 'ended unknown' } as const;
 
 /** @throws Error if the line is not a valid report, which indicates a bug in the load program */
 export function parseReport(line: string): Report {
@@ -67,38 +67,38 @@ export function parseReport(line: string): Report {
       return {
         kind: 'stored',
         time,
-        place: one,
-        offset: two === '-' ? undefined : count(two, line),
-        record: recordName(three, line),
+        topicPartition: one,
+        offset: two === '-' ? undefined : parseCount(two, line),
+        record: parseRecordName(three, line),
       };
     case 'F':
-      return { kind: 'not sent', time, record: recordName(one, line), why: rest(3) };
+      return { kind: 'not sent', time, record: parseRecordName(one, line), reason: rest(3) };
     case 'T':
     case 'X':
     case 'U': {
-      const [first, last] = [count(two, line), count(three, line)];
-      return { kind: ENDS[letter], time, writer: one, first, last, why: rest(5) };
+      const [first, last] = [parseCount(two, line), parseCount(three, line)];
+      return { kind: TRANSACTION_OUTCOMES[letter], time, writer: one, first, last, reason: rest(5) };
     }
     case 'R': {
-      const [offset, record] = [count(three, line), recordName(four, line)];
-      return { kind: 'read', time, reader: one, place: two, offset, record };
+      const [offset, record] = [parseCount(three, line), parseRecordName(four, line)];
+      return { kind: 'read', time, reader: one, topicPartition: two, offset, record };
     }
     case 'C':
-      return { kind: 'offset committed', time, reader: one, place: two, offset: count(three, line) };
+      return { kind: 'offset committed', time, reader: one, topicPartition: two, offset: parseCount(three, line) };
     case 'E':
-      return { kind: 'error', time, who: one, why: rest(3) };
+      return { kind: 'error', time, client: one, reason: rest(3) };
     default:
       throw new Error(`not a report: ${line.slice(0, 200)}`);
   }
 }
 
-function recordName(text: string, line: string): RecordName {
+function parseRecordName(text: string, line: string): RecordName {
   const slash = text.lastIndexOf('/');
   if (slash < 1) throw new Error(`invalid record name in: ${line.slice(0, 200)}`);
-  return { writer: text.slice(0, slash), number: count(text.slice(slash + 1), line) };
+  return { writer: text.slice(0, slash), number: parseCount(text.slice(slash + 1), line) };
 }
 
-function count(text: string, line: string): number {
+function parseCount(text: string, line: string): number {
   const value = Number(text);
   if (text === '' || !Number.isSafeInteger(value) || value < 0)
     throw new Error(`"${text}" is not a non-negative integer in: ${line.slice(0, 200)}`);

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { JavaPrograms } from '../../crash/java-programs.ts';
 import { ProgramProcess } from '../../crash/program-process.ts';
 import { installConfluentKafka } from '../../interop/clients/confluent-kafka-python.ts';
-import { Changing, until } from '../../interop/deadline.ts';
+import { ChangeNotifier, until } from '../../interop/deadline.ts';
 import { parseReport, type Report } from '../history/report.ts';
 
 export const CLIENTS = ['java', 'librdkafka', 'moldau'] as const;
@@ -14,76 +14,76 @@ export type ClientName = (typeof CLIENTS)[number];
 /** Clients write to `plain` with idempotent producers and to `moved` in transactions. */
 export const TOPICS = ['plain', 'moved'] as const;
 
-const WRITTEN_LIMIT_MS = 130_000;
-const READ_LIMIT_S = 300;
+const FLUSH_TIMEOUT_MS = 130_000;
+const READ_TIMEOUT_S = 300;
 
 /** The installed client programs. */
-export interface Installed {
+export interface InstalledClients {
   readonly programs: JavaPrograms;
   readonly python: string;
 }
 
 export interface LoadOptions {
-  readonly installed: Installed;
+  readonly installed: InstalledClients;
   readonly bootstrap: string;
   readonly clients: readonly ClientName[];
   readonly partitions: number;
   /** Records per second for each of a client's two writers. */
   readonly rate: number;
   /** Directory for each client's stderr and for the combined reports. */
-  readonly folder: string;
+  readonly directory: string;
   readonly onReport: (report: Report) => void;
 }
 
-/** @throws MissingTool if Java, Maven or Python is not installed */
-export async function installClients(): Promise<Installed> {
+/** @throws MissingToolError if Java, Maven or Python is not installed */
+export async function installClients(): Promise<InstalledClients> {
   const programs = await JavaPrograms.install('cluster-load', join(import.meta.dirname, 'java'));
   return { programs, python: await installConfluentKafka() };
 }
 
 export class Load {
   readonly #processes: readonly ProgramProcess[];
-  readonly #changing = new Changing();
+  readonly #changes = new ChangeNotifier();
   /** A copy of all reports, for investigating violations. */
   readonly #reports: WriteStream;
-  #written = 0;
+  #finishedWriters = 0;
 
   constructor(options: LoadOptions) {
-    const { bootstrap, partitions, rate, folder, onReport } = options;
-    this.#reports = createWriteStream(join(folder, 'reports'));
+    const { bootstrap, partitions, rate, directory, onReport } = options;
+    this.#reports = createWriteStream(join(directory, 'reports'));
     this.#processes = options.clients.map((name) => {
       const args = [bootstrap, name, String(partitions), String(rate)];
       return new ProgramProcess({
         name,
         command: command(name, args, options.installed),
-        logFile: join(folder, `${name}.log`),
+        logFile: join(directory, `${name}.log`),
         onLine: (line) => {
           this.#reports.write(`${line}\n`);
           if (line !== 'WRITTEN') return onReport(parseReport(line));
-          this.#written += 1;
-          this.#changing.changed();
+          this.#finishedWriters += 1;
+          this.#changes.notify();
         },
-        onFailure: (error) => this.#changing.fail(error),
+        onFailure: (error) => this.#changes.fail(error),
       });
     });
   }
 
   /** The error of a client that exited unexpectedly. */
   get failure(): Error | undefined {
-    return this.#changing.failure;
+    return this.#changes.failure;
   }
 
   /** Stops the writers and resolves once all their sends have completed. The readers keep running. */
   async stopWriting(): Promise<void> {
-    for (const client of this.#processes) client.tell('enough');
+    for (const client of this.#processes) client.writeLine('enough');
     const all = this.#processes.length;
-    const progress = (): string => `${this.#written} of ${all}`;
+    const progress = (): string => `${this.#finishedWriters} of ${all}`;
     await until(
-      [this.#changing],
+      [this.#changes],
       'the writers to stop',
-      () => this.#written === all,
+      () => this.#finishedWriters === all,
       progress,
-      WRITTEN_LIMIT_MS,
+      FLUSH_TIMEOUT_MS,
     );
   }
 
@@ -96,23 +96,23 @@ export class Load {
   }
 }
 
-function command(name: ClientName, args: readonly string[], { programs, python }: Installed): string[] {
+function command(name: ClientName, args: readonly string[], { programs, python }: InstalledClients): string[] {
   if (name === 'java') return programs.command('ClusterLoad', ['load', ...args]);
-  const ofOther = {
+  const commands = {
     librdkafka: [python, join(import.meta.dirname, 'cluster_load.py')],
     moldau: [process.execPath, join(import.meta.dirname, 'moldau-load.ts')],
   };
-  return [...ofOther[name], ...args];
+  return [...commands[name], ...args];
 }
 
 /** Reads both topics once, from the beginning to the current end. */
 export async function readAll(
-  { programs }: Installed,
+  { programs }: InstalledClients,
   bootstrap: string,
   reader: string,
   onReport: (report: Report) => void,
 ): Promise<void> {
-  const args = ['read', bootstrap, reader, String(READ_LIMIT_S)];
-  const text = await programs.run('ClusterLoad', args, '', (READ_LIMIT_S + 30) * 1000);
+  const args = ['read', bootstrap, reader, String(READ_TIMEOUT_S)];
+  const text = await programs.run('ClusterLoad', args, '', (READ_TIMEOUT_S + 30) * 1000);
   for (const line of text.split('\n')) if (line !== '') onReport(parseReport(line));
 }

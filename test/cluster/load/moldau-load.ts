@@ -6,16 +6,16 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { connect, type Transaction } from '@moldau/client';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 
-const MAX_WAITING = 2000;
+const MAX_IN_FLIGHT = 2000;
 const MAX_TRANSACTION = 20;
-const ABORTED_OF_100 = 15;
+const ABORT_PERCENT = 15;
 const LARGE_EVERY = 101;
 const [SMALL, LARGE] = [new Uint8Array(200), new Uint8Array(200_000)];
 const COMMIT_EVERY_MS = 500;
 const BURST_MS = 10;
 
-const [bootstrap = '', name = '', ...figures] = process.argv.slice(2);
-const [partitions = 1, rate = 1] = figures.map(Number);
+const [bootstrap = '', name = '', ...numbers] = process.argv.slice(2);
+const [partitions = 1, rate = 1] = numbers.map(Number);
 const writing = new AbortController();
 const reading = new AbortController();
 const kafka = connect({
@@ -25,11 +25,11 @@ const kafka = connect({
   connectTimeout: 1000,
 });
 
-function say(kind: string, ...words: readonly unknown[]): void {
+function report(kind: string, ...words: readonly unknown[]): void {
   process.stdout.write(`${[kind, Date.now(), ...words].join(' ').replaceAll('\n', ' ')}\n`);
 }
 
-function recordOf(writer: string, number: number) {
+function createRecord(writer: string, number: number) {
   const value = number % LARGE_EVERY === 0 ? LARGE : SMALL;
   return { partition: number % partitions, key: `${writer}/${number}`, value };
 }
@@ -38,23 +38,23 @@ async function write(): Promise<void> {
   const producer = kafka.producer({ deliveryTimeout: 120_000 });
   const writer = `${name}.0`;
   const begin = performance.now();
-  let waiting = 0;
+  let inFlight = 0;
   for (let number = 0; !writing.signal.aborted; await delay(BURST_MS)) {
     const due = ((performance.now() - begin) / 1000) * rate;
-    for (; number < due && waiting < MAX_WAITING; number++) {
-      const record = recordOf(writer, number);
-      waiting += 1;
+    for (; number < due && inFlight < MAX_IN_FLIGHT; number++) {
+      const record = createRecord(writer, number);
+      inFlight += 1;
       producer
         .send('plain', record)
         .then(
-          ({ partition, offset }) => say('A', `plain-${partition}`, offset, record.key),
-          (error: unknown) => say('F', record.key, error),
+          ({ partition, offset }) => report('A', `plain-${partition}`, offset, record.key),
+          (error: unknown) => report('F', record.key, error),
         )
-        .finally(() => (waiting -= 1));
+        .finally(() => (inFlight -= 1));
     }
   }
   // Sends that are still pending at the timeout fail and are reported as F lines.
-  await producer.close({ timeout: 60_000 }).catch((error: unknown) => say('E', writer, error));
+  await producer.close({ timeout: 60_000 }).catch((error: unknown) => report('E', writer, error));
 }
 
 class Abort extends Error {}
@@ -68,14 +68,14 @@ async function writeInTransactions(): Promise<void> {
   for (let first = 0, next = 0; !writing.signal.aborted; first = next) {
     next = first + 1 + random.integer(MAX_TRANSACTION);
     await delay(Math.max(0, begin + (next / rate) * 1000 - performance.now()));
-    const abort = random.integer(100) < ABORTED_OF_100;
+    const abort = random.integer(100) < ABORT_PERCENT;
     let complete = false;
     const body = async (tx: Transaction): Promise<void> => {
       const sends = [];
       for (let number = first; number < next; number++) {
-        const record = recordOf(writer, number);
+        const record = createRecord(writer, number);
         const stored = tx.send('moved', record);
-        sends.push(stored.then((at) => say('A', `moved-${at.partition}`, at.offset, record.key)));
+        sends.push(stored.then((at) => report('A', `moved-${at.partition}`, at.offset, record.key)));
       }
       await Promise.all(sends);
       if (abort) throw new Abort();
@@ -83,12 +83,12 @@ async function writeInTransactions(): Promise<void> {
     };
     try {
       await producer.transaction(body, { retries: 0 });
-      say('T', writer, first, next - 1);
+      report('T', writer, first, next - 1);
     } catch (error) {
-      if (!(error instanceof Abort)) say('E', writer, error);
+      if (!(error instanceof Abort)) report('E', writer, error);
       // If the body completed, the commit failed and its outcome is unknown.
-      if (complete) say('U', writer, first, next - 1, error);
-      else say('X', writer, first, next - 1);
+      if (complete) report('U', writer, first, next - 1, error);
+      else report('X', writer, first, next - 1);
       if ((error as { fatal?: boolean }).fatal !== true) continue;
       await producer.close();
       producer = open();
@@ -107,11 +107,11 @@ async function read(): Promise<void> {
     try {
       await consumer.commit(offsets);
       for (const { topic, partition, offset } of offsets) {
-        say('C', name, `${topic}-${partition}`, offset);
+        report('C', name, `${topic}-${partition}`, offset);
         if (done.get(`${topic}-${partition}`)?.offset === offset) done.delete(`${topic}-${partition}`);
       }
     } catch (error) {
-      say('E', name, error);
+      report('E', name, error);
       // The partitions may have been revoked and reassigned at an earlier offset, so the tracked offsets are
       // stale.
       done.clear();
@@ -122,15 +122,15 @@ async function read(): Promise<void> {
   while (!signal.aborted) {
     try {
       for await (const { topic, partition, offset, key } of consumer.records({ signal })) {
-        const place = `${topic}-${partition}`;
-        say('R', name, place, offset, Buffer.from(key ?? '').toString());
-        done.set(place, { topic, partition, offset: offset + 1 });
+        const topicPartition = `${topic}-${partition}`;
+        report('R', name, topicPartition, offset, Buffer.from(key ?? '').toString());
+        done.set(topicPartition, { topic, partition, offset: offset + 1 });
         if (performance.now() - committed < COMMIT_EVERY_MS) continue;
         await commit();
         committed = performance.now();
       }
     } catch (error) {
-      if (!signal.aborted) say('E', name, error);
+      if (!signal.aborted) report('E', name, error);
     }
   }
   await consumer.close();

@@ -23,7 +23,7 @@ import { BUCKET, Services } from '../services.ts';
 const run = promisify(execFile);
 
 /** Upper bound for any single wait. It only ends a case that hangs, so it allows for a loaded machine. */
-const WAIT_LIMIT_MS = 180_000;
+const WAIT_TIMEOUT_MS = 180_000;
 const POLL_MS = 200;
 const MAX_OUTPUT_BYTES = 256 * 1024 * 1024;
 
@@ -33,7 +33,7 @@ export interface OperationsCase {
   /** Whether the case is included in `--short` runs, as in CI. */
   readonly short: boolean;
   /** Gives the case a dedicated PostgreSQL server without a standby, which it may reconfigure or kill. */
-  readonly ownPostgres?: boolean;
+  readonly dedicatedPostgres?: boolean;
   /** Fails by throwing. */
   run(deployment: Deployment): Promise<void>;
 }
@@ -71,8 +71,8 @@ export class Deployment {
     this.database = database;
   }
 
-  static async create(shared: Services, { name, ownPostgres }: OperationsCase): Promise<Deployment> {
-    const postgres = ownPostgres === true ? await Services.start({ store: false, standby: false }) : shared;
+  static async create(shared: Services, { name, dedicatedPostgres }: OperationsCase): Promise<Deployment> {
+    const postgres = dedicatedPostgres === true ? await Services.start({ store: false, standby: false }) : shared;
     const directory = await mkdtemp(join(tmpdir(), `moldau-${name}-`));
     const deployment = new Deployment(shared, postgres, directory, name.replaceAll('-', '_'));
     await deployment.createDatabase(deployment.database);
@@ -81,7 +81,7 @@ export class Deployment {
 
   /** URL of the case's database on the primary. */
   get url(): string {
-    return this.urlOf(this.database);
+    return this.databaseUrl(this.database);
   }
 
   get bucket(): string {
@@ -92,7 +92,7 @@ export class Deployment {
     return `http://127.0.0.1:${this.shared.storePort}`;
   }
 
-  urlOf(database: string, ports: readonly number[] = [this.postgres.primaryPort]): string {
+  databaseUrl(database: string, ports: readonly number[] = [this.postgres.primaryPort]): string {
     return `postgres://postgres@${ports.map((port) => `127.0.0.1:${port}`).join(',')}/${database}`;
   }
 
@@ -103,8 +103,8 @@ export class Deployment {
 
   /** Returns the URL of the new database. */
   async createDatabase(name: string): Promise<string> {
-    await this.sql(`create database ${name}`, this.urlOf('postgres'));
-    return this.urlOf(name);
+    await this.sql(`create database ${name}`, this.databaseUrl('postgres'));
+    return this.databaseUrl(name);
   }
 
   /** Creates a broker without starting it. Brokers of the same name share a data directory and a log. */
@@ -148,7 +148,7 @@ export class Deployment {
   cli(...args: readonly string[]): Promise<CommandResult> {
     const program = [join(root, 'packages', 'cli', 'src', 'main.ts'), ...args];
     const env = { ...process.env, ...this.shared.credentials };
-    const options = { env, timeout: WAIT_LIMIT_MS, maxBuffer: MAX_OUTPUT_BYTES };
+    const options = { env, timeout: WAIT_TIMEOUT_MS, maxBuffer: MAX_OUTPUT_BYTES };
     return new Promise((resolve, reject) => {
       execFile(process.execPath, program, options, (error, stdout, stderr) => {
         const status = error === null ? 0 : error.code;
@@ -199,16 +199,16 @@ export class Deployment {
   }
 
   /** @param keepDirectory keeps the data directories and logs for inspection */
-  async end(keepDirectory: boolean): Promise<void> {
+  async stop(keepDirectory: boolean): Promise<void> {
     await Promise.all(this.#brokers.map((broker) => broker.kill()));
-    if (this.postgres !== this.shared) await this.postgres.end();
+    if (this.postgres !== this.shared) await this.postgres.stop();
     if (!keepDirectory) await rm(this.directory, { recursive: true, force: true });
   }
 }
 
 /** Polls until the condition holds. `what` completes the sentence "timed out waiting until ...". */
 export async function until(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
-  const deadline = performance.now() + WAIT_LIMIT_MS;
+  const deadline = performance.now() + WAIT_TIMEOUT_MS;
   while (!(await condition())) {
     if (performance.now() > deadline) throw new Error(`timed out waiting until ${what}`);
     await delay(POLL_MS);

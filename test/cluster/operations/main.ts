@@ -1,7 +1,7 @@
 // `npm run test:operations`: routine operations and operator mistakes against a real PostgreSQL and a real
 // object store. See README.md.
 import { inspect, parseArgs } from 'node:util';
-import { isToleratedGap } from '../../interop/missing-tool.ts';
+import { isSkippable } from '../../interop/missing-tool.ts';
 import { Services } from '../services.ts';
 import { CLOCK_CASES } from './clock-cases.ts';
 import { Deployment, type OperationsCase } from './deployment.ts';
@@ -50,11 +50,11 @@ async function runCase(services: Services, testCase: OperationsCase): Promise<bo
   } catch (error) {
     const details = inspect(error, { maxStringLength: 200, maxArrayLength: 5 }).slice(0, 6000);
     print(`FAILED ${elapsed()}  ${testCase.name} (logs in ${deployment.directory})\n${details}`);
-    await deployment.end(true);
+    await deployment.stop(true);
     return false;
   }
   print(`ok     ${elapsed()}  ${testCase.name}`);
-  await deployment.end(false);
+  await deployment.stop(false);
   return true;
 }
 
@@ -70,7 +70,7 @@ async function main(): Promise<number> {
   try {
     await Promise.all(Array.from({ length: Number(options.concurrency) }, worker));
   } finally {
-    await services.end();
+    await services.stop();
   }
   print(`${passed} passed, ${total - passed} failed`);
   return passed === total ? 0 : 1;
@@ -79,6 +79,6 @@ async function main(): Promise<number> {
 try {
   process.exit(await main());
 } catch (error) {
-  if (!isToleratedGap(error)) throw error;
+  if (!isSkippable(error)) throw error;
   print(`skipped: ${(error as Error).message}`);
 }

@@ -14,12 +14,12 @@ import { numberedValues, until, type Deployment, type OperationsCase } from './d
 const run = promisify(execFile);
 
 export const OWNERSHIP_CASES: readonly OperationsCase[] = [
-  { name: 'failover-backwards', short: true, ownPostgres: true, run: failoverBackwards },
+  { name: 'failover-backwards', short: true, dedicatedPostgres: true, run: failoverBackwards },
   { name: 'restore-drill', short: true, run: restoreDrill },
   { name: 'cluster-db-copy', short: true, run: clusterDbCopy },
-  { name: 'standby-beside-primary', short: false, ownPostgres: true, run: standbyBesidePrimary },
-  { name: 'failover-without-witness', short: false, ownPostgres: true, run: failoverWithoutWitness },
-  { name: 'failover-synchronous', short: false, ownPostgres: true, run: failoverSynchronous },
+  { name: 'standby-beside-primary', short: false, dedicatedPostgres: true, run: standbyBesidePrimary },
+  { name: 'failover-without-witness', short: false, dedicatedPostgres: true, run: failoverWithoutWitness },
+  { name: 'failover-synchronous', short: false, dedicatedPostgres: true, run: failoverSynchronous },
   { name: 'planned-move', short: false, run: plannedMove },
 ];
 
@@ -152,7 +152,7 @@ async function standbyBesidePrimary(deployment: Deployment): Promise<void> {
   await writeOrders(deployment, original);
   await awaitGeneration(deployment, deployment.url);
   await postgres.postgres('promote');
-  const url = deployment.urlOf(deployment.database, [postgres.standbyPort]);
+  const url = deployment.databaseUrl(deployment.database, [postgres.standbyPort]);
   assert.match(await deployment.failedStart('copy', { url }), BOTH_CHOICES);
   await awaitGeneration(deployment, deployment.url);
   assert.deepEqual(await deployment.consume(original, 'orders'), ORDERS);
@@ -162,14 +162,14 @@ async function standbyBesidePrimary(deployment: Deployment): Promise<void> {
 async function failoverSynchronous(deployment: Deployment): Promise<void> {
   const { postgres, database } = deployment;
   await postgres.postgres('start-replica');
-  const url = deployment.urlOf(database, [postgres.primaryPort, postgres.standbyPort]);
+  const url = deployment.databaseUrl(database, [postgres.primaryPort, postgres.standbyPort]);
   const survivor = await deployment.startBroker('a', { url });
   const victim = await deployment.startBroker('b', { url });
   assert.doesNotMatch(await deployment.log('a'), /no_synchronous_standby/);
   await writeOrders(deployment, survivor);
   await victim.kill();
   await postgres.failOver(0);
-  const standby = deployment.urlOf(database, [postgres.standbyPort]);
+  const standby = deployment.databaseUrl(database, [postgres.standbyPort]);
   await awaitGeneration(deployment, standby);
   await awaitGeneration(deployment, standby);
   assert.deepEqual(await deployment.consume(await deployment.startBroker('b', { url }), 'orders'), ORDERS);
@@ -185,7 +185,7 @@ async function plannedMove(deployment: Deployment): Promise<void> {
   const name = `${deployment.database}_moved`;
   await deployment.sql(`create role ${name} login`);
   await deployment.sql(`create database ${name} owner ${name}`);
-  const url = deployment.urlOf(name).replace('postgres@', `${name}@`);
+  const url = deployment.databaseUrl(name).replace('postgres@', `${name}@`);
   await run('pg_restore', ['--no-owner', '--exit-on-error', '--dbname', url, await dump(deployment)]);
   assert.match(await deployment.failedStart('a', { url }), /copy of the one that owns the bucket/);
   const report = await takeover(deployment, url);
@@ -198,8 +198,8 @@ async function startWithStaleStandby(deployment: Deployment, lease: string) {
   const { postgres, database } = deployment;
   await postgres.postgres('start-replica');
   await makeAsynchronous(deployment);
-  const url = deployment.urlOf(database, [postgres.primaryPort, postgres.standbyPort]);
-  const standby = deployment.urlOf(database, [postgres.standbyPort]);
+  const url = deployment.databaseUrl(database, [postgres.primaryPort, postgres.standbyPort]);
+  const standby = deployment.databaseUrl(database, [postgres.standbyPort]);
   const broker = await deployment.startBroker('a', { url, flags: ['--lease', lease] });
   await deployment.createTopic(broker, 't');
   await deployment.produce(broker, 't', numberedValues(0, 100));

@@ -5,14 +5,14 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { freePorts } from '../../crash/free-ports.ts';
-import { MissingTool } from '../../interop/missing-tool.ts';
+import { MissingToolError } from '../../interop/missing-tool.ts';
 import { until, type Deployment } from './deployment.ts';
 
 const PROGRAM = '/usr/sbin/pgbouncer';
 
 export interface PgBouncer extends Disposable {
   /** Returns the URL of the case's database through the named pool. */
-  urlOf(pool: string): string;
+  poolUrl(pool: string): string;
 }
 
 /** @param pools PgBouncer's parameters for each pool, such as `pool_mode=session` */
@@ -37,15 +37,15 @@ export async function startPgBouncer(
   const child = spawn(PROGRAM, ['-u', 'postgres', config], { stdio: 'ignore' });
   const stop = (): void => void child.kill('SIGKILL');
   process.once('exit', stop);
-  const urlOf = (pool: string): string => deployment.urlOf(pool, [port]);
+  const poolUrl = (pool: string): string => deployment.databaseUrl(pool, [port]);
   await until('PgBouncer accepts connections', async () => {
     if (child.exitCode !== null) throw new Error(`PgBouncer exited with status ${child.exitCode}`);
     return (
-      (await promisify(execFile)('pg_isready', ['-d', urlOf(Object.keys(pools)[0]!)]).catch(() => false)) !==
+      (await promisify(execFile)('pg_isready', ['-d', poolUrl(Object.keys(pools)[0]!)]).catch(() => false)) !==
       false
     );
   });
-  return { urlOf, [Symbol.dispose]: stop };
+  return { poolUrl, [Symbol.dispose]: stop };
 }
 
 async function install(): Promise<void> {
@@ -55,6 +55,6 @@ async function install(): Promise<void> {
     await promisify(execFile)('apt-get', ['update', '-qq'], options);
     await promisify(execFile)('apt-get', [...install, 'pgbouncer'], options);
   } catch (cause) {
-    throw new MissingTool('PgBouncer is missing and apt-get cannot install it', { cause });
+    throw new MissingToolError('PgBouncer is missing and apt-get cannot install it', { cause });
   }
 }

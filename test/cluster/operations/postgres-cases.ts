@@ -13,7 +13,7 @@ export const POSTGRES_CASES: readonly OperationsCase[] = [
   {
     name: 'synchronous-commit-off',
     short: true,
-    ownPostgres: true,
+    dedicatedPostgres: true,
     async run(deployment) {
       const broker = await deployment.startBroker('a');
       await deployment.createTopic(broker, 't');
@@ -45,10 +45,10 @@ export const POSTGRES_CASES: readonly OperationsCase[] = [
         statement: 'pool_mode=statement',
       });
       for (const mode of ['transaction', 'statement']) {
-        const log = await deployment.failedStart(mode, { url: pooler.urlOf(mode) });
+        const log = await deployment.failedStart(mode, { url: pooler.poolUrl(mode) });
         assert.match(log, /pooler in transaction or statement mode.*pool_mode = session/);
       }
-      const broker = await deployment.startBroker('session', { url: pooler.urlOf('session') });
+      const broker = await deployment.startBroker('session', { url: pooler.poolUrl('session') });
       await deployment.createTopic(broker, 't');
       await deployment.produce(broker, 't', numberedValues(0, 10));
       assert.deepEqual(await deployment.consume(broker, 't'), numberedValues(0, 10));
@@ -73,7 +73,7 @@ export const POSTGRES_CASES: readonly OperationsCase[] = [
       await started;
 
       using pooler = await startPgBouncer(deployment, { small: 'pool_mode=session pool_size=3' });
-      const third = await deployment.broker('c', { url: pooler.urlOf('small') });
+      const third = await deployment.broker('c', { url: pooler.poolUrl('small') });
       third.start().catch(() => {});
       await until('the third broker names the pool', () => /Only 3 of 8.*default_pool_size/.test(third.log));
     },

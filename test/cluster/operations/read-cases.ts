@@ -54,7 +54,7 @@ export const READ_CASES: readonly OperationsCase[] = [
       const broker = await deployment.startBroker('a', { endpoint: proxy.endpoint });
       const values = { alice: numberedValues(1, 1, OBJECT_BYTES), bobby: numberedValues(2, 1, OBJECT_BYTES) };
       for (const topic of ['small', 'alice', 'bobby']) await deployment.createTopic(broker, topic);
-      for (const [topic, own] of Object.entries(values)) await deployment.produce(broker, topic, own);
+      for (const [topic, topicValues] of Object.entries(values)) await deployment.produce(broker, topic, topicValues);
       // Merged into one object that is small enough for the block cache.
       const small = numberedValues(0, 20, 10_000);
       for (const half of [small.slice(0, 10), small.slice(10)])
@@ -128,7 +128,7 @@ export const READ_CASES: readonly OperationsCase[] = [
   {
     name: 'diagnostics',
     short: true,
-    ownPostgres: true,
+    dedicatedPostgres: true,
     async run(deployment) {
       using proxy = await StoreProxy.start(deployment.shared.storePort);
       const broker = await deployment.startBroker('a', { endpoint: proxy.endpoint });

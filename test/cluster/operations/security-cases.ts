@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { pbkdf2Sync } from 'node:crypto';
 import { promisify } from 'node:util';
-import { logInByScram } from '@moldau/broker/testing/login-calls.ts';
+import { authenticateWithScram } from '@moldau/broker/testing/login-calls.ts';
 import { freePorts } from '../../crash/free-ports.ts';
 import { WireClient } from '../../crash/wire-client.ts';
-import { askByName } from '../../oracle/ask-by-name.ts';
+import { requestByName } from '../../oracle/ask-by-name.ts';
 import { until, type Deployment, type OperationsCase } from './deployment.ts';
 
 const JAAS = 'listener.name.sasl_plaintext.plain.sasl.jaas.config';
@@ -38,7 +38,7 @@ async function startBroker(deployment: Deployment, id: number) {
     extension = '',
   ): Promise<WireClient | undefined> => {
     const client = await WireClient.open(port + 1);
-    return (await logInByScram(client, user, password, extension)).errorCode === 0 ? client : undefined;
+    return (await authenticateWithScram(client, user, password, extension)).errorCode === 0 ? client : undefined;
   };
   return { process, port, authenticate };
 }
@@ -51,7 +51,7 @@ async function connected(authenticate: () => Promise<WireClient | undefined>): P
 }
 
 const isOpen = (client: WireClient): Promise<boolean> =>
-  askByName(client, 'Metadata', { topics: [] }).then(
+  requestByName(client, 'Metadata', { topics: [] }).then(
     () => true,
     () => false,
   );
@@ -78,36 +78,36 @@ async function revocation(deployment: Deployment): Promise<void> {
   const [first, , third] = brokers;
   assert(first !== undefined && third !== undefined);
   const admin = await WireClient.open(first.port);
-  await askByName(admin, 'AlterUserScramCredentials', { upsertions: ['root', 'gone', 'bob'].map(upsertion) });
-  const everywhere = (...credentials: [string, string?, string?]) =>
+  await requestByName(admin, 'AlterUserScramCredentials', { upsertions: ['root', 'gone', 'bob'].map(upsertion) });
+  const connectToAllBrokers = (...credentials: [string, string?, string?]) =>
     Promise.all(brokers.map(({ authenticate }) => connected(() => authenticate(...credentials))));
-  const [root, gone, bob] = [await everywhere('root'), await everywhere('gone'), await everywhere('bob')];
+  const [root, deleted, bob] = [await connectToAllBrokers('root'), await connectToAllBrokers('gone'), await connectToAllBrokers('bob')];
   const createToken = async (client: WireClient) => {
-    const { tokenId, hmac } = await askByName(client, 'CreateDelegationToken', {});
+    const { tokenId, hmac } = await requestByName(client, 'CreateDelegationToken', {});
     const credentials: [string, string, string] = [
       tokenId as string,
       Buffer.from(hmac as Uint8Array).toString('base64'),
       ',tokenauth=true',
     ];
-    return { hmac, credentials, clients: await everywhere(...credentials) };
+    return { hmac, credentials, clients: await connectToAllBrokers(...credentials) };
   };
-  const [gonesToken, bobsToken] = [await createToken(gone[1]!), await createToken(bob[1]!)];
+  const [deletedUsersToken, bobsToken] = [await createToken(deleted[1]!), await createToken(bob[1]!)];
 
-  await askByName(root[2]!, 'ExpireDelegationToken', { hmac: bobsToken.hmac, expiryTimePeriodMs: -1 });
+  await requestByName(root[2]!, 'ExpireDelegationToken', { hmac: bobsToken.hmac, expiryTimePeriodMs: -1 });
   await allClosed('the expired token', bobsToken.clients);
 
   // The third broker sees the deletion only together with the creation of a new user of the same name.
   third.process.pause();
   const startedAt = performance.now();
-  await askByName(admin, 'AlterUserScramCredentials', { deletions: [{ name: 'gone', mechanism: 1 }] });
-  await allClosed('the deleted user', [...gone.slice(0, 2), ...gonesToken.clients.slice(0, 2)]);
+  await requestByName(admin, 'AlterUserScramCredentials', { deletions: [{ name: 'gone', mechanism: 1 }] });
+  await allClosed('the deleted user', [...deleted.slice(0, 2), ...deletedUsersToken.clients.slice(0, 2)]);
   process.stdout.write(`revocation took ${Math.round(performance.now() - startedAt)} ms\n`);
-  await askByName(admin, 'AlterUserScramCredentials', { upsertions: [upsertion('gone')] });
+  await requestByName(admin, 'AlterUserScramCredentials', { upsertions: [upsertion('gone')] });
   third.process.resume();
-  await allClosed('the deleted user on the paused broker', [gone[2]!, gonesToken.clients[2]!]);
+  await allClosed('the deleted user on the paused broker', [deleted[2]!, deletedUsersToken.clients[2]!]);
 
   for (const { authenticate } of brokers)
-    for (const { credentials } of [gonesToken, bobsToken])
+    for (const { credentials } of [deletedUsersToken, bobsToken])
       assert.equal(await authenticate(...credentials), undefined);
   assert.deepEqual(await Promise.all(bob.map(isOpen)), [true, true, true], 'other users stay connected');
 }
@@ -116,14 +116,14 @@ async function passwordsAtRest(deployment: Deployment): Promise<void> {
   const broker = await startBroker(deployment, 1);
   const value = 'org.apache.kafka.common.security.plain.PlainLoginModule required user_al="planted";';
   const resources = [{ resourceType: 4, resourceName: '1', configs: [{ name: JAAS, value }] }];
-  await askByName(await WireClient.open(broker.port), 'IncrementalAlterConfigs', { resources });
+  await requestByName(await WireClient.open(broker.port), 'IncrementalAlterConfigs', { resources });
   const { stdout: dump } = await promisify(execFile)('pg_dump', ['-d', deployment.url]);
   assert.ok(dump.includes(JAAS) && !dump.includes('planted'), 'the dump has the config but not its value');
   await broker.process.stop();
   await broker.process.start();
   const client = await WireClient.open(broker.port + 1);
-  await askByName(client, 'SaslHandshake', { mechanism: 'PLAIN' });
-  const { errorCode } = await askByName(client, 'SaslAuthenticate', {
+  await requestByName(client, 'SaslHandshake', { mechanism: 'PLAIN' });
+  const { errorCode } = await requestByName(client, 'SaslAuthenticate', {
     authBytes: Buffer.from('\0al\0planted'),
   });
   assert.equal(errorCode, 0, 'the restarted broker decrypts the config');

@@ -8,8 +8,8 @@ import { parseArgs } from 'node:util';
 import { connect, type Kafka } from '@moldau/client';
 import { startTestRegistry } from '@moldau/connect/testing/test-registry.ts';
 import { ProgramProcess } from '../../crash/program-process.ts';
-import { startTestedBroker } from '../../crash/tested-broker.ts';
-import { isToleratedGap } from '../../interop/missing-tool.ts';
+import { startBrokerUnderTest } from '../../crash/tested-broker.ts';
+import { isSkippable } from '../../interop/missing-tool.ts';
 import { KillableService } from '../../pipeline/killable-service.ts';
 import { converterConfig, type Input, INPUTS, ORDINARY_KEY, RecordGenerator } from './records.ts';
 import { type OpenDestination, SINKS } from './sinks.ts';
@@ -34,7 +34,7 @@ interface Connector extends OpenDestination {
   readonly input: Input;
 }
 
-const say = (line: string): void => void process.stdout.write(`${line}\n`);
+const print = (line: string): void => void process.stdout.write(`${line}\n`);
 
 /** Returns the ports of the services by name. `--port NAME=PORT` selects a service that is already running. */
 async function startServices(stack: AsyncDisposableStack): Promise<Map<string, number>> {
@@ -45,7 +45,7 @@ async function startServices(stack: AsyncDisposableStack): Promise<Map<string, n
       .filter((name) => !ports.has(name))
       .map(async (name) => {
         const service = await KillableService.start(name);
-        stack.defer(() => service.end());
+        stack.defer(() => service.stop());
         ports.set(name, service.port);
       }),
   );
@@ -74,23 +74,23 @@ async function openConnectors(directory: string, ports: Map<string, number>): Pr
  * Resolves when every connector has committed all records.
  * @throws if a connector has stalled or `signal` is aborted
  */
-async function caughtUp(
+async function waitUntilCaughtUp(
   kafka: Kafka,
   connectors: readonly Connector[],
   sent: ReadonlyMap<Input, number>,
   signal: AbortSignal,
 ): Promise<void> {
-  let behind = connectors;
-  for (let progressAt = performance.now(); behind.length > 0; await delay(200)) {
+  let lagging = connectors;
+  for (let progressAt = performance.now(); lagging.length > 0; await delay(200)) {
     signal.throwIfAborted();
     const offsets = await Promise.all(
-      behind.map(({ name }) => kafka.admin.groups.committed(`connect-${name}`)),
+      lagging.map(({ name }) => kafka.admin.groups.committed(`connect-${name}`)),
     );
-    const remaining = behind.filter(({ input }, at) => offsets[at]![0]?.offset !== sent.get(input));
-    if (remaining.length < behind.length) progressAt = performance.now();
-    behind = remaining;
+    const remaining = lagging.filter(({ input }, at) => offsets[at]![0]?.offset !== sent.get(input));
+    if (remaining.length < lagging.length) progressAt = performance.now();
+    lagging = remaining;
     if (performance.now() - progressAt > STALL_MS)
-      throw new Error(`stalled for ${STALL_MS} ms: ${behind.map(({ name }) => name).join(', ')}`);
+      throw new Error(`stalled for ${STALL_MS} ms: ${lagging.map(({ name }) => name).join(', ')}`);
   }
 }
 
@@ -114,7 +114,7 @@ async function audit(kafka: Kafka, { name, countStored }: Connector, sent: numbe
       if (offset + 1 === end!.offset) break;
     }
   const stored = await countStored();
-  say(`${name.padEnd(20)} sent ${sent}, stored ${stored}, dead-lettered ${rejected.size}`);
+  print(`${name.padEnd(20)} sent ${sent}, stored ${stored}, dead-lettered ${rejected.size}`);
   if (stored + rejected.size !== sent) violations.push('stored + dead-lettered does not equal sent');
   return violations.map((violation) => `${name}: ${violation}`);
 }
@@ -123,11 +123,11 @@ async function run(directory: string): Promise<string[]> {
   await using stack = new AsyncDisposableStack();
   const connectors = await openConnectors(directory, await startServices(stack));
   const registry = stack.use(await startTestRegistry());
-  const broker = await startTestedBroker({
+  const broker = await startBrokerUnderTest({
     brokers: 1,
-    settings: ['log.message.timestamp.after.max.ms=9223372036854775807', 'log.retention.ms=-1'],
+    configs: ['log.message.timestamp.after.max.ms=9223372036854775807', 'log.retention.ms=-1'],
   });
-  stack.defer(() => broker.end());
+  stack.defer(() => broker.stop());
   const kafka = stack.use(connect({ brokers: [broker.bootstrap] }));
   const inputs = [...new Set(connectors.map(({ input }) => input))];
   await kafka.admin.topics.create([
@@ -187,9 +187,9 @@ async function run(directory: string): Promise<string[]> {
       await producer.sendMany(input, records);
       sent.set(input, (sent.get(input) ?? 0) + records.length);
     }
-    await caughtUp(kafka, connectors, sent, died.signal);
+    await waitUntilCaughtUp(kafka, connectors, sent, died.signal);
   }
-  say(`${rounds} rounds`);
+  print(`${rounds} rounds`);
   const violations: string[] = [];
   for (const connector of connectors)
     violations.push(...(await audit(kafka, connector, sent.get(connector.input)!)));
@@ -199,16 +199,16 @@ async function run(directory: string): Promise<string[]> {
 
 const directory = mkdtempSync(join(tmpdir(), 'moldau-connect-fuzz-'));
 const count = { passed: 0, failed: 0, skipped: 0 };
-say(`connect-fuzz: --seed ${flags.seed}`);
+print(`connect-fuzz: --seed ${flags.seed}`);
 try {
   const violations = await run(directory);
-  for (const violation of violations) say(`VIOLATION ${violation}`);
+  for (const violation of violations) print(`VIOLATION ${violation}`);
   count[violations.length === 0 ? 'passed' : 'failed']++;
 } catch (error) {
-  count[isToleratedGap(error) ? 'skipped' : 'failed']++;
-  say(`connect-fuzz: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`);
+  count[isSkippable(error) ? 'skipped' : 'failed']++;
+  print(`connect-fuzz: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`);
 }
 if (count.failed === 0) rmSync(directory, { recursive: true });
-else say(`The worker's log and files are in ${directory}.`);
-say(`${count.passed} passed, ${count.failed} failed, ${count.skipped} skipped`);
+else print(`The worker's log and files are in ${directory}.`);
+print(`${count.passed} passed, ${count.failed} failed, ${count.skipped} skipped`);
 process.exitCode = count.failed === 0 ? 0 : 1;

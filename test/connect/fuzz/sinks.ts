@@ -8,7 +8,7 @@ import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
 import { openBucket } from '@moldau/runtime/node/open-bucket.ts';
 import { Client } from 'pg';
-import { pythonWith } from '../../interop/python-environment.ts';
+import { installPythonEnvironment } from '../../interop/python-environment.ts';
 import { runCommand } from '../../interop/run-command.ts';
 import type { ServiceName } from '../../pipeline/killable-service.ts';
 
@@ -46,7 +46,7 @@ function archiveConfig(format: string, { schemaless }: Destination): Record<stri
 }
 
 async function countFiles(directory: string): Promise<number> {
-  const python = await pythonWith('connect-readers', join(import.meta.dirname, '..', 'requirements.txt'));
+  const python = await installPythonEnvironment('connect-readers', join(import.meta.dirname, '..', 'requirements.txt'));
   return Number(await runCommand(python, [join(import.meta.dirname, 'count_records.py'), directory]));
 }
 
@@ -55,7 +55,7 @@ function files(format: string, config: object = {}): FuzzedSink {
     open: (destination) => ({
       config: {
         'connector.class': 'files',
-        folder: destination.directory,
+        directory: destination.directory,
         ...archiveConfig(format, destination),
         ...config,
       },

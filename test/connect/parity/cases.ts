@@ -15,7 +15,7 @@ import {
   valueArbitrary,
 } from '@moldau/connect/testing/data-samples.ts';
 import fc from 'fast-check';
-import { notationOf } from './notation.ts';
+import { toNotation } from './notation.ts';
 
 type Config = Readonly<Record<string, string>>;
 
@@ -63,12 +63,12 @@ const flag = fc.constantFrom('true', 'false');
 function kafkaCanHold({ schema, value }: Data): boolean {
   if (schema !== undefined) return scalars(schema);
   if (/-0(?![.\deE])/.test(JSON.stringify(value))) return false;
-  const text = JSON.stringify(notationOf(value));
+  const text = JSON.stringify(toNotation(value));
   const integers = [...text.matchAll(/"int:(-?\d+)"/g)].map(([, digits]) => BigInt(digits!));
   return !text.includes('"decimal:') && integers.every((each) => BigInt.asIntN(64, each) === each);
 }
 
-const dataOf = (schema: DataSchema): fc.Arbitrary<Data> =>
+const dataArbitrary = (schema: DataSchema): fc.Arbitrary<Data> =>
   valueArbitrary(schema).map((value) => ({ schema, value }));
 
 /** Gives some fields a default. Kafka cannot read the default of a struct, and it reorders a map's pairs. */
@@ -93,11 +93,11 @@ const schemalessRow = fc
   .map((entries): Data => ({ schema: undefined, value: Object.fromEntries(entries) }))
   .filter(kafkaCanHold);
 const row = fc.oneof(
-  { weight: 3, arbitrary: structSchemaArbitrary({ scalars, names }).chain(withDefaults).chain(dataOf) },
+  { weight: 3, arbitrary: structSchemaArbitrary({ scalars, names }).chain(withDefaults).chain(dataArbitrary) },
   { weight: 2, arbitrary: schemalessRow },
   fc.constantFrom(...boundaryRows),
 );
-const anyData = fc.oneof(row, schemaArbitrary({ scalars, names }).chain(dataOf));
+const anyData = fc.oneof(row, schemaArbitrary({ scalars, names }).chain(dataArbitrary));
 
 const jsonConfig = fc.record({
   'schemas.enable': flag,
@@ -105,18 +105,18 @@ const jsonConfig = fc.record({
   'replace.null.with.default': flag,
 });
 const stringConfig = fc.record({ 'converter.encoding': fc.constantFrom('UTF-8', 'ISO-8859-1', 'US-ASCII') });
-const hexOf = (bytes: Uint8Array | string): string => Buffer.from(bytes).toString('hex');
+const toHex = (bytes: Uint8Array | string): string => Buffer.from(bytes).toString('hex');
 
 function converterCases(): fc.Arbitrary<Case>[] {
   const json = fc.constant(JSON_CONVERTER);
   const string = fc.constant(STRING_CONVERTER);
-  const someBytes = fc.uint8Array({ maxLength: 9 }).map(hexOf);
+  const someBytes = fc.uint8Array({ maxLength: 9 }).map(toHex);
   return [
     fc.record({ className: json, config: jsonConfig, data: anyData }),
     fc.record({
       className: json,
       config: fc.constant({ 'schemas.enable': 'false' }),
-      bytes: jsonArbitrary.map((value) => hexOf(JSON.stringify(value))),
+      bytes: jsonArbitrary.map((value) => toHex(JSON.stringify(value))),
     }),
     fc.record({ className: string, config: stringConfig, data: anyData }),
     fc.record({ className: string, config: stringConfig, bytes: someBytes }),
@@ -124,7 +124,7 @@ function converterCases(): fc.Arbitrary<Case>[] {
       ...Object.entries(BINARY_CONVERTERS).flatMap(([type, name]) => {
         const plugin = { className: `${CONNECT}.converters.${name}Converter`, config: {} };
         return [
-          dataOf({ type, optional: true } as DataSchema).map((data) => ({ ...plugin, data })),
+          dataArbitrary({ type, optional: true } as DataSchema).map((data) => ({ ...plugin, data })),
           someBytes.map((bytes) => ({ ...plugin, bytes })),
         ];
       }),

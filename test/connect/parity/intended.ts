@@ -3,9 +3,9 @@
 //
 // Invariants: a rule checks the input or both results, so that it does not hide other differences.
 
-import { defaultOf } from '@moldau/connect/data/conform.ts';
+import { getDefault } from '@moldau/connect/data/conform.ts';
 import { canonicalDigits, ExactNumber, isNumeric } from '@moldau/connect/data/exact-number.ts';
-import { isTime, temporalTypeOf } from '@moldau/connect/data/logical-type.ts';
+import { isTime, getTemporalType } from '@moldau/connect/data/logical-type.ts';
 import { type DataSchema, getField } from '@moldau/connect/data/schema.ts';
 import { type Case, JSON_CONVERTER, STRING_CONVERTER } from './cases.ts';
 import type { Difference } from './notation.ts';
@@ -39,7 +39,7 @@ function target({ config, data }: Case): {
   const name = targetName(config);
   if (name === undefined || data === undefined) return { value: undefined };
   const schema = data.schema?.fields?.find(({ field }) => field === name);
-  return { schema, value: getField(data.value as object, name) ?? (schema && defaultOf(schema)) };
+  return { schema, value: getField(data.value as object, name) ?? (schema && getDefault(schema)) };
 }
 
 /** Whether the difference is in the target field, in a header created from it, or in rejecting the record. */
@@ -132,7 +132,7 @@ const DATA_LOSS: readonly IntendedDifference[] = [
     reason: "MaskField: Kafka's mask can be invalid for a decimal's scale or for a time that is text.",
     applies(difference, test) {
       if (!is(test, 'MaskField') || !inTarget(difference, test)) return false;
-      if (temporalTypeOf(target(test).schema) !== undefined) return difference.kafka === 'string:';
+      if (getTemporalType(target(test).schema) !== undefined) return difference.kafka === 'string:';
       return rejects(difference, /A decimal with .* cannot hold/);
     },
   },
@@ -146,7 +146,7 @@ const DATA_LOSS: readonly IntendedDifference[] = [
       'TimestampConverter: Kafka ignores the unit of an Avro, Protobuf or Debezium time, or rejects it.',
     applies(difference, test) {
       const { schema } = target(test);
-      const foreign = temporalTypeOf(schema) !== undefined && !isTime(schema!);
+      const foreign = getTemporalType(schema) !== undefined && !isTime(schema!);
       return is(test, 'TimestampConverter') && inTarget(difference, test) && foreign;
     },
   },

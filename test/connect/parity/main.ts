@@ -6,10 +6,10 @@
 import { randomInt } from 'node:crypto';
 import { parseArgs } from 'node:util';
 import { JavaPrograms } from '../../crash/java-programs.ts';
-import { isToleratedGap } from '../../interop/missing-tool.ts';
+import { isSkippable } from '../../interop/missing-tool.ts';
 import { type Case, generateCases } from './cases.ts';
 import { INTENDED } from './intended.ts';
-import { differencesOf } from './notation.ts';
+import { findDifferences } from './notation.ts';
 import { caseText, comparable, kafkaResults, ourResult, type Result } from './results.ts';
 
 const { values: options } = parseArgs({
@@ -28,7 +28,7 @@ function compare(test: Case, kafka: Result, ours: Result): keyof typeof totals {
   if (kafka.error !== undefined && ours.error !== undefined) return 'rejected';
   const differences =
     (kafka.error ?? ours.error) === undefined
-      ? differencesOf(comparable(test, kafka), comparable(test, ours))
+      ? findDifferences(comparable(test, kafka), comparable(test, ours))
       : [{ path: 'error', kafka: kafka.error, ours: ours.error }];
   if (differences.length === 0) return 'equal';
   const rules = differences.map((each) => INTENDED.find(({ applies }) => applies(each, test)));
@@ -67,6 +67,6 @@ try {
   print(`${equal + rejected + intended} passed, ${failed} failed, 0 skipped`);
   process.exitCode = failed === 0 ? 0 : 1;
 } catch (error) {
-  if (!isToleratedGap(error)) throw error;
+  if (!isSkippable(error)) throw error;
   print(`connect-parity: ${(error as Error).message}\n0 passed, 0 failed, 1 skipped`);
 }

@@ -16,12 +16,12 @@ import { type DataSchema, DECIMAL } from '@moldau/connect/data/schema.ts';
 const floatText = (value: number): string => (Object.is(value, -0) ? '-0' : String(value));
 
 /** Returns the notation of a value. A schemaless number that no double can hold is a decimal. */
-export function notationOf(value: unknown, schema?: DataSchema): unknown {
+export function toNotation(value: unknown, schema?: DataSchema): unknown {
   if (value === null || typeof value === 'boolean') return value;
   if (typeof value === 'string') return `string:${value}`;
   if (value instanceof Date) return `date:${value.getTime()}`;
   if (value instanceof Uint8Array) return `bytes:${Buffer.from(value).toString('hex')}`;
-  if (Array.isArray(value)) return value.map((item) => notationOf(item, schema?.items));
+  if (Array.isArray(value)) return value.map((item) => toNotation(item, schema?.items));
   if (isNumeric(value)) {
     if (schema?.name === DECIMAL) return `decimal:${String(value)}`;
     if (schema?.type === 'float' || schema?.type === 'double')
@@ -33,8 +33,8 @@ export function notationOf(value: unknown, schema?: DataSchema): unknown {
   const entries: [unknown, unknown][] = value instanceof Map ? [...value] : Object.entries(value as object);
   return Object.fromEntries(
     entries.map(([key, each]) => [
-      notationOf(key, schema?.keys),
-      notationOf(each, schema?.values ?? schema?.fields?.find(({ field }) => field === key)),
+      toNotation(key, schema?.keys),
+      toNotation(each, schema?.values ?? schema?.fields?.find(({ field }) => field === key)),
     ]),
   );
 }
@@ -56,12 +56,12 @@ export interface Difference {
 }
 
 /** Returns the innermost values that differ. The order of an object's keys is ignored. */
-export function differencesOf(kafka: unknown, ours: unknown, path = ''): Difference[] {
+export function findDifferences(kafka: unknown, ours: unknown, path = ''): Difference[] {
   if (kafka === ours) return [];
   if (!isContainer(kafka) || !isContainer(ours) || Array.isArray(kafka) !== Array.isArray(ours))
     return [{ path, kafka, ours }];
   return [...new Set([...Object.keys(kafka), ...Object.keys(ours)])].flatMap((key) =>
-    differencesOf(kafka[key], ours[key], `${path}/${key}`),
+    findDifferences(kafka[key], ours[key], `${path}/${key}`),
   );
 }
 

@@ -11,7 +11,7 @@ import { openConverter } from '@moldau/connect/testing/open-converter.ts';
 import { planTransforms } from '@moldau/connect/transforms/plan-transforms.ts';
 import type { JavaPrograms } from '../../crash/java-programs.ts';
 import { type Case, JSON_CONVERTER } from './cases.ts';
-import { normalize, notationOf } from './notation.ts';
+import { normalize, toNotation } from './notation.ts';
 
 interface PrintedData {
   /** The JSON text of the schema in an envelope. */
@@ -35,7 +35,7 @@ const TOPIC = 'clicks';
 function printed({ schema, value }: Data): PrintedData {
   return {
     schema: schema === undefined ? null : envelopeSchemaText(schema),
-    value: notationOf(value, schema),
+    value: toNotation(value, schema),
   };
 }
 
@@ -76,7 +76,7 @@ function transform({ className, config, data, timestamp }: Case): Result {
   const apply = planTransforms(
     { transforms: ['a'], predicates: [] },
     Object.fromEntries(entries.map(([name, value]) => [`transforms.a.${name}`, value])),
-    { of: 'test', providers: new Map() },
+    { connector: 'test', providers: new Map() },
     problems,
   );
   assert.deepEqual(problems, []);
@@ -100,7 +100,7 @@ function transform({ className, config, data, timestamp }: Case): Result {
 
 /** JSON is compared as parsed values, so key order and the spelling of a float are ignored. */
 export function comparable({ className }: Case, { bytes, key, value, ...rest }: Result): unknown {
-  const json = (text: string | null): unknown => notationOf(parseJson(text ?? 'null'));
+  const json = (text: string | null): unknown => toNotation(parseJson(text ?? 'null'));
   const data = (each: PrintedData | undefined): unknown =>
     each && { schema: json(each.schema), value: normalize(each.value) };
   if (typeof bytes !== 'string') return { ...rest, bytes, key: data(key), value: data(value) };

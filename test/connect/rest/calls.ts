@@ -13,7 +13,7 @@ export interface Call {
 }
 
 /** `{file}` is replaced with a separate file for each worker. */
-const FILE = {
+const FILE_SINK_CONFIG = {
   'connector.class': 'org.apache.kafka.connect.file.FileStreamSinkConnector',
   'tasks.max': '1',
   file: '{file}',
@@ -22,14 +22,14 @@ const FILE = {
   'value.converter': 'org.apache.kafka.connect.storage.StringConverter',
 };
 const partition = { kafka_topic: 'lines', kafka_partition: 0 };
-const at = (offset: unknown): object => ({ offsets: [{ partition, offset: { kafka_offset: offset } }] });
+const offsetsBody = (offset: unknown): object => ({ offsets: [{ partition, offset: { kafka_offset: offset } }] });
 const STATUS = 'GET /connectors/file/status';
 
 /**
  * Matches a status in which the connector and exactly `tasks` tasks are in this state. Each changes state
  * independently.
  */
-const all = (state: string, tasks = 1): RegExp =>
+const allInState = (state: string, tasks = 1): RegExp =>
   new RegExp(
     `"connector":\\{"state":"${state}"[^}]*\\},"tasks":\\[(\\{[^}]*"state":"${state}"[^}]*\\},?){${tasks}}\\]`,
   );
@@ -55,7 +55,7 @@ export const CALLS: readonly Call[] = [
   { name: 'unknown connector: restart with tasks', call: 'POST /connectors/none/restart?includeTasks=true' },
   { name: 'unknown connector: restart a task', call: 'POST /connectors/none/tasks/0/restart' },
   { name: 'unknown connector: patch', call: 'PATCH /connectors/none/config', body: { a: 'b' } },
-  { name: 'unknown connector: alter offsets', call: 'PATCH /connectors/none/offsets', body: at(0) },
+  { name: 'unknown connector: alter offsets', call: 'PATCH /connectors/none/offsets', body: offsetsBody(0) },
   { name: 'unknown connector: reset', call: 'DELETE /connectors/none/offsets' },
   { name: 'unknown connector: delete', call: 'DELETE /connectors/none' },
 
@@ -67,32 +67,32 @@ export const CALLS: readonly Call[] = [
   {
     name: 'create: unknown class',
     call: 'POST /connectors',
-    body: { name: 'file', config: { ...FILE, 'connector.class': 'Nothing' } },
+    body: { name: 'file', config: { ...FILE_SINK_CONFIG, 'connector.class': 'Nothing' } },
   },
   {
     name: 'create: two invalid configs',
     call: 'POST /connectors',
-    body: { name: 'file', config: { ...FILE, topics: '', 'tasks.max': 'many' } },
+    body: { name: 'file', config: { ...FILE_SINK_CONFIG, topics: '', 'tasks.max': 'many' } },
   },
   {
     name: 'create: mismatched name',
     call: 'POST /connectors',
-    body: { name: 'file', config: { ...FILE, name: 'x' } },
+    body: { name: 'file', config: { ...FILE_SINK_CONFIG, name: 'x' } },
   },
-  { name: 'create: no name', call: 'POST /connectors', body: { config: FILE } },
+  { name: 'create: no name', call: 'POST /connectors', body: { config: FILE_SINK_CONFIG } },
   {
     name: 'create: unknown state',
     call: 'POST /connectors',
-    body: { name: 'file', config: FILE, initial_state: 'x' },
+    body: { name: 'file', config: FILE_SINK_CONFIG, initial_state: 'x' },
   },
   {
     name: 'create: object as config value',
     call: 'POST /connectors',
-    body: { name: 'file', config: { ...FILE, a: {} } },
+    body: { name: 'file', config: { ...FILE_SINK_CONFIG, a: {} } },
   },
-  { name: 'create', call: 'POST /connectors', body: { name: 'file', config: { ...FILE, 'tasks.max': 1 } } },
-  { name: 'create again', call: 'POST /connectors', body: { name: 'file', config: FILE } },
-  { name: 'running', call: STATUS, until: all('RUNNING') },
+  { name: 'create', call: 'POST /connectors', body: { name: 'file', config: { ...FILE_SINK_CONFIG, 'tasks.max': 1 } } },
+  { name: 'create again', call: 'POST /connectors', body: { name: 'file', config: FILE_SINK_CONFIG } },
+  { name: 'running', call: STATUS, until: allInState('RUNNING') },
   { name: 'info', call: 'GET /connectors/file' },
   { name: 'config', call: 'GET /connectors/file/config' },
   { name: 'tasks', call: 'GET /connectors/file/tasks' },
@@ -104,31 +104,31 @@ export const CALLS: readonly Call[] = [
   { name: 'all names', call: 'GET /connectors' },
   { name: 'all, expanded', call: 'GET /connectors?expand=status&expand=info&expand=x' },
   { name: 'offsets', call: 'GET /connectors/file/offsets', until: /kafka_offset/ },
-  { name: 'offsets: alter while running', call: 'PATCH /connectors/file/offsets', body: at(0) },
+  { name: 'offsets: alter while running', call: 'PATCH /connectors/file/offsets', body: offsetsBody(0) },
   { name: 'offsets: reset while running', call: 'DELETE /connectors/file/offsets' },
 
-  { name: 'change', call: 'PUT /connectors/file/config', body: { ...FILE, 'tasks.max': '2' } },
-  { name: 'changed', call: STATUS, until: all('RUNNING', 2) },
-  { name: 'change: mismatched name', call: 'PUT /connectors/file/config', body: { ...FILE, name: 'x' } },
-  { name: 'change: invalid', call: 'PUT /connectors/file/config', body: { ...FILE, 'tasks.max': '0' } },
+  { name: 'change', call: 'PUT /connectors/file/config', body: { ...FILE_SINK_CONFIG, 'tasks.max': '2' } },
+  { name: 'changed', call: STATUS, until: allInState('RUNNING', 2) },
+  { name: 'change: mismatched name', call: 'PUT /connectors/file/config', body: { ...FILE_SINK_CONFIG, name: 'x' } },
+  { name: 'change: invalid', call: 'PUT /connectors/file/config', body: { ...FILE_SINK_CONFIG, 'tasks.max': '0' } },
   { name: 'patch', call: 'PATCH /connectors/file/config', body: { 'tasks.max': '1' } },
-  { name: 'patched', call: STATUS, until: all('RUNNING') },
+  { name: 'patched', call: STATUS, until: allInState('RUNNING') },
   { name: 'restart', call: 'POST /connectors/file/restart' },
   { name: 'restart with tasks', call: 'POST /connectors/file/restart?includeTasks=true' },
-  { name: 'restarted', call: STATUS, until: all('RUNNING') },
+  { name: 'restarted', call: STATUS, until: allInState('RUNNING') },
   {
     name: 'restart only failed',
     call: 'POST /connectors/file/restart?includeTasks=true&onlyFailed=true',
-    until: all('RUNNING'),
+    until: allInState('RUNNING'),
   },
   { name: 'restart a task', call: 'POST /connectors/file/tasks/0/restart' },
   { name: 'restart an unknown task', call: 'POST /connectors/file/tasks/7/restart' },
   { name: 'pause', call: 'PUT /connectors/file/pause' },
-  { name: 'paused', call: STATUS, until: all('PAUSED') },
+  { name: 'paused', call: STATUS, until: allInState('PAUSED') },
   { name: 'resume', call: 'PUT /connectors/file/resume' },
-  { name: 'resumed', call: STATUS, until: all('RUNNING') },
+  { name: 'resumed', call: STATUS, until: allInState('RUNNING') },
   { name: 'stop', call: 'PUT /connectors/file/stop' },
-  { name: 'stopped', call: STATUS, until: all('STOPPED', 0) },
+  { name: 'stopped', call: STATUS, until: allInState('STOPPED', 0) },
   { name: 'stopped: tasks', call: 'GET /connectors/file/tasks' },
   { name: 'offsets: empty list', call: 'PATCH /connectors/file/offsets', body: { offsets: [] } },
   {
@@ -136,13 +136,13 @@ export const CALLS: readonly Call[] = [
     call: 'PATCH /connectors/file/offsets',
     body: { offsets: [{ offset: null }] },
   },
-  { name: 'offsets: non-numeric', call: 'PATCH /connectors/file/offsets', body: at('x') },
+  { name: 'offsets: non-numeric', call: 'PATCH /connectors/file/offsets', body: offsetsBody('x') },
   {
     name: 'offsets: source keys',
     call: 'PATCH /connectors/file/offsets',
     body: { offsets: [{ partition: { filename: 'x' }, offset: { position: 1 } }] },
   },
-  { name: 'offsets: alter', call: 'PATCH /connectors/file/offsets', body: at(1), until: /successfully/ },
+  { name: 'offsets: alter', call: 'PATCH /connectors/file/offsets', body: offsetsBody(1), until: /successfully/ },
   { name: 'offsets: altered', call: 'GET /connectors/file/offsets' },
   { name: 'offsets: reset', call: 'DELETE /connectors/file/offsets' },
   { name: 'offsets: none', call: 'GET /connectors/file/offsets' },
@@ -153,24 +153,24 @@ export const CALLS: readonly Call[] = [
   {
     name: 'validate',
     call: 'PUT /connector-plugins/FileStreamSink/config/validate',
-    body: { name: 'x', ...FILE },
+    body: { name: 'x', ...FILE_SINK_CONFIG },
   },
   {
     name: 'validate: invalid',
     call: 'PUT /connector-plugins/FileStreamSink/config/validate',
-    body: { name: 'x', ...FILE, 'tasks.max': 'many' },
+    body: { name: 'x', ...FILE_SINK_CONFIG, 'tasks.max': 'many' },
   },
   {
     name: 'validate: null config value',
     call: 'PUT /connector-plugins/FileStreamSink/config/validate',
-    body: { name: 'x', ...FILE, 'tasks.max': null },
+    body: { name: 'x', ...FILE_SINK_CONFIG, 'tasks.max': null },
   },
   {
     name: 'validate: no class',
     call: 'PUT /connector-plugins/FileStreamSink/config/validate',
     body: { name: 'x' },
   },
-  { name: 'validate: mismatched class', call: 'PUT /connector-plugins/Other/config/validate', body: FILE },
+  { name: 'validate: mismatched class', call: 'PUT /connector-plugins/Other/config/validate', body: FILE_SINK_CONFIG },
 
   // Kafka Connect changes log levels only through log4j, which this worker's class path lacks.
   { name: 'loggers: no level', call: 'PUT /admin/loggers/mine', body: {} },
@@ -181,7 +181,7 @@ export const CALLS: readonly Call[] = [
   {
     name: 'create stopped',
     call: 'POST /connectors',
-    body: { name: 'file', config: FILE, initial_state: 'STOPPED' },
+    body: { name: 'file', config: FILE_SINK_CONFIG, initial_state: 'STOPPED' },
   },
-  { name: 'created stopped', call: STATUS, until: all('STOPPED', 0) },
+  { name: 'created stopped', call: STATUS, until: allInState('STOPPED', 0) },
 ];

@@ -9,20 +9,20 @@ import { serveConnectors } from '@moldau/connect';
 import { startBroker, type TestBroker } from '@moldau/testing';
 import { freePorts } from '../../crash/free-ports.ts';
 import { JavaPrograms } from '../../crash/java-programs.ts';
-import { cacheFolder } from '../../interop/cache-folder.ts';
-import { isToleratedGap } from '../../interop/missing-tool.ts';
+import { cacheDirectory } from '../../interop/cache-folder.ts';
+import { isSkippable } from '../../interop/missing-tool.ts';
 import { differences } from '../../oracle/compare.ts';
 import { startWorker } from '../worker.ts';
 import { type Call, CALLS } from './calls.ts';
-import { MEANT } from './meant-differences.ts';
+import { INTENDED_DIFFERENCES } from './meant-differences.ts';
 
 const { values: options } = parseArgs({ options: { show: { type: 'boolean', default: false } } });
-const say = (line: string): void => void process.stdout.write(`${line}\n`);
+const print = (line: string): void => void process.stdout.write(`${line}\n`);
 /** Reached only on failure. On a busy machine, a step that normally takes seconds can take a minute. */
-const PATIENCE_MS = 90_000;
-const PAUSE_MS = 50;
+const TIMEOUT_MS = 90_000;
+const POLL_MS = 50;
 /** A rebalancing worker briefly rejects changes with this message. The call is then retried. */
-const NOT_NOW = /Cannot complete request (momentarily|because of a conflicting operation)/;
+const REBALANCING = /Cannot complete request (momentarily|because of a conflicting operation)/;
 
 interface Worker {
   /** host:port */
@@ -31,30 +31,30 @@ interface Worker {
 }
 
 /** Returns the status, the Location header and the body, with worker-specific values normalized. */
-async function ask({ address, file }: Worker, { call, body, type, until = /(?:)/ }: Call): Promise<object> {
+async function send({ address, file }: Worker, { call, body, type, until = /(?:)/ }: Call): Promise<object> {
   const [method = '', path = ''] = call.split(' ');
   const text = typeof body === 'string' ? body : JSON.stringify(body)?.replaceAll('{file}', file);
-  const end = performance.now() + PATIENCE_MS;
+  const deadline = performance.now() + TIMEOUT_MS;
   for (;;) {
-    const answer = await fetch(`http://${address}${path}`, {
+    const response = await fetch(`http://${address}${path}`, {
       method,
       ...(text === undefined ? {} : { body: text, headers: { 'content-type': type ?? 'application/json' } }),
     });
-    const told = (await answer.text())
+    const responseText = (await response.text())
       .replaceAll(address, 'WORKER')
       .replaceAll(file, 'FILE')
       .replace(/("kafka_cluster_id":)"[^"]+"/, '$1"CLUSTER"');
-    if ((until.test(told) && !NOT_NOW.test(told)) || performance.now() > end)
+    if ((until.test(responseText) && !REBALANCING.test(responseText)) || performance.now() > deadline)
       return {
-        status: answer.status,
-        location: answer.headers.get('location')?.replace(/^http:\/\/[^/]+/, ''),
-        body: parsed(told),
+        status: response.status,
+        location: response.headers.get('location')?.replace(/^http:\/\/[^/]+/, ''),
+        body: parseBody(responseText),
       };
-    await sleep(PAUSE_MS);
+    await sleep(POLL_MS);
   }
 }
 
-function parsed(text: string): unknown {
+function parseBody(text: string): unknown {
   try {
     return text === '' ? 'none' : JSON.parse(text);
   } catch {
@@ -67,30 +67,30 @@ async function compareAll(kafka: Worker, moldau: Worker): Promise<number> {
   const used = new Set<object>();
   let failed = 0;
   for (const call of CALLS) {
-    const [theirs, ours] = await Promise.all([ask(kafka, call), ask(moldau, call)]);
+    const [theirs, ours] = await Promise.all([send(kafka, call), send(moldau, call)]);
     if (options.show)
-      say(`${call.name}: ${call.call}\n  kafka  ${JSON.stringify(theirs)}\n  moldau ${JSON.stringify(ours)}`);
+      print(`${call.name}: ${call.call}\n  kafka  ${JSON.stringify(theirs)}\n  moldau ${JSON.stringify(ours)}`);
     const found = differences(theirs, ours).map((difference) => {
-      const meant = MEANT.find(
+      const intended = INTENDED_DIFFERENCES.find(
         ({ calls, path }) => calls.includes(call.name) && difference.path.startsWith(path),
       );
-      if (meant !== undefined) used.add(meant);
-      return { ...difference, meant };
+      if (intended !== undefined) used.add(intended);
+      return { ...difference, intended };
     });
-    const unmeant = found.filter(({ meant }) => meant === undefined);
-    for (const { where, kafka: left, moldau: right } of unmeant)
-      say(`DIFFERENT ${call.name} (${call.call}): ${where}: Kafka Connect ${left}, Moldau ${right}`);
-    if (unmeant.length > 0) failed++;
+    const unintended = found.filter(({ intended }) => intended === undefined);
+    for (const { where, kafka: left, moldau: right } of unintended)
+      print(`DIFFERENT ${call.name} (${call.call}): ${where}: Kafka Connect ${left}, Moldau ${right}`);
+    if (unintended.length > 0) failed++;
   }
-  for (const meant of MEANT) {
-    if (used.has(meant)) say(`intended: ${meant.calls.join('; ')}: ${meant.reason}`);
-    else say(`NO LONGER DIFFERENT ${meant.calls.join('; ')}, ${meant.path}: remove it from the intended differences`);
+  for (const intended of INTENDED_DIFFERENCES) {
+    if (used.has(intended)) print(`intended: ${intended.calls.join('; ')}: ${intended.reason}`);
+    else print(`NO LONGER DIFFERENT ${intended.calls.join('; ')}, ${intended.path}: remove it from the intended differences`);
   }
-  return failed + MEANT.filter((meant) => !used.has(meant)).length;
+  return failed + INTENDED_DIFFERENCES.filter((intended) => !used.has(intended)).length;
 }
 
 /** Produces a record for the connector to read. */
-async function fill({ brokers }: TestBroker): Promise<void> {
+async function produceRecord({ brokers }: TestBroker): Promise<void> {
   await using kafka = connect({ brokers });
   await kafka.producer().send('lines', { key: null, value: Buffer.from('a line') });
 }
@@ -99,10 +99,10 @@ async function run(): Promise<number> {
   const programs = await JavaPrograms.install('java-connect', join(import.meta.dirname, '..'));
   // Each worker gets a separate broker, because connectors with the same name would share a consumer group.
   await using broker = await startBroker({ topics: { lines: 1 } });
-  await using own = await startBroker({ topics: { lines: 1 } });
-  await Promise.all([broker, own].map(fill));
-  const folder = join(cacheFolder, `connect-rest-${process.pid}`);
-  mkdirSync(folder, { recursive: true });
+  await using moldauBroker = await startBroker({ topics: { lines: 1 } });
+  await Promise.all([broker, moldauBroker].map(produceRecord));
+  const directory = join(cacheDirectory, `connect-rest-${process.pid}`);
+  mkdirSync(directory, { recursive: true });
   const port = await freePorts(1);
   let failure: Error | undefined;
   const java = startWorker({
@@ -110,50 +110,50 @@ async function run(): Promise<number> {
     bootstrap: broker.brokers.join(),
     group: 'java',
     port,
-    folder,
+    directory,
     exactlyOnce: false,
     onFailure: (error) => (failure = error),
   });
   try {
     await using moldau = await serveConnectors({
-      kafka: { brokers: own.brokers },
+      kafka: { brokers: moldauBroker.brokers },
       listen: { host: '127.0.0.1', port: 0 },
-      allow: { paths: [folder] },
+      allow: { paths: [directory] },
     });
-    const theirs = { address: `127.0.0.1:${port}`, file: join(folder, 'kafka.txt') };
-    await started(theirs, () => failure);
-    return await compareAll(theirs, { address: moldau.address, file: join(folder, 'moldau.txt') });
+    const theirs = { address: `127.0.0.1:${port}`, file: join(directory, 'kafka.txt') };
+    await waitUntilHealthy(theirs, () => failure);
+    return await compareAll(theirs, { address: moldau.address, file: join(directory, 'moldau.txt') });
   } finally {
     await java.kill();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   }
 }
 
-async function started({ address }: Worker, failure: () => Error | undefined): Promise<void> {
-  const end = performance.now() + PATIENCE_MS;
+async function waitUntilHealthy({ address }: Worker, failure: () => Error | undefined): Promise<void> {
+  const deadline = performance.now() + TIMEOUT_MS;
   for (;;) {
     const healthy = await fetch(`http://${address}/health`).then(
       ({ ok }) => ok,
       () => false,
     );
     if (healthy) return;
-    const why = failure();
-    if (why !== undefined) throw why;
-    if (performance.now() > end) throw new Error('the Kafka Connect worker did not start in time');
-    await sleep(PAUSE_MS);
+    const reason = failure();
+    if (reason !== undefined) throw reason;
+    if (performance.now() > deadline) throw new Error('the Kafka Connect worker did not start in time');
+    await sleep(POLL_MS);
   }
 }
 
-const begun = performance.now();
+const startedAt = performance.now();
 try {
   const failed = await run();
-  say(
-    `${CALLS.length - failed} passed, ${failed} failed, 0 skipped in ${((performance.now() - begun) / 1000).toFixed(0)} s`,
+  print(
+    `${CALLS.length - failed} passed, ${failed} failed, 0 skipped in ${((performance.now() - startedAt) / 1000).toFixed(0)} s`,
   );
   process.exitCode = failed === 0 ? 0 : 1;
 } catch (error) {
-  const skipped = isToleratedGap(error);
-  say(`connect-rest: ${error instanceof Error ? error.message : String(error)}`);
-  say(`0 passed, ${skipped ? '0 failed, 1 skipped' : '1 failed, 0 skipped'}`);
+  const skipped = isSkippable(error);
+  print(`connect-rest: ${error instanceof Error ? error.message : String(error)}`);
+  print(`0 passed, ${skipped ? '0 failed, 1 skipped' : '1 failed, 0 skipped'}`);
   process.exitCode = skipped ? 0 : 1;
 }

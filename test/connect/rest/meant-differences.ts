@@ -1,14 +1,14 @@
 // Intended differences between Moldau's REST responses and Kafka Connect's. The comparison fails on a
 // difference that is not listed, and on an entry that no longer differs.
 
-export interface MeantDifference {
+export interface IntendedDifference {
   readonly calls: readonly string[];
   /** Prefix of the field's path. An empty string matches all fields. */
   readonly path: string;
   readonly reason: string;
 }
 
-export const MEANT: readonly MeantDifference[] = [
+export const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
   {
     calls: ['worker info'],
     path: 'body.commit',

@@ -1,10 +1,10 @@
 // The fuzzer's attacks. Only those listed in `allAttacks` run.
 import type { Attack } from '../attack.ts';
 import { conversation } from './conversation.ts';
-import { deafReader } from './deaf-reader.ts';
-import { drip } from './drip.ts';
+import { nonReadingClient } from './deaf-reader.ts';
+import { slowloris } from './drip.ts';
 import { halfOpen } from './half-open.ts';
-import { logIns } from './log-ins.ts';
+import { saslExchanges } from './log-ins.ts';
 import { manyConnections } from './many-connections.ts';
 import { mutatedRequests } from './mutated-requests.ts';
 import { randomBytesAttack } from './random-bytes.ts';
@@ -13,9 +13,9 @@ export const allAttacks: readonly Attack[] = [
   conversation,
   mutatedRequests,
   randomBytesAttack,
-  drip,
+  slowloris,
   halfOpen,
-  logIns,
-  deafReader,
+  saslExchanges,
+  nonReadingClient,
   manyConnections,
 ];

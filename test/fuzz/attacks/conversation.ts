@@ -4,26 +4,26 @@ import { responseHeaderVersion, Reader, ApiKey } from '@moldau/protocol';
 import { responseHeader } from '@moldau/protocol/generated/response-header.ts';
 import type { Attack, Target } from '../attack.ts';
 import type { RandomRequest } from '../random-request.ts';
-import { HANG_MS, Wire } from '../wire.ts';
+import { HANG_MS, RawConnection } from '../wire.ts';
 
 /** APIs whose response may wait for other members until the group's timeouts expire. */
-const WAITING: ReadonlySet<number> = new Set([ApiKey.JoinGroup, ApiKey.SyncGroup]);
+const BLOCKING_APIS: ReadonlySet<number> = new Set([ApiKey.JoinGroup, ApiKey.SyncGroup]);
 const UNKNOWN_SERVER_ERROR = -1;
 
 export const conversation: Attack = {
   name: 'conversation',
   async run(target, random) {
-    using wire = await Wire.open(target.host, target.port);
-    if (wire === undefined) return;
-    for (let turns = 1 + random(20); turns > 0 && !wire.ended; turns--) {
+    using connection = await RawConnection.open(target.host, target.port);
+    if (connection === undefined) return;
+    for (let remaining = 1 + random(20); remaining > 0 && !connection.ended; remaining--) {
       const request = target.requests.next();
-      await wire.send(request.frame);
+      await connection.send(request.frame);
       target.count('requests');
-      if (WAITING.has(request.apiKey)) return; // disconnect without waiting for the response
+      if (BLOCKING_APIS.has(request.apiKey)) return; // disconnect without waiting for the response
       if (request.apiKey === ApiKey.Produce && request.message['acks'] === 0) continue;
-      const answer = await wire.frame();
-      if (answer !== undefined) check(target, request, answer);
-      else if (!wire.ended) {
+      const response = await connection.frame();
+      if (response !== undefined) checkResponse(target, request, response);
+      else if (!connection.ended) {
         target.findings.add(`no response within ${HANG_MS / 1000} s`, describe(target, request));
         return;
       } else {
@@ -37,11 +37,11 @@ export const conversation: Attack = {
   },
 };
 
-function check(target: Target, request: RandomRequest, answer: Buffer): void {
-  target.count('answers');
+function checkResponse(target: Target, request: RandomRequest, response: Buffer): void {
+  target.count('responses');
   const api = target.apis.get(request.apiKey);
   try {
-    const reader = new Reader(answer);
+    const reader = new Reader(response);
     const header = responseHeader.decode(reader, responseHeaderVersion(request.apiKey, request.apiVersion));
     if (header.correlationId !== request.correlationId) {
       throw new Error(`correlation id ${header.correlationId} instead of ${request.correlationId}`);
@@ -52,9 +52,9 @@ function check(target: Target, request: RandomRequest, answer: Buffer): void {
       target.findings.add(`UNKNOWN_SERVER_ERROR from ${label(target, request)}`, describe(target, request));
     }
   } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
+    const reason = error instanceof Error ? error.message : String(error);
     target.findings.add(
-      `undecodable response to ${label(target, request)}: ${why}`,
+      `undecodable response to ${label(target, request)}: ${reason}`,
       describe(target, request),
     );
   }

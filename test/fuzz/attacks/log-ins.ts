@@ -1,7 +1,7 @@
 // Sends nearly valid SASL exchanges, with messages that are mutated, reordered or from another mechanism.
 // None may authenticate, and each must get a response or a disconnect.
 import { ErrorCode, Reader } from '@moldau/protocol';
-import { requestFrame } from '@moldau/protocol/request-frame.ts';
+import { encodeRequestFrame } from '@moldau/protocol/request-frame.ts';
 import {
   newSaslAuthenticateRequest,
   saslAuthenticateRequest,
@@ -10,7 +10,7 @@ import {
 import { newSaslHandshakeRequest, saslHandshakeRequest } from '@moldau/protocol/generated/sasl-handshake.ts';
 import type { Attack } from '../attack.ts';
 import { mutateFrame, randomBytes } from '../mutate-frame.ts';
-import { framed, Wire } from '../wire.ts';
+import { framed, RawConnection } from '../wire.ts';
 
 const MECHANISMS = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'OAUTHBEARER', 'MOLDAU-PEER', 'GSSAPI', ''];
 const MESSAGES = [
@@ -24,45 +24,45 @@ const MESSAGES = [
   '',
 ];
 const LENGTH_SIZE = 4;
-const AUTHENTICATE = 7;
+const AUTHENTICATE_CORRELATION_ID = 7;
 
-export const logIns: Attack = {
-  name: 'log-ins',
+export const saslExchanges: Attack = {
+  name: 'sasl',
   async run(target, random) {
-    if (target.loginPort === undefined) {
+    if (target.saslPort === undefined) {
       await new Promise((resolve) => setTimeout(resolve, 1000));
       return;
     }
-    using wire = await Wire.open(target.host, target.loginPort);
-    if (wire === undefined) return;
+    using connection = await RawConnection.open(target.host, target.saslPort);
+    if (connection === undefined) return;
     const version = random(2);
     const mechanism = newSaslHandshakeRequest({ mechanism: MECHANISMS[random(MECHANISMS.length)]! });
-    await wire.send(requestFrame(saslHandshakeRequest, mechanism, version, 1, 'fuzz'));
-    await wire.frame();
-    for (let messages = 0; messages < 4 && !wire.ended; messages++) {
+    await connection.send(encodeRequestFrame(saslHandshakeRequest, mechanism, version, 1, 'fuzz'));
+    await connection.frame();
+    for (let messages = 0; messages < 4 && !connection.ended; messages++) {
       const text = Buffer.from(MESSAGES[random(MESSAGES.length)]!, 'latin1');
       const authBytes = random(3) === 0 ? randomBytes(random, random(200)) : text;
       const frame =
         version === 0
           ? framed(authBytes)
-          : requestFrame(
+          : encodeRequestFrame(
               saslAuthenticateRequest,
               newSaslAuthenticateRequest({ authBytes }),
               1,
-              AUTHENTICATE,
+              AUTHENTICATE_CORRELATION_ID,
               'fuzz',
             );
       const sent = random(4) === 0 ? mutateFrame(Buffer.from(frame), random) : frame;
-      await wire.send(sent);
+      await connection.send(sent);
       target.count('SASL messages');
-      const answer = await wire.frame(1000);
-      if (answer === undefined || version === 0 || sent !== frame || answer.readInt32BE(0) !== AUTHENTICATE)
+      const response = await connection.frame(1000);
+      if (response === undefined || version === 0 || sent !== frame || response.readInt32BE(0) !== AUTHENTICATE_CORRELATION_ID)
         return;
-      const { errorCode, authBytes: said } = saslAuthenticateResponse.decode(
-        new Reader(answer.subarray(LENGTH_SIZE)),
+      const { errorCode, authBytes: challenge } = saslAuthenticateResponse.decode(
+        new Reader(response.subarray(LENGTH_SIZE)),
         1,
       );
-      if (errorCode === ErrorCode.NONE && said.length === 0)
+      if (errorCode === ErrorCode.NONE && challenge.length === 0)
         target.findings.add(
           'a client authenticated without valid credentials',
           `${mechanism.mechanism}: ${text.toString('latin1')}`,

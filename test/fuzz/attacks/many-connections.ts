@@ -1,20 +1,20 @@
 // Opens many connections concurrently, sends garbage on some, and then closes all of them.
 import type { Attack } from '../attack.ts';
 import { randomBytes } from '../mutate-frame.ts';
-import { Wire } from '../wire.ts';
+import { RawConnection } from '../wire.ts';
 
 export const manyConnections: Attack = {
   name: 'many connections',
   async run(target, random) {
     const opened = await Promise.all(
-      Array.from({ length: 50 + random(150) }, () => Wire.open(target.host, target.port)),
+      Array.from({ length: 50 + random(150) }, () => RawConnection.open(target.host, target.port)),
     );
-    const wires = opened.filter((wire) => wire !== undefined);
-    target.count('flood connections', wires.length);
-    await Promise.all(wires.filter(() => random(4) === 0).map((wire) => wire.send(randomBytes(random, 20))));
-    for (const wire of wires) {
-      if (random(2) === 0) wire.reset();
-      else wire[Symbol.dispose]();
+    const connections = opened.filter((connection) => connection !== undefined);
+    target.count('flood connections', connections.length);
+    await Promise.all(connections.filter(() => random(4) === 0).map((connection) => connection.send(randomBytes(random, 20))));
+    for (const connection of connections) {
+      if (random(2) === 0) connection.reset();
+      else connection[Symbol.dispose]();
     }
     await new Promise((resolve) => setTimeout(resolve, 200));
   },

@@ -3,22 +3,22 @@
 import type { Attack } from '../attack.ts';
 import { arrays } from './arrays.ts';
 import { batches } from './batches.ts';
-import { crowds } from './crowds.ts';
-import { deserters } from './deserters.ts';
-import { drippers } from './drippers.ts';
+import { concurrentRequests } from './crowds.ts';
+import { abruptDisconnects } from './deserters.ts';
+import { slowloris } from './drippers.ts';
 import { handshakes } from './handshakes.ts';
 import { slowReaders } from './slow-readers.ts';
-import { strangers } from './strangers.ts';
+import { unauthenticatedClients } from './strangers.ts';
 import { values } from './values.ts';
 
 export const allAttacks: readonly Attack[] = [
   values,
   arrays,
-  deserters,
+  abruptDisconnects,
   batches,
-  crowds,
-  drippers,
+  concurrentRequests,
+  slowloris,
   slowReaders,
   handshakes,
-  strangers,
+  unauthenticatedClients,
 ];

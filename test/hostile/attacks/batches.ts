@@ -17,7 +17,7 @@ import {
   writeBatchHeader,
 } from '@moldau/protocol/records/index.ts';
 import { WireClient } from '../../crash/wire-client.ts';
-import type { Arena, Deed } from '../arena.ts';
+import type { AttackHarness, CaseLabel } from '../arena.ts';
 import type { Attack } from '../attack.ts';
 import { shuffled } from '../attacked-api.ts';
 import { createTopic, produceBatch } from '../fill-topic.ts';
@@ -32,10 +32,10 @@ const TOPICS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
 };
 const MAX_INT32 = 2 ** 31 - 1;
 /** Number of records in a decompression bomb. Each has 7 bytes. */
-const MANY = 4_000_000;
+const BOMB_RECORDS = 4_000_000;
 
 /** The encoded records and what the header claims about them. */
-interface Lie {
+interface MalformedBatch {
   readonly records: Uint8Array;
   readonly count: number;
   readonly lastOffsetDelta?: number;
@@ -46,18 +46,18 @@ interface Lie {
  * varint is one byte.
  */
 const record = (offsetDelta: number): number[] => [2 * 6, 0, 0, 2 * offsetDelta, 0, 1, 0];
-const three = Uint8Array.from([0, 1, 2].flatMap(record));
+const threeRecords = Uint8Array.from([0, 1, 2].flatMap(record));
 
-const LIES: Readonly<Record<string, Lie>> = {
-  'record count far too high': { records: three, count: MAX_INT32 },
-  'record count too high by one': { records: three, count: 4 },
-  'record count too low': { records: three, count: 1 },
-  'last offset beyond the records': { records: three, count: 3, lastOffsetDelta: MAX_INT32 },
+const MALFORMED_BATCHES: Readonly<Record<string, MalformedBatch>> = {
+  'record count far too high': { records: threeRecords, count: MAX_INT32 },
+  'record count too high by one': { records: threeRecords, count: 4 },
+  'record count too low': { records: threeRecords, count: 1 },
+  'last offset beyond the records': { records: threeRecords, count: 3, lastOffsetDelta: MAX_INT32 },
   'duplicate offsets': { records: Uint8Array.from([0, 0, 0].flatMap(record)), count: 3 },
   'garbage records': { records: new Uint8Array(20).fill(0xff), count: 1 },
   'a record longer than the batch': { records: Uint8Array.from([0x7e, 0, 0, 0, 0, 1, 0]), count: 1 },
-  'truncated last record': { records: three.subarray(0, 18), count: 3 },
-  'trailing bytes after the last record': { records: Uint8Array.from([...three, 1, 2, 3]), count: 3 },
+  'truncated last record': { records: threeRecords.subarray(0, 18), count: 3 },
+  'trailing bytes after the last record': { records: Uint8Array.from([...threeRecords, 1, 2, 3]), count: 3 },
   'no records': { records: new Uint8Array(0), count: 1 },
 };
 
@@ -65,54 +65,54 @@ export const batches: Attack = {
   name: 'batches',
   weight: 2,
   short: 2,
-  async run(arena) {
+  async run(harness) {
     const all = Object.entries(TOPICS).flatMap(([topic, configs]) => [
-      () => bomb(arena, topic, configs),
-      ...CODECS.map((codec) => () => lies(arena, `${topic}-${codec}`, configs, codec)),
+      () => sendDecompressionBomb(harness, topic, configs),
+      ...CODECS.map((codec) => () => sendMalformedBatches(harness, `${topic}-${codec}`, configs, codec)),
     ]);
     let done = 0;
-    for (const attack of shuffled(all, arena.random)) {
-      if (arena.over) break;
-      await arena.attempt(attack);
+    for (const attack of shuffled(all, harness.random)) {
+      if (harness.exhausted) break;
+      await harness.attempt(attack);
       done++;
     }
     return `${done} of ${all.length} combinations of topic and codec`;
   },
 };
 
-async function lies(
-  arena: Arena,
+async function sendMalformedBatches(
+  harness: AttackHarness,
   topic: string,
   configs: Readonly<Record<string, string>>,
   codec: CodecName,
 ): Promise<void> {
-  const client = await WireClient.open(arena.broker.port);
+  const client = await WireClient.open(harness.broker.port);
   try {
-    await createTopic(client, topic, Object.keys(LIES).length, configs);
-    for (const [index, [what, lie]] of Object.entries(LIES).entries()) {
+    await createTopic(client, topic, Object.keys(MALFORMED_BATCHES).length, configs);
+    for (const [index, [name, malformed]] of Object.entries(MALFORMED_BATCHES).entries()) {
       const good = buildBatch({ records: [{ timestamp: Date.now(), key: Buffer.from('k'), value: null }] });
-      const deed = { api: 'Produce', where: what, amount: `topic ${topic}` };
-      const errorCode = await produceBatch(client, topic, index, batchOf(lie, codec));
+      const label = { api: 'Produce', where: name, amount: `topic ${topic}` };
+      const errorCode = await produceBatch(client, topic, index, encodeBatch(malformed, codec));
       await produceBatch(client, topic, index, good);
-      const trouble = await unreadable(client, topic, index);
-      if (trouble !== undefined) {
-        const figure = `Produce returned error ${errorCode}; consumers see: ${trouble}`;
-        arena.findings.add({ ...deed, kind: 'stored but unreadable', figure });
+      const readError = await findReadError(client, topic, index);
+      if (readError !== undefined) {
+        const detail = `Produce returned error ${errorCode}; consumers see: ${readError}`;
+        harness.findings.add({ ...label, kind: 'stored but unreadable', detail });
       }
     }
   } finally {
     client.close();
   }
-  await arena.judge({ api: 'Produce', where: `malformed batches, ${topic}` });
+  await harness.checkHealth({ api: 'Produce', where: `malformed batches, ${topic}` });
 }
 
 /** Sends a batch of about 100 KB that decompresses to 28 MB, to many partitions concurrently. */
-async function bomb(arena: Arena, topic: string, configs: Readonly<Record<string, string>>): Promise<void> {
-  const deed: Deed = { api: 'Produce', where: `decompression bomb, ${topic}` };
-  const batch = batchOf({ records: Buffer.alloc(7 * MANY, Uint8Array.from(record(0))), count: MANY }, 'zstd');
+async function sendDecompressionBomb(harness: AttackHarness, topic: string, configs: Readonly<Record<string, string>>): Promise<void> {
+  const label: CaseLabel = { api: 'Produce', where: `decompression bomb, ${topic}` };
+  const batch = encodeBatch({ records: Buffer.alloc(7 * BOMB_RECORDS, Uint8Array.from(record(0))), count: BOMB_RECORDS }, 'zstd');
   const partitions = 10;
   const clients = await Promise.all(
-    Array.from({ length: partitions }, () => WireClient.open(arena.broker.port)),
+    Array.from({ length: partitions }, () => WireClient.open(harness.broker.port)),
   );
   try {
     await createTopic(clients[0] as WireClient, `${topic}-bomb`, partitions, configs);
@@ -120,12 +120,12 @@ async function bomb(arena: Arena, topic: string, configs: Readonly<Record<string
   } finally {
     for (const client of clients) client.close();
   }
-  await arena.judge({ ...deed, amount: `${partitions} of ${batch.length} bytes` });
+  await harness.checkHealth({ ...label, amount: `${partitions} of ${batch.length} bytes` });
 }
 
-function batchOf({ records, count, lastOffsetDelta = count - 1 }: Lie, codec: CodecName): Uint8Array {
-  const packed = codec === 'none' ? records : compress(codec, records);
-  const bytes = Buffer.concat([Buffer.alloc(RECORD_BATCH_OVERHEAD), packed]);
+function encodeBatch({ records, count, lastOffsetDelta = count - 1 }: MalformedBatch, codec: CodecName): Uint8Array {
+  const compressed = codec === 'none' ? records : compress(codec, records);
+  const bytes = Buffer.concat([Buffer.alloc(RECORD_BATCH_OVERHEAD), compressed]);
   const timestamp = Date.now();
   writeBatchHeader(bytes, 0, {
     baseOffset: 0,
@@ -147,12 +147,12 @@ function batchOf({ records, count, lastOffsetDelta = count - 1 }: Lie, codec: Co
  * Reads the partition as a consumer does. Returns the first problem, or undefined if it reaches the high
  * watermark.
  */
-async function unreadable(client: WireClient, topic: string, partition: number): Promise<string | undefined> {
+async function findReadError(client: WireClient, topic: string, partition: number): Promise<string | undefined> {
   const partitions = [newFetchPartition({ partition, fetchOffset: 0, partitionMaxBytes: 1_000_000 })];
   const topics = [newFetchTopic({ topic, partitions })];
   const request = newFetchRequest({ maxWaitMs: 0, minBytes: 0, sessionEpoch: -1, topics });
-  const answer = await client.request(fetchRequest, fetchResponse, request, 12);
-  const found = answer.responses[0]?.partitions[0];
+  const response = await client.request(fetchRequest, fetchResponse, request, 12);
+  const found = response.responses[0]?.partitions[0];
   if (found === undefined || found.errorCode !== 0) return `error ${found?.errorCode}`;
   let next = -1;
   try {

@@ -1,61 +1,61 @@
 // Sends very large requests on many connections concurrently. Whatever the broker retains for each (a fetch
 // session, a member, a response) adds up.
-import type { Arena } from '../arena.ts';
+import type { AttackHarness } from '../arena.ts';
 import type { Attack } from '../attack.ts';
-import { apiName, everyApiFirst, shuffled } from '../attacked-api.ts';
+import { apiName, interleaveByApi, shuffled } from '../attacked-api.ts';
 import { Connection } from '../connection.ts';
-import { patientAnswer } from '../exchange.ts';
-import { plausibleRequest, type Shape } from '../plausible-request.ts';
-import { arraysIn } from '../request-shape.ts';
+import { readResponse } from '../exchange.ts';
+import { plausibleRequest, type RequestShape } from '../plausible-request.ts';
+import { listArrays } from '../request-shape.ts';
 
 const CONNECTIONS = 12;
 /** All arrays are tried with the first size, then with the second. */
 const ELEMENTS = [50_000, 300_000] as const;
 /** Maximum size of one request. Sending all of them over loopback takes about a second. */
-const MOST_BYTES = 20 * 2 ** 20;
-const PATIENCE_MS = 20_000;
+const MAX_BYTES = 20 * 2 ** 20;
+const TIMEOUT_MS = 20_000;
 
-export const crowds: Attack = {
+export const concurrentRequests: Attack = {
   name: 'concurrent-requests',
   weight: 3,
   short: 1,
-  async run(arena) {
-    const all = arena.apis.flatMap((api): Shape[] => {
+  async run(harness) {
+    const all = harness.apis.flatMap((api): RequestShape[] => {
       const version = api.request.versions.at(-1) as number;
-      return arraysIn(api.request.message, version).map((array) => ({ api, version, array }));
+      return listArrays(api.request.message, version).map((array) => ({ api, version, array }));
     });
-    const shapes = everyApiFirst(shuffled(all, arena.random));
+    const shapes = interleaveByApi(shuffled(all, harness.random));
     const done: string[] = [];
-    for (const most of ELEMENTS) {
+    for (const maxElements of ELEMENTS) {
       let count = 0;
-      while (!arena.over && count < shapes.length) {
-        const shape = shapes[count++] as Shape;
-        await arena.attempt(() => crowd(arena, shape, most));
+      while (!harness.exhausted && count < shapes.length) {
+        const shape = shapes[count++] as RequestShape;
+        await harness.attempt(() => sendConcurrently(harness, shape, maxElements));
       }
-      done.push(`${count} of ${shapes.length} arrays with up to ${most} elements`);
+      done.push(`${count} of ${shapes.length} arrays with up to ${maxElements} elements`);
     }
     return done.join(', ');
   },
 };
 
-async function crowd(arena: Arena, shape: Shape, most: number): Promise<void> {
-  const few = plausibleRequest(arena, { ...shape, filling: 'unknown', count: 1000 });
-  const count = Math.min(most, Math.floor((1000 * MOST_BYTES) / few.length));
-  const frame = plausibleRequest(arena, { ...shape, filling: 'unknown', count });
+async function sendConcurrently(harness: AttackHarness, shape: RequestShape, maxElements: number): Promise<void> {
+  const sample = plausibleRequest(harness, { ...shape, fillMode: 'unknown', count: 1000 });
+  const count = Math.min(maxElements, Math.floor((1000 * MAX_BYTES) / sample.length));
+  const frame = plausibleRequest(harness, { ...shape, fillMode: 'unknown', count });
   const connections = await Promise.all(
-    Array.from({ length: CONNECTIONS }, () => Connection.open(arena.broker.port)),
+    Array.from({ length: CONNECTIONS }, () => Connection.open(harness.broker.port)),
   );
-  const answers = connections.map(async (connection) => {
+  const responses = connections.map(async (connection) => {
     await connection.send(frame);
-    return (await patientAnswer(arena, connection, PATIENCE_MS)).kind;
+    return (await readResponse(harness, connection, TIMEOUT_MS)).kind;
   });
-  const silent = (await Promise.all(answers)).includes('silent');
-  const deed = { api: apiName(shape.api), version: shape.version, where: `${shape.array} on many connections` };
+  const timedOut = (await Promise.all(responses)).includes('timeout');
+  const label = { api: apiName(shape.api), version: shape.version, where: `${shape.array} on many connections` };
   const amount = `${CONNECTIONS} connections, ${count} elements each`;
-  if (silent) {
-    const figure = `after ${PATIENCE_MS / 1000} s of CPU time`;
-    arena.findings.add({ ...deed, amount, kind: 'no response', figure });
+  if (timedOut) {
+    const detail = `after ${TIMEOUT_MS / 1000} s of CPU time`;
+    harness.findings.add({ ...label, amount, kind: 'no response', detail });
   }
-  await arena.judge({ ...deed, amount });
+  await harness.checkHealth({ ...label, amount });
   for (const connection of connections) connection[Symbol.dispose]();
 }

@@ -1,56 +1,56 @@
 // Resets connections during a request, immediately after it, or while responses are in flight. The broker
 // must release all their resources.
-import type { Arena } from '../arena.ts';
+import type { AttackHarness } from '../arena.ts';
 import type { Attack } from '../attack.ts';
 import { Connection } from '../connection.ts';
 import { plausibleRequest } from '../plausible-request.ts';
-import { arraysIn } from '../request-shape.ts';
+import { listArrays } from '../request-shape.ts';
 import { openFiles } from '../process-figures.ts';
 
-const AT_A_TIME = 20;
+const CONCURRENCY = 20;
 const ROUNDS = 5;
-const MOST_ELEMENTS = 3000;
+const MAX_ELEMENTS = 3000;
 /** Time allowed for the broker to close its side. */
-const NOTICE_MS = 10_000;
+const CLEANUP_TIMEOUT_MS = 10_000;
 /** Allowance for segments and other files that the broker opens in the meantime. */
 const OTHER_FILES = 100;
 
-export const deserters: Attack = {
+export const abruptDisconnects: Attack = {
   name: 'abrupt-disconnects',
   weight: 1,
   short: 1,
-  async run(arena) {
-    let gone = 0;
-    for (; !arena.over; gone += ROUNDS * AT_A_TIME) await arena.attempt(() => desertAll(arena));
-    return `${gone} connections`;
+  async run(harness) {
+    let connections = 0;
+    for (; !harness.exhausted; connections += ROUNDS * CONCURRENCY) await harness.attempt(() => disconnectMany(harness));
+    return `${connections} connections`;
   },
 };
 
-async function desertAll(arena: Arena): Promise<void> {
-  const { pid } = arena.broker;
+async function disconnectMany(harness: AttackHarness): Promise<void> {
+  const { pid } = harness.broker;
   const before = openFiles(pid);
   for (let round = 0; round < ROUNDS; round++) {
-    await Promise.all(Array.from({ length: AT_A_TIME }, () => desert(arena)));
+    await Promise.all(Array.from({ length: CONCURRENCY }, () => sendAndReset(harness)));
   }
-  const end = performance.now() + NOTICE_MS;
-  const left = (): number => openFiles(pid) - before - OTHER_FILES;
-  while (left() > 0 && performance.now() < end) await new Promise((resolve) => setTimeout(resolve, 100));
-  const deed = { api: 'all', where: 'abrupt disconnects' };
-  if (left() > 0) {
-    const figure = `${before} open files before, ${openFiles(pid)} after`;
-    arena.findings.add({ ...deed, kind: 'leaked file descriptors', figure });
+  const deadline = performance.now() + CLEANUP_TIMEOUT_MS;
+  const leaked = (): number => openFiles(pid) - before - OTHER_FILES;
+  while (leaked() > 0 && performance.now() < deadline) await new Promise((resolve) => setTimeout(resolve, 100));
+  const label = { api: 'all', where: 'abrupt disconnects' };
+  if (leaked() > 0) {
+    const detail = `${before} open files before, ${openFiles(pid)} after`;
+    harness.findings.add({ ...label, kind: 'leaked file descriptors', detail });
   }
-  await arena.judge(deed);
+  await harness.checkHealth(label);
 }
 
-async function desert(arena: Arena): Promise<void> {
-  const { random } = arena;
-  const api = arena.apis[random(arena.apis.length)] as (typeof arena.apis)[0];
+async function sendAndReset(harness: AttackHarness): Promise<void> {
+  const { random } = harness;
+  const api = harness.apis[random(harness.apis.length)] as (typeof harness.apis)[0];
   const version = api.request.versions[random(api.request.versions.length)] as number;
-  const arrays = arraysIn(api.request.message, version);
+  const arrays = listArrays(api.request.message, version);
   const array = arrays[random(arrays.length)];
-  const frame = plausibleRequest(arena, { api, version, array, count: random(MOST_ELEMENTS) });
-  const connection = await Connection.open(arena.broker.port);
+  const frame = plausibleRequest(harness, { api, version, array, count: random(MAX_ELEMENTS) });
+  const connection = await Connection.open(harness.broker.port);
   await connection.send(random(2) === 0 ? frame : frame.subarray(0, random(frame.length)));
   if (random(2) === 0) await new Promise((resolve) => setTimeout(resolve, random(20)));
   connection.reset();

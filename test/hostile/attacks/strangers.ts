@@ -1,70 +1,70 @@
 // Unauthenticated clients on the SASL listener: connections that stall at different points of the exchange,
 // and a flood of wrong passwords.
-import { LOGIN_MS } from '@moldau/broker/server/client-session.ts';
-import type { Arena } from '../arena.ts';
+import { AUTHENTICATION_TIMEOUT_MS } from '@moldau/broker/server/client-session.ts';
+import type { AttackHarness } from '../arena.ts';
 import type { Attack } from '../attack.ts';
 import { Connection } from '../connection.ts';
-import { handshake, says } from '../login-frames.ts';
+import { handshakeFrame, authenticateFrame } from '../login-frames.ts';
 
-const UNFINISHED = 1000;
-const FAILED_LOGINS = 500;
+const STALLED_CONNECTIONS = 1000;
+const FAILED_ATTEMPTS = 500;
 const ROUNDS = 20;
-const AT_ONCE = 100;
+const CONCURRENCY = 100;
 /**
  * The broker verifies the passwords from one address sequentially, which is slow on a busy machine. Wait
  * until its own authentication timeout.
  */
-const PATIENCE_MS = LOGIN_MS;
+const TIMEOUT_MS = AUTHENTICATION_TIMEOUT_MS;
 
 /** The prefixes after which a connection stalls, from nothing to all messages but the last. */
-const BEGINNINGS: readonly (readonly Uint8Array[])[] = [
+const PARTIAL_EXCHANGES: readonly (readonly Uint8Array[])[] = [
   [],
-  [handshake('PLAIN').subarray(0, 9)],
-  [handshake('PLAIN')],
-  [handshake('SCRAM-SHA-256'), says('n,,n=nobody,r=abcdefgh')],
+  [handshakeFrame('PLAIN').subarray(0, 9)],
+  [handshakeFrame('PLAIN')],
+  [handshakeFrame('SCRAM-SHA-256'), authenticateFrame('n,,n=nobody,r=abcdefgh')],
 ];
 
-export const strangers: Attack = {
+export const unauthenticatedClients: Attack = {
   name: 'unauthenticated',
   weight: 1,
   short: 2,
-  async run(arena) {
-    await arena.attempt(() => unfinished(arena));
+  async run(harness) {
+    await harness.attempt(() => stallAuthentication(harness));
     let rounds = 0;
-    while (rounds < ROUNDS && !arena.over) {
+    while (rounds < ROUNDS && !harness.exhausted) {
       rounds += 1;
-      await arena.attempt(() => failedLogins(arena, FAILED_LOGINS));
+      await harness.attempt(() => sendWrongPasswords(harness, FAILED_ATTEMPTS));
     }
-    return `${UNFINISHED} stalled authentications, ${rounds * FAILED_LOGINS} failed authentications`;
+    return `${STALLED_CONNECTIONS} stalled authentications, ${rounds * FAILED_ATTEMPTS} failed authentications`;
   },
 };
 
-async function unfinished(arena: Arena): Promise<void> {
+async function stallAuthentication(harness: AttackHarness): Promise<void> {
   const connections = await Promise.all(
-    Array.from({ length: UNFINISHED }, async (_, index) => {
-      const connection = await Connection.open(arena.broker.loginPort);
-      for (const bytes of BEGINNINGS[index % BEGINNINGS.length]!) await connection.send(bytes);
+    Array.from({ length: STALLED_CONNECTIONS }, async (_, index) => {
+      const connection = await Connection.open(harness.broker.saslPort);
+      for (const bytes of PARTIAL_EXCHANGES[index % PARTIAL_EXCHANGES.length]!) await connection.send(bytes);
       return connection;
     }),
   );
-  await arena.judge({ api: 'SaslHandshake', where: 'stalled authentication', amount: `${UNFINISHED} connections` });
+  await harness.checkHealth({ api: 'SaslHandshake', where: 'stalled authentication', amount: `${STALLED_CONNECTIONS} connections` });
   for (const connection of connections) connection[Symbol.dispose]();
 }
 
-async function failedLogins(arena: Arena, count: number): Promise<void> {
-  const deed = { api: 'SaslAuthenticate', where: 'wrong passwords', amount: `${count} attempts` };
-  let left = count;
-  let unanswered = 0;
-  const one = async (): Promise<void> => {
-    while (left-- > 0) {
-      const connection = await Connection.open(arena.broker.loginPort);
-      await connection.send(Buffer.concat([handshake('PLAIN'), says(`\0user-${left}\0wrong`)]));
-      const answers = [await connection.answer(PATIENCE_MS), await connection.answer(PATIENCE_MS)];
-      if (answers.some(({ kind }) => kind !== 'frame')) unanswered += 1;
+async function sendWrongPasswords(harness: AttackHarness, count: number): Promise<void> {
+  const label = { api: 'SaslAuthenticate', where: 'wrong passwords', amount: `${count} attempts` };
+  let remaining = count;
+  let withoutResponse = 0;
+  const worker = async (): Promise<void> => {
+    while (remaining-- > 0) {
+      const connection = await Connection.open(harness.broker.saslPort);
+      await connection.send(Buffer.concat([handshakeFrame('PLAIN'), authenticateFrame(`\0user-${remaining}\0wrong`)]));
+      const responses = [await connection.read(TIMEOUT_MS), await connection.read(TIMEOUT_MS)];
+      if (responses.some(({ kind }) => kind !== 'frame')) withoutResponse += 1;
       connection[Symbol.dispose]();
     }
   };
-  await Promise.all([...Array.from({ length: AT_ONCE }, one), arena.judge(deed)]);
-  if (unanswered > 0) arena.findings.add({ ...deed, kind: 'no response', figure: `${unanswered} attempts` });
-  await arena.judge(deed);
+  await Promise.all([...Array.from({ length: CONCURRENCY }, worker), harness.checkHealth(label)]);
+  if (withoutResponse > 0) harness.findings.add({ ...label, kind: 'no response', detail: `${withoutResponse} attempts` });
+  await harness.checkHealth(label);
 }

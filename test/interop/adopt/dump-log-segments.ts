@@ -6,7 +6,7 @@ import type { ToolRunner } from '../java/tool-runner.ts';
 
 const READ_BY_KAFKA = /\.(log|index|timeindex|txnindex|snapshot)$/;
 /** Matches all of the tool's error messages except those about non-consecutive offsets. */
-const COMPLAINT = /isvalid: false|Exception|Found |mismatch|out of order|corrupt|invalid bytes/i;
+const ERROR_LINE = /isvalid: false|Exception|Found |mismatch|out of order|corrupt|invalid bytes/i;
 /**
  * Printed for every segment that does not start at offset 0 (as following -1), and for gaps left by
  * compaction.
@@ -16,10 +16,10 @@ const FOLLOWED = /^ +(-?\d+) is followed by (\d+)$/;
 const COMPACTED = /^(compacted|__consumer_offsets|__transaction_state)-\d+$/;
 const RECORD = /^\| offset: (\d+) \w+: (-?\d+) keySize: (-?\d+) .*? key: (.*?)(?: payload: |$)/;
 
-export interface KafkasView {
+export interface DumpResult {
   /** Number of files read. */
   readonly files: number;
-  readonly complaints: readonly string[];
+  readonly errors: readonly string[];
   /**
    * `topic-partition offset timestamp key` for each non-control record. Keys are hashed as in `AdoptTool
    * read`.
@@ -28,14 +28,14 @@ export interface KafkasView {
 }
 
 /** Runs DumpLogSegments on every supported file in the partition directories under `logs`. */
-export async function dumpWithKafka(tools: ToolRunner, logs: string): Promise<KafkasView> {
+export async function dumpWithKafka(tools: ToolRunner, logs: string): Promise<DumpResult> {
   const files = readdirSync(logs, { withFileTypes: true })
     .filter((entry) => entry.isDirectory() && /-\d+$/.test(entry.name))
     .flatMap(({ name }) => readdirSync(join(logs, name)).map((file) => join(logs, name, file)))
     .filter((file) => READ_BY_KAFKA.test(file));
   const args = ['--files', files.join(','), '--print-data-log'];
   const output = await tools.run('org.apache.kafka.tools.DumpLogSegments', args, '');
-  const complaints: string[] = [];
+  const errors: string[] = [];
   const records = new Set<string>();
   let partition = '';
   let gapsIn = '';
@@ -52,14 +52,14 @@ export async function dumpWithKafka(tools: ToolRunner, logs: string): Promise<Ka
       gapsIn = NOT_CONSECUTIVE.exec(line)?.[1]?.split(/[\\/]/).at(-2) ?? gapsIn;
       const [, before] = FOLLOWED.exec(line) ?? [];
       const gap = before !== undefined && before !== '-1' && !COMPACTED.test(gapsIn);
-      if (gap) complaints.push(`${gapsIn}: ${line.trim()}`);
-      if (COMPLAINT.test(line)) complaints.push(line.slice(0, 300));
+      if (gap) errors.push(`${gapsIn}: ${line.trim()}`);
+      if (ERROR_LINE.test(line)) errors.push(line.slice(0, 300));
       continue;
     }
     const [, offset, timestamp, size, key = ''] = record;
-    const sum = size === '-1' ? 'null' : `${size}#${crc32(key).toString(16)}`;
-    records.add(`${partition} ${offset} ${timestamp} ${sum}`);
+    const keyHash = size === '-1' ? 'null' : `${size}#${crc32(key).toString(16)}`;
+    records.add(`${partition} ${offset} ${timestamp} ${keyHash}`);
   }
-  if (dumped !== files.length) complaints.push(`${dumped} of ${files.length} files were read`);
-  return { files: files.length, complaints, records };
+  if (dumped !== files.length) errors.push(`${dumped} of ${files.length} files were read`);
+  return { files: files.length, errors, records };
 }

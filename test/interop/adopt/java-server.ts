@@ -1,20 +1,20 @@
 // Runs a Java server as a child process and detects its startup from its log.
 import { spawn, type ChildProcess } from 'node:child_process';
 import { createInterface } from 'node:readline';
-import { Changing, until } from '../deadline.ts';
+import { ChangeNotifier, until } from '../deadline.ts';
 
 /** Number of log characters kept for error messages. */
-const KEPT = 2000;
+const MAX_LOG_CHARS = 2000;
 /** Generous, because a JVM starts slowly on a busy machine. */
-const START_MS = 120_000;
+const START_TIMEOUT_MS = 120_000;
 
 export class JavaServer {
   readonly #child: ChildProcess;
-  readonly #ended: Promise<void>;
+  readonly #exited: Promise<void>;
 
-  private constructor(child: ChildProcess, ended: Promise<void>) {
+  private constructor(child: ChildProcess, exited: Promise<void>) {
     this.#child = child;
-    this.#ended = ended;
+    this.#exited = exited;
   }
 
   /**
@@ -28,39 +28,39 @@ export class JavaServer {
     started: string,
   ): Promise<JavaServer> {
     const child = spawn(java, args, { stdio: ['ignore', 'ignore', 'pipe'] });
-    const changing = new Changing();
-    let runs = false;
+    const changes = new ChangeNotifier();
+    let isRunning = false;
     let log = '';
     createInterface({ input: child.stderr }).on('line', (line) => {
-      log = `${log}\n${line}`.slice(-KEPT);
-      runs ||= line.includes(started);
-      changing.changed();
+      log = `${log}\n${line}`.slice(-MAX_LOG_CHARS);
+      isRunning ||= line.includes(started);
+      changes.notify();
     });
-    const ended = new Promise<void>((resolve) => {
+    const exited = new Promise<void>((resolve) => {
       child.on('close', () => {
-        changing.fail(new Error(`${name} exited: ${log}`));
+        changes.fail(new Error(`${name} exited: ${log}`));
         resolve();
       });
     });
-    const server = new JavaServer(child, ended);
+    const server = new JavaServer(child, exited);
     try {
       await until(
-        [changing],
+        [changes],
         `${name} to start`,
-        () => runs,
+        () => isRunning,
         () => log,
-        START_MS,
+        START_TIMEOUT_MS,
       );
     } catch (error) {
-      await server.end('SIGKILL');
+      await server.stop('SIGKILL');
       throw error;
     }
     return server;
   }
 
   /** Stops the server: gracefully with SIGTERM, or abruptly with SIGKILL. */
-  async end(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
+  async stop(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
     this.#child.kill(signal);
-    await this.#ended;
+    await this.#exited;
   }
 }

@@ -11,7 +11,7 @@ const SERVER = 'kafka.server.KafkaRaftServer';
 const LOGGING = 'org.slf4j.simpleLogger';
 
 /** Configs for a single node without startup or cleanup delays. */
-export const NODE_SETTINGS: readonly string[] = [
+export const NODE_CONFIGS: readonly string[] = [
   'offsets.topic.replication.factor=1',
   'offsets.topic.num.partitions=4',
   'transaction.state.log.replication.factor=1',
@@ -37,8 +37,8 @@ export class KafkaProcess {
   }
 
   /** Returns the log dir of a node that was started with `directory`. */
-  static logDir(folder: string): string {
-    return join(folder, 'data');
+  static logDir(directory: string): string {
+    return join(directory, 'data');
   }
 
   /**
@@ -48,19 +48,19 @@ export class KafkaProcess {
    */
   static async start(
     kafka: KafkaInstallation,
-    folder: string,
-    further: readonly string[] = [],
-    formatting: readonly string[] = [],
+    directory: string,
+    extraConfigs: readonly string[] = [],
+    formatArgs: readonly string[] = [],
   ): Promise<KafkaProcess> {
     const bootstrap = `127.0.0.1:${await freePort()}`;
-    const properties = join(folder, 'server.properties');
-    mkdirSync(folder, { recursive: true });
-    const own = settings(bootstrap, await freePort(), KafkaProcess.logDir(folder));
-    writeFileSync(properties, `${own}${further.join('\n')}\n`);
+    const properties = join(directory, 'server.properties');
+    mkdirSync(directory, { recursive: true });
+    const defaults = serverProperties(bootstrap, await freePort(), KafkaProcess.logDir(directory));
+    writeFileSync(properties, `${defaults}${extraConfigs.join('\n')}\n`);
     const jvm = ['-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-Xmx384m', '-cp', kafka.classPath];
     const quiet = [`-D${LOGGING}.defaultLogLevel=error`, `-D${LOGGING}.log.${SERVER}=info`];
-    if (!existsSync(join(KafkaProcess.logDir(folder), 'meta.properties'))) {
-      const format = ['kafka.tools.StorageTool', 'format', '-t', CLUSTER_ID, '-c', properties, ...formatting];
+    if (!existsSync(join(KafkaProcess.logDir(directory), 'meta.properties'))) {
+      const format = ['kafka.tools.StorageTool', 'format', '-t', CLUSTER_ID, '-c', properties, ...formatArgs];
       await runCommand(kafka.java, [...quiet, ...jvm, ...format]);
     }
     const server = await JavaServer.start(
@@ -73,12 +73,12 @@ export class KafkaProcess {
   }
 
   /** Stops the node: gracefully with SIGTERM, or abruptly with SIGKILL. */
-  end(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
-    return this.#server.end(signal);
+  stop(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
+    return this.#server.stop(signal);
   }
 }
 
-function settings(bootstrap: string, controllerPort: number, logDir: string): string {
+function serverProperties(bootstrap: string, controllerPort: number, logDir: string): string {
   return `process.roles=broker,controller
 node.id=0
 listeners=PLAINTEXT://${bootstrap},CONTROLLER://127.0.0.1:${controllerPort}
@@ -86,6 +86,6 @@ advertised.listeners=PLAINTEXT://${bootstrap}
 controller.listener.names=CONTROLLER
 controller.quorum.voters=0@127.0.0.1:${controllerPort}
 log.dirs=${logDir}
-${NODE_SETTINGS.join('\n')}
+${NODE_CONFIGS.join('\n')}
 `;
 }

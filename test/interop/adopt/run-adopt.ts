@@ -12,10 +12,10 @@
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
-import { cacheFolder, installOnce, root } from '../cache-folder.ts';
+import { cacheDirectory, installOnce, root } from '../cache-folder.ts';
 import { ToolRunner } from '../java/tool-runner.ts';
 import { installKafka } from '../java/tools.ts';
-import { needCommand } from '../missing-tool.ts';
+import { requireCommand } from '../missing-tool.ts';
 import { startMoldau } from '../moldau-process.ts';
 import { runCommand } from '../run-command.ts';
 import { dumpWithKafka } from './dump-log-segments.ts';
@@ -34,21 +34,21 @@ export interface AdoptSuiteResult {
 /** @throws MissingToolError if a JDK or Maven is not installed */
 export async function runAdoptSuite(): Promise<AdoptSuiteResult> {
   const kafka = await installTool(await installKafka());
-  const folder = mkdtempSync(join(tmpdir(), 'moldau-adopt-'));
-  const suite = new AdoptSuite(kafka, folder);
+  const directory = mkdtempSync(join(tmpdir(), 'moldau-adopt-'));
+  const suite = new AdoptSuite(kafka, directory);
   try {
-    const ends = await Promise.allSettled([suite.fromKafka(), suite.ownFiles()]);
-    for (const end of ends) if (end.status === 'rejected') suite.failures.push(String(end.reason));
+    const results = await Promise.allSettled([suite.fromKafka(), suite.fromMoldau()]);
+    for (const result of results) if (result.status === 'rejected') suite.failures.push(String(result.reason));
   } finally {
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   }
   return suite;
 }
 
 async function installTool(kafka: KafkaInstallation): Promise<KafkaInstallation> {
   const source = join(import.meta.dirname, 'AdoptTool.java');
-  const classes = join(cacheFolder, 'adopt');
-  const javac = needCommand(['javac'], 'compile AdoptTool.java');
+  const classes = join(cacheDirectory, 'adopt');
+  const javac = requireCommand(['javac'], 'compile AdoptTool.java');
   await installOnce('adopt', classes, [source], async () => {
     mkdirSync(classes, { recursive: true });
     await runCommand(javac, ['-encoding', 'UTF-8', '-d', classes, '-cp', kafka.classPath, source]);
@@ -61,36 +61,36 @@ class AdoptSuite implements AdoptSuiteResult {
   lines = 0;
   files = 0;
   readonly #kafka: KafkaInstallation;
-  readonly #folder: string;
+  readonly #directory: string;
 
-  constructor(kafka: KafkaInstallation, folder: string) {
+  constructor(kafka: KafkaInstallation, directory: string) {
     this.#kafka = kafka;
-    this.#folder = folder;
+    this.#directory = directory;
   }
 
   fromKafka(): Promise<void> {
     return this.#withTools((tools) => this.#fromKafka(tools));
   }
 
-  ownFiles(): Promise<void> {
-    return this.#withTools((tools) => this.#ownFiles(tools));
+  fromMoldau(): Promise<void> {
+    return this.#withTools((tools) => this.#fromMoldau(tools));
   }
 
   async #fromKafka(tools: ToolRunner): Promise<void> {
-    const source = join(this.#folder, 'kafka');
+    const source = join(this.#directory, 'kafka');
     const seen = await this.#withKafka(source, 'SIGKILL', async (bootstrap) => {
       await this.#tool(tools, 'fill', bootstrap);
       const lines = await this.#tool(tools, 'read', bootstrap);
-      await this.#refusedWhileRunning(source);
+      await this.#checkRejectedWhileRunning(source);
       return lines;
     });
-    const killed = join(this.#folder, 'killed');
+    const killed = join(this.#directory, 'killed');
     await this.#adopt(source, killed, []);
     await this.#compare(tools, 'adopted after a SIGKILL', killed, seen);
 
     // Let Kafka recover and shut down cleanly.
     await this.#withKafka(source, 'SIGTERM', () => Promise.resolve());
-    const linked = join(this.#folder, 'linked');
+    const linked = join(this.#directory, 'linked');
     await this.#adopt(source, linked, ['--link']);
     await this.#compare(tools, 'adopted with links after a clean shutdown', linked, seen, async (bootstrap) => {
       await this.#tool(tools, 'more', bootstrap);
@@ -101,8 +101,8 @@ class AdoptSuite implements AdoptSuiteResult {
     await this.#dump(tools, 'the adopted directory after further writes', linked, seen);
   }
 
-  async #ownFiles(tools: ToolRunner): Promise<void> {
-    const data = join(this.#folder, 'own');
+  async #fromMoldau(tools: ToolRunner): Promise<void> {
+    const data = join(this.#directory, 'own');
     // Compact the topic well before it is read, as on Kafka.
     const moldau = await startMoldau(['--data', data, '--set', 'log.cleaner.backoff.ms=200']);
     let seen: string[];
@@ -117,42 +117,42 @@ class AdoptSuite implements AdoptSuiteResult {
 
   /** Runs Kafka on `directory` during `work`, then stops it with `signal`. Kills it if `work` fails. */
   async #withKafka<T>(
-    folder: string,
+    directory: string,
     signal: 'SIGTERM' | 'SIGKILL',
     work: (bootstrap: string) => Promise<T>,
   ): Promise<T> {
-    const node = await KafkaProcess.start(this.#kafka, folder);
+    const node = await KafkaProcess.start(this.#kafka, directory);
     try {
       const result = await work(node.bootstrap);
-      await node.end(signal);
+      await node.stop(signal);
       return result;
     } catch (error) {
-      await node.end('SIGKILL');
+      await node.stop('SIGKILL');
       throw error;
     }
   }
 
-  async #refusedWhileRunning(source: string): Promise<void> {
-    const refused = await this.#adopt(source, join(this.#folder, 'none'), []).then(
+  async #checkRejectedWhileRunning(source: string): Promise<void> {
+    const message = await this.#adopt(source, join(this.#directory, 'none'), []).then(
       () => 'it was adopted',
       (error: unknown) => String(error),
     );
-    if (!/Kafka is running/.test(refused)) this.failures.push(`moldau adopt must reject a running Kafka, but reported: ${refused}`);
+    if (!/Kafka is running/.test(message)) this.failures.push(`moldau adopt must reject a running Kafka, but reported: ${message}`);
   }
 
   async #adopt(source: string, data: string, flags: readonly string[]): Promise<void> {
     const command = [join(root, 'tools', 'run.mjs'), 'packages/cli/src/main.ts', 'adopt'];
-    const places = ['--from', KafkaProcess.logDir(source), '--data', data];
-    await runCommand(process.execPath, [...command, ...places, ...flags], { cwd: root });
+    const paths = ['--from', KafkaProcess.logDir(source), '--data', data];
+    await runCommand(process.execPath, [...command, ...paths, ...flags], { cwd: root });
   }
 
   /** Checks that a client reads the same data from the adopted directory as from Kafka. */
   async #compare(
     tools: ToolRunner,
-    what: string,
+    label: string,
     data: string,
     expected: readonly string[],
-    then: (bootstrap: string) => Promise<void> = () => Promise.resolve(),
+    afterwards: (bootstrap: string) => Promise<void> = () => Promise.resolve(),
   ): Promise<void> {
     // Disable compaction, which would change the data during the comparison.
     const moldau = await startMoldau(['--data', data, '--set', 'log.cleaner.enable=false']);
@@ -161,22 +161,22 @@ class AdoptSuite implements AdoptSuiteResult {
       this.lines += found.length;
       for (let i = 0; i < Math.max(found.length, expected.length); i++) {
         if (found[i] === expected[i]) continue;
-        this.failures.push(`${what}: line ${i + 1}\n  Kafka  ${expected[i]}\n  Moldau ${found[i]}`);
+        this.failures.push(`${label}: line ${i + 1}\n  Kafka  ${expected[i]}\n  Moldau ${found[i]}`);
         break;
       }
-      await then(moldau.bootstrap);
+      await afterwards(moldau.bootstrap);
     } finally {
-      const how = await moldau.stop();
-      if (how !== 'ended with status 0') this.failures.push(`${what}: moldau ${how}: ${moldau.log()}`);
+      const exit = await moldau.stop();
+      if (exit !== 'ended with status 0') this.failures.push(`${label}: moldau ${exit}: ${moldau.log()}`);
     }
   }
 
   /** Checks that DumpLogSegments finds every record that the client read, and reports no errors. */
-  async #dump(tools: ToolRunner, what: string, data: string, seen: readonly string[]): Promise<void> {
+  async #dump(tools: ToolRunner, label: string, data: string, seen: readonly string[]): Promise<void> {
     const view = await dumpWithKafka(tools, join(data, 'logs'));
     this.files += view.files;
-    if (view.complaints.length > 0)
-      this.failures.push(`DumpLogSegments, ${what}: ${view.complaints.slice(0, 5).join('; ')}`);
+    if (view.errors.length > 0)
+      this.failures.push(`DumpLogSegments, ${label}: ${view.errors.slice(0, 5).join('; ')}`);
     const missing = seen
       .map((line) => /^record read_uncommitted (\S+) (\d+) \S+ (-?\d+) \S+ (\S+) /.exec(line))
       .filter((match) => match !== null)
@@ -184,7 +184,7 @@ class AdoptSuite implements AdoptSuiteResult {
       .filter((record) => !view.records.has(record));
     if (missing.length > 0) {
       this.failures.push(
-        `DumpLogSegments, ${what}: ${missing.length} records are missing: ${missing.slice(0, 3).join('; ')}`,
+        `DumpLogSegments, ${label}: ${missing.length} records are missing: ${missing.slice(0, 3).join('; ')}`,
       );
     }
   }

@@ -11,7 +11,7 @@ export interface AgentClientOptions {
   /** The command that starts the agent, including the bootstrap address. */
   readonly command: readonly string[];
   readonly codecs: Readonly<Record<Codec, true | string>>;
-  readonly notOffered?: Readonly<Record<string, string>>;
+  readonly unsupported?: Readonly<Record<string, string>>;
 }
 
 export async function startAgentClient(options: AgentClientOptions): Promise<InteropClient> {
@@ -22,8 +22,8 @@ class AgentClient implements InteropClient {
   readonly name: string;
   readonly version: string;
   readonly codecs: Readonly<Record<Codec, true | string>>;
-  readonly notOffered: Readonly<Record<string, string>>;
-  readonly ownScenarios: readonly Scenario[] = [];
+  readonly unsupported: Readonly<Record<string, string>>;
+  readonly extraScenarios: readonly Scenario[] = [];
   readonly #command: readonly string[];
   readonly #agent: AgentProcess;
 
@@ -31,43 +31,43 @@ class AgentClient implements InteropClient {
     this.name = options.name;
     this.version = agent.version;
     this.codecs = options.codecs;
-    this.notOffered = options.notOffered ?? {};
+    this.unsupported = options.unsupported ?? {};
     this.#command = options.command;
     this.#agent = agent;
   }
 
-  headersOf(row: Row): Readonly<Record<string, string>> {
+  headersFor(row: Row): Readonly<Record<string, string>> {
     return row.headers;
   }
 
   async createTopic(topic: string, partitions: number): Promise<void> {
-    await this.#agent.ask('createTopic', { topic, partitions });
+    await this.#agent.call('createTopic', { topic, partitions });
   }
 
   partitionCount(topic: string): Promise<number> {
-    return this.#agent.ask('partitionCount', { topic });
+    return this.#agent.call('partitionCount', { topic });
   }
 
   async addPartitions(topic: string, total: number): Promise<void> {
-    await this.#agent.ask('addPartitions', { topic, total });
+    await this.#agent.call('addPartitions', { topic, total });
   }
 
   async produce(topic: string, codec: Codec, rows: RowRange): Promise<void> {
-    await this.#agent.ask('produce', { topic, codec, file: rowsFile, ...rows });
+    await this.#agent.call('produce', { topic, codec, file: rowsFile, ...rows });
   }
 
   async offsetsForTime(topic: string, timestamp: number): Promise<ReadonlyMap<number, number>> {
-    return byPartition(await this.#agent.ask('offsetsForTime', { topic, timestamp }));
+    return byPartition(await this.#agent.call('offsetsForTime', { topic, timestamp }));
   }
 
   async committed(group: string, topic: string): Promise<ReadonlyMap<number, number>> {
-    return byPartition(await this.#agent.ask('committed', { group, topic }));
+    return byPartition(await this.#agent.call('committed', { group, topic }));
   }
 
   async join(options: JoinOptions): Promise<Member> {
     const agent = await AgentProcess.start(this.#command);
     try {
-      await agent.ask('join', {
+      await agent.call('join', {
         topic: options.topic,
         group: options.group,
         commits: options.commits,
@@ -81,17 +81,17 @@ class AgentClient implements InteropClient {
     return {
       received: agent.received,
       assigned: agent.assigned,
-      changing: agent.changing,
+      changes: agent.changes,
       kill: () => agent.kill(),
       leave: async () => {
-        await agent.ask('leave', {});
-        await agent.end();
+        await agent.call('leave', {});
+        await agent.stop();
       },
     };
   }
 
   close(): Promise<void> {
-    return this.#agent.end();
+    return this.#agent.stop();
   }
 }
 

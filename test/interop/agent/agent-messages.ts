@@ -47,7 +47,7 @@ export type AgentEvent =
       readonly headers: Readonly<Record<string, string>>;
     };
 
-export interface AgentAnswer {
+export interface AgentResponse {
   readonly id: number;
   readonly result?: unknown;
   readonly error?: string;

@@ -1,28 +1,28 @@
 // A running agent. Matches responses to operations and collects the consumer's events.
 import { spawn, type ChildProcessWithoutNullStreams } from 'node:child_process';
 import { createInterface } from 'node:readline';
-import { Changing, DeadlineError, PATIENCE_MS, until } from '../deadline.ts';
-import { Received } from '../received.ts';
-import type { AgentAnswer, AgentEvent, AgentOperations } from './agent-messages.ts';
+import { ChangeNotifier, DeadlineError, DEFAULT_TIMEOUT_MS, until } from '../deadline.ts';
+import { ReceivedRecords } from '../received.ts';
+import type { AgentResponse, AgentEvent, AgentOperations } from './agent-messages.ts';
 
 type Operation = keyof AgentOperations;
 
-interface Waiting {
+interface PendingOperation {
   resolve(result: unknown): void;
   reject(error: Error): void;
 }
 
 export class AgentProcess {
-  readonly received = new Received();
+  readonly received = new ReceivedRecords();
   readonly assigned = new Set<number>();
-  readonly changing = new Changing();
+  readonly changes = new ChangeNotifier();
   version = '';
   readonly #child: ChildProcessWithoutNullStreams;
-  readonly #waiting = new Map<number, Waiting>();
-  readonly #ended: Promise<void>;
+  readonly #pending = new Map<number, PendingOperation>();
+  readonly #exited: Promise<void>;
   #nextId = 1;
   #stderr = '';
-  #leaving = false;
+  #stopping = false;
 
   private constructor(command: readonly string[]) {
     const [program, ...args] = command;
@@ -32,75 +32,75 @@ export class AgentProcess {
       this.#stderr = (this.#stderr + bytes.toString()).slice(-4000);
     });
     this.#child.stdin.on('error', () => {}); // the 'close' event reports the exit
-    this.#ended = new Promise((resolve) => {
-      const end = (why: string): void => {
-        const failure = new Error(`agent ${args[0] ?? program}: ${why}. ${this.#stderr}`.trim());
-        for (const waiting of this.#waiting.values()) waiting.reject(failure);
-        this.#waiting.clear();
-        if (!this.#leaving) this.changing.fail(failure);
+    this.#exited = new Promise((resolve) => {
+      const stop = (reason: string): void => {
+        const failure = new Error(`agent ${args[0] ?? program}: ${reason}. ${this.#stderr}`.trim());
+        for (const pending of this.#pending.values()) pending.reject(failure);
+        this.#pending.clear();
+        if (!this.#stopping) this.changes.fail(failure);
         resolve();
       };
-      this.#child.on('error', (error) => end(error.message));
-      this.#child.on('close', (code, signal) => end(`ended with ${signal ?? `status ${code}`}`));
+      this.#child.on('error', (error) => stop(error.message));
+      this.#child.on('close', (code, signal) => stop(`ended with ${signal ?? `status ${code}`}`));
     });
   }
 
   /** Starts the agent and resolves when it is ready. */
   static async start(command: readonly string[]): Promise<AgentProcess> {
     const agent = new AgentProcess(command);
-    await until([agent.changing], 'the agent to be ready', () => agent.version !== '');
+    await until([agent.changes], 'the agent to be ready', () => agent.version !== '');
     return agent;
   }
 
   /** Runs one operation. Rejects if the agent reports an error, exits or times out. */
-  ask<O extends Operation>(op: O, args: Parameters<AgentOperations[O]>[0]): ReturnType<AgentOperations[O]> {
+  call<O extends Operation>(op: O, args: Parameters<AgentOperations[O]>[0]): ReturnType<AgentOperations[O]> {
     const id = this.#nextId++;
-    const answer = new Promise((resolve, reject) => {
+    const response = new Promise((resolve, reject) => {
       const timer = setTimeout(() => {
-        this.#waiting.delete(id);
-        reject(new DeadlineError(`${op}: no response within ${PATIENCE_MS / 1000} s. ${this.#stderr}`.trim()));
-      }, PATIENCE_MS);
-      const settled = <T>(settle: (value: T) => void) => {
+        this.#pending.delete(id);
+        reject(new DeadlineError(`${op}: no response within ${DEFAULT_TIMEOUT_MS / 1000} s. ${this.#stderr}`.trim()));
+      }, DEFAULT_TIMEOUT_MS);
+      const withTimerCleared = <T>(settle: (value: T) => void) => {
         return (value: T): void => {
           clearTimeout(timer);
           settle(value);
         };
       };
-      this.#waiting.set(id, { resolve: settled(resolve), reject: settled(reject) });
+      this.#pending.set(id, { resolve: withTimerCleared(resolve), reject: withTimerCleared(reject) });
     });
     this.#child.stdin.write(`${JSON.stringify({ id, op, ...args })}\n`);
-    return answer as ReturnType<AgentOperations[O]>;
+    return response as ReturnType<AgentOperations[O]>;
   }
 
   /** Closes stdin and waits for the agent to exit. Kills it after five seconds. */
-  async end(): Promise<void> {
-    this.#leaving = true;
+  async stop(): Promise<void> {
+    this.#stopping = true;
     this.#child.stdin.end();
     const timer = setTimeout(() => this.#child.kill('SIGKILL'), 5000);
-    await this.#ended;
+    await this.#exited;
     clearTimeout(timer);
   }
 
   async kill(): Promise<void> {
-    this.#leaving = true;
+    this.#stopping = true;
     this.#child.kill('SIGKILL');
-    await this.#ended;
+    await this.#exited;
   }
 
   #line(line: string): void {
-    let message: AgentEvent | AgentAnswer;
+    let message: AgentEvent | AgentResponse;
     try {
-      message = JSON.parse(line) as AgentEvent | AgentAnswer;
+      message = JSON.parse(line) as AgentEvent | AgentResponse;
     } catch {
       this.#stderr += `(not JSON: ${line})`;
       return;
     }
     if ('event' in message) this.#event(message);
     else {
-      const waiting = this.#waiting.get(message.id);
-      this.#waiting.delete(message.id);
-      if (message.error === undefined) waiting?.resolve(message.result);
-      else waiting?.reject(new Error(message.error));
+      const pending = this.#pending.get(message.id);
+      this.#pending.delete(message.id);
+      if (message.error === undefined) pending?.resolve(message.result);
+      else pending?.reject(new Error(message.error));
     }
   }
 
@@ -117,9 +117,9 @@ export class AgentProcess {
         for (const partition of message.partitions) this.assigned.add(partition);
         break;
       case 'failed':
-        this.changing.fail(new Error(`the consumer failed: ${message.error}`));
+        this.changes.fail(new Error(`the consumer failed: ${message.error}`));
         break;
     }
-    this.changing.changed();
+    this.changes.notify();
   }
 }

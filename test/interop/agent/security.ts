@@ -6,10 +6,10 @@ export interface Security {
   /** Paths of the client certificate and key. One file contains both. */
   readonly cert?: string;
   readonly key?: string;
-  readonly sasl?: PasswordLogin | TokenLogin;
+  readonly sasl?: PasswordCredentials | TokenCredentials;
 }
 
-export interface PasswordLogin {
+export interface PasswordCredentials {
   readonly mechanism: 'PLAIN' | 'SCRAM-SHA-256' | 'SCRAM-SHA-512';
   readonly username: string;
   readonly password: string;
@@ -17,7 +17,7 @@ export interface PasswordLogin {
   readonly delegationToken?: true;
 }
 
-export interface TokenLogin {
+export interface TokenCredentials {
   readonly mechanism: 'OAUTHBEARER';
   readonly token: string;
 }

@@ -1,8 +1,8 @@
 // Tracks the next offset of each assigned partition, so that the member can commit when it leaves.
 import type { ReceivedRecord } from '../client.ts';
-import { tell } from './agent-loop.ts';
+import { emitEvent } from './agent-loop.ts';
 
-export class Delivered {
+export class DeliveredOffsets {
   readonly #topic: string;
   readonly #next = new Map<number, number>();
   #assigned = new Set<number>();
@@ -20,7 +20,7 @@ export class Delivered {
   }
 
   deliver(record: ReceivedRecord): void {
-    tell({ event: 'record', ...record });
+    emitEvent({ event: 'record', ...record });
     this.#next.set(record.partition, record.offset + 1);
   }
 

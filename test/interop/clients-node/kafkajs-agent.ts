@@ -9,8 +9,8 @@ import { compressFrame, decompressFrame } from 'lz4-napi';
 import type { AgentOperations } from '../agent/agent-messages.ts';
 import type { Security } from '../agent/security.ts';
 import { readRows } from '../rows-file.ts';
-import { reason, serveAgent, tell } from './agent-loop.ts';
-import { Delivered } from './delivered.ts';
+import { formatError, serveAgent, emitEvent } from './agent-loop.ts';
+import { DeliveredOffsets } from './delivered.ts';
 
 const { Kafka, Partitioners, CompressionTypes, CompressionCodecs, logLevel } = kafkajs;
 CompressionCodecs[CompressionTypes.Snappy] = snappyCodec;
@@ -30,12 +30,12 @@ const compressionTypes = {
   zstd: CompressionTypes.ZSTD,
 };
 
-function secured(text: string | undefined): Pick<KafkaConfig, 'ssl' | 'sasl'> {
+function parseSecurity(text: string | undefined): Pick<KafkaConfig, 'ssl' | 'sasl'> {
   if (text === undefined) return {};
   const { ca, cert, key, sasl } = JSON.parse(text) as Security;
   const read = (file: string): string => readFileSync(file, 'utf8');
-  const own = cert === undefined || key === undefined ? {} : { cert: read(cert), key: read(key) };
-  const ssl = { ca: read(ca), ...own };
+  const clientCertificate = cert === undefined || key === undefined ? {} : { cert: read(cert), key: read(key) };
+  const ssl = { ca: read(ca), ...clientCertificate };
   if (sasl === undefined) return { ssl };
   const mechanism = sasl.mechanism.toLowerCase();
   return 'token' in sasl
@@ -44,7 +44,7 @@ function secured(text: string | undefined): Pick<KafkaConfig, 'ssl' | 'sasl'> {
 }
 
 const kafka = new Kafka({
-  ...secured(process.argv[3]),
+  ...parseSecurity(process.argv[3]),
   clientId: 'interop-kafkajs',
   brokers: (process.argv[2] ?? '').split(','),
   logLevel: logLevel.NOTHING,
@@ -55,7 +55,7 @@ const adminReady = admin.connect();
 const SEND_RECORDS = 1000;
 
 let consumer: Consumer | undefined;
-let delivered: Delivered | undefined;
+let delivered: DeliveredOffsets | undefined;
 let commits = false;
 
 const operations: AgentOperations = {
@@ -109,7 +109,7 @@ const operations: AgentOperations = {
   async join(options) {
     const { topic } = options;
     commits = options.commits;
-    const positions = new Delivered(topic);
+    const positions = new DeliveredOffsets(topic);
     delivered = positions;
     const joined = kafka.consumer({
       groupId: options.group,
@@ -120,11 +120,11 @@ const operations: AgentOperations = {
     });
     consumer = joined;
     joined.on('consumer.group_join', ({ payload }) => {
-      tell({ event: 'assigned', partitions: positions.assign(payload.memberAssignment[topic] ?? []) });
+      emitEvent({ event: 'assigned', partitions: positions.assign(payload.memberAssignment[topic] ?? []) });
     });
-    joined.on('consumer.rebalancing', () => tell({ event: 'assigned', partitions: positions.assign([]) }));
+    joined.on('consumer.rebalancing', () => emitEvent({ event: 'assigned', partitions: positions.assign([]) }));
     joined.on('consumer.crash', ({ payload }) => {
-      if (!payload.restart) tell({ event: 'failed', error: reason(payload.error) });
+      if (!payload.restart) emitEvent({ event: 'failed', error: formatError(payload.error) });
     });
     await joined.connect();
     await joined.subscribe({ topics: [topic], fromBeginning: true });

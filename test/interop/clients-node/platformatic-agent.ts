@@ -11,8 +11,8 @@ import {
 } from '@platformatic/kafka';
 import type { AgentOperations } from '../agent/agent-messages.ts';
 import { readRows } from '../rows-file.ts';
-import { reason, serveAgent, tell } from './agent-loop.ts';
-import { Delivered } from './delivered.ts';
+import { formatError, serveAgent, emitEvent } from './agent-loop.ts';
+import { DeliveredOffsets } from './delivered.ts';
 
 const base = {
   clientId: 'interop-platformatic',
@@ -24,7 +24,7 @@ const SEND_RECORDS = 1000;
 
 let consumer: Consumer | undefined;
 let stream: MessagesStream | undefined;
-let delivered: Delivered | undefined;
+let delivered: DeliveredOffsets | undefined;
 let commits = false;
 
 function newConsumer(group: string, sessionTimeout: number): Consumer {
@@ -68,9 +68,9 @@ const operations: AgentOperations = {
     return null;
   },
   async offsetsForTime({ topic, timestamp }) {
-    const asking = newConsumer(`${topic}-offsets`, 6000);
-    const offsets = await asking.listOffsets({ topics: [topic], timestamp: BigInt(timestamp) });
-    await asking.close(true);
+    const offsetsConsumer = newConsumer(`${topic}-offsets`, 6000);
+    const offsets = await offsetsConsumer.listOffsets({ topics: [topic], timestamp: BigInt(timestamp) });
+    await offsetsConsumer.close(true);
     return Object.fromEntries(
       (offsets.get(topic) ?? []).map((offset, partition) => [partition, Number(offset)]),
     );
@@ -85,16 +85,16 @@ const operations: AgentOperations = {
   async join(options) {
     const { topic, startAt } = options;
     commits = options.commits;
-    const positions = new Delivered(topic);
+    const positions = new DeliveredOffsets(topic);
     delivered = positions;
     const joined = newConsumer(options.group, options.sessionTimeoutMs);
     consumer = joined;
     joined.on('consumer:group:join', () => {
-      const assigned = joined.assignments?.find((one) => one.topic === topic)?.partitions ?? [];
-      tell({ event: 'assigned', partitions: positions.assign(assigned) });
+      const assigned = joined.assignments?.find((entry) => entry.topic === topic)?.partitions ?? [];
+      emitEvent({ event: 'assigned', partitions: positions.assign(assigned) });
     });
     joined.on('consumer:group:rebalance', () =>
-      tell({ event: 'assigned', partitions: positions.assign([]) }),
+      emitEvent({ event: 'assigned', partitions: positions.assign([]) }),
     );
     stream = await joined.consume({
       topics: [topic],
@@ -108,7 +108,7 @@ const operations: AgentOperations = {
             }),
           }),
     });
-    stream.on('error', (error) => tell({ event: 'failed', error: reason(error) }));
+    stream.on('error', (error) => emitEvent({ event: 'failed', error: formatError(error) }));
     stream.on('data', (message) => {
       positions.deliver({
         partition: message.partition,

@@ -3,7 +3,7 @@
 // To add a client, export a ClientFactory and list it in `allClients`. For a library, write an agent in its
 // language (see `test/interop/agent/agent-messages.ts`) and use `startAgentClient`. For a command-line tool,
 // implement InteropClient directly, as kcat.ts does.
-import type { ClientSource } from '../client.ts';
+import type { ClientFactory } from '../client.ts';
 import { confluentKafkaPython } from './confluent-kafka-python.ts';
 import { franzGo } from './franz-go.ts';
 import { javaTools, previousJavaTools } from './java-tools.ts';
@@ -11,7 +11,7 @@ import { kafkajs } from './kafkajs.ts';
 import { kcat } from './kcat.ts';
 import { platformatic } from './platformatic.ts';
 
-export const allClients: readonly ClientSource[] = [
+export const allClients: readonly ClientFactory[] = [
   kafkajs,
   javaTools,
   previousJavaTools,

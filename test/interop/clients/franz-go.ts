@@ -2,19 +2,19 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { startAgentClient } from '../agent/agent-client.ts';
-import { cacheFolder, here, installOnce } from '../cache-folder.ts';
+import { cacheDirectory, interopDirectory, installOnce } from '../cache-folder.ts';
 import { securityArguments } from '../agent/security.ts';
-import type { SecuredSource } from '../client.ts';
-import { needCommand } from '../missing-tool.ts';
+import type { SecureClientFactory } from '../client.ts';
+import { requireCommand } from '../missing-tool.ts';
 import { runCommand } from '../run-command.ts';
 
-const sources = join(here, 'franz-go');
-const program = join(cacheFolder, 'franz-go');
+const sources = join(interopDirectory, 'franz-go');
+const program = join(cacheDirectory, 'franz-go');
 
-export const franzGo: SecuredSource = {
+export const franzGo: SecureClientFactory = {
   name: 'franz-go',
   async prepare(bootstrap, security) {
-    const go = needCommand(['go'], 'build the franz-go agent');
+    const go = requireCommand(['go'], 'build the franz-go agent');
     const inputs = readdirSync(sources)
       .sort()
       .map((name) => join(sources, name));

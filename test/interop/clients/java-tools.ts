@@ -1,5 +1,5 @@
 // Kafka's command-line tools, which exercise the Java producer, consumer and admin client.
-import type { ClientSource, Codec, InteropClient, JoinOptions, Member, RowRange } from '../client.ts';
+import type { ClientFactory, Codec, InteropClient, JoinOptions, Member, RowRange } from '../client.ts';
 import type { Row } from '../dataset.ts';
 import { javaScenarios } from '../java/java-scenarios.ts';
 import { parseOffsets } from '../java/parse-offsets.ts';
@@ -7,9 +7,9 @@ import { JavaTools } from '../java/tools.ts';
 import { readRows, rowsFile } from '../rows-file.ts';
 import type { Scenario } from '../scenario.ts';
 import { SESSION_TIMEOUT_MS } from '../session-timeout.ts';
-import { StreamingMember, type Said } from '../streaming-member.ts';
+import { StreamingMember, type ToolEvent } from '../streaming-member.ts';
 
-export const javaTools: ClientSource = {
+export const javaTools: ClientFactory = {
   name: 'java-tools',
   async prepare(bootstrap) {
     return new JavaToolsClient(javaTools.name, await JavaTools.install(bootstrap));
@@ -17,7 +17,7 @@ export const javaTools: ClientSource = {
 };
 
 /** The previous Kafka release. Its clients use the API versions that 4.4 superseded. */
-export const previousJavaTools: ClientSource = {
+export const previousJavaTools: ClientFactory = {
   name: 'java-tools-4.3',
   async prepare(bootstrap) {
     return new JavaToolsClient(previousJavaTools.name, await JavaTools.install(bootstrap, '4.3.1'));
@@ -34,18 +34,18 @@ class JavaToolsClient implements InteropClient {
     lz4: true,
     zstd: true,
   };
-  readonly notOffered: Readonly<Record<string, string>> = {};
-  readonly ownScenarios: readonly Scenario[];
+  readonly unsupported: Readonly<Record<string, string>> = {};
+  readonly extraScenarios: readonly Scenario[];
   readonly #tools: JavaTools;
 
   constructor(name: string, tools: JavaTools) {
     this.name = name;
     this.#tools = tools;
     this.version = tools.version;
-    this.ownScenarios = javaScenarios(tools);
+    this.extraScenarios = javaScenarios(tools);
   }
 
-  headersOf(row: Row): Readonly<Record<string, string>> {
+  headersFor(row: Row): Readonly<Record<string, string>> {
     return row.headers;
   }
 
@@ -98,8 +98,8 @@ class JavaToolsClient implements InteropClient {
     if (startAt !== undefined) {
       // The console consumer can seek in only one partition, so reset the group's offsets to the timestamp
       // instead.
-      const moment = new Date(startAt.timestamp).toISOString().replace('Z', '');
-      const reset = ['--reset-offsets', '--to-datetime', moment, '--execute'];
+      const datetime = new Date(startAt.timestamp).toISOString().replace('Z', '');
+      const reset = ['--reset-offsets', '--to-datetime', datetime, '--execute'];
       await this.#tools.run('groups', ['--group', group, '--topic', topic, ...reset]);
     }
     const properties = [
@@ -112,7 +112,7 @@ class JavaToolsClient implements InteropClient {
       return ['--formatter-property', `print.${field}=true`];
     });
     const args = ['--topic', topic, '--group', group, '--from-beginning', ...properties, ...format];
-    return new StreamingMember(this.#tools.java, this.#tools.consoleConsumer(args), understand);
+    return new StreamingMember(this.#tools.java, this.#tools.consoleConsumer(args), parseLine);
   }
 
   close(): Promise<void> {
@@ -124,7 +124,7 @@ class JavaToolsClient implements InteropClient {
  * Parses a tab-separated record (`CreateTime:1700000000000 Partition:0 Offset:5 row:5,source:x KEY VALUE`) or
  * a rebalance log line.
  */
-function understand(line: string): Said {
+function parseLine(line: string): ToolEvent {
   const [time, partition, offset, headers = '', key = '', ...value] = line.split('\t');
   if (time !== undefined && offset?.startsWith('Offset:') === true) {
     return {

@@ -3,18 +3,18 @@
 import { join } from 'node:path';
 import { startAgentClient } from '../agent/agent-client.ts';
 import { securityArguments } from '../agent/security.ts';
-import type { SecuredSource } from '../client.ts';
-import { clientsNode, installClientsNode } from '../clients-node/folder.ts';
+import type { SecureClientFactory } from '../client.ts';
+import { nodeClientsDirectory, installNodeClients } from '../clients-node/folder.ts';
 
-export const kafkajs: SecuredSource = {
+export const kafkajs: SecureClientFactory = {
   name: 'kafkajs',
   async prepare(bootstrap, security) {
-    await installClientsNode();
+    await installNodeClients();
     return startAgentClient({
       name: 'kafkajs',
       command: [
         process.execPath,
-        join(clientsNode, 'kafkajs-agent.ts'),
+        join(nodeClientsDirectory, 'kafkajs-agent.ts'),
         bootstrap,
         ...securityArguments(security),
       ],

@@ -2,21 +2,21 @@
 // produces, consumes, lists metadata and queries offsets. It has no admin commands, so those go through
 // KafkaJS.
 import { spawnSync } from 'node:child_process';
-import type { ClientSource, Codec, InteropClient, JoinOptions, Member, RowRange } from '../client.ts';
+import type { ClientFactory, Codec, InteropClient, JoinOptions, Member, RowRange } from '../client.ts';
 import { SOURCE } from '../dataset.ts';
-import { MissingTool, findCommand } from '../missing-tool.ts';
+import { MissingToolError, findCommand } from '../missing-tool.ts';
 import { readRows, rowsFile } from '../rows-file.ts';
 import { runCommand } from '../run-command.ts';
 import type { Scenario } from '../scenario.ts';
 import { SESSION_TIMEOUT_MS } from '../session-timeout.ts';
-import { StreamingMember, type Said } from '../streaming-member.ts';
+import { StreamingMember, type ToolEvent } from '../streaming-member.ts';
 import { kafkajs } from './kafkajs.ts';
 
 const NO_ADMIN = 'kcat has no admin commands';
 /** One record per line. Only the value may contain a tab. Headers are `name=value,...`. */
 const FORMAT = '%p\\t%o\\t%T\\t%h\\t%k\\t%s\\n';
 
-export const kcat: ClientSource = {
+export const kcat: ClientFactory = {
   name: 'kcat',
   async prepare(bootstrap) {
     const command = findCommand(['kcat', 'kafkacat']) ?? (await installPackage());
@@ -34,7 +34,7 @@ export const kcat: ClientSource = {
 /** Installs the Debian package, which requires root. The package name differs between releases. */
 async function installPackage(): Promise<string> {
   if (process.getuid?.() !== 0 || findCommand(['apt-get']) === undefined) {
-    throw new MissingTool('kcat was not found on the PATH, and installing it requires apt-get and root');
+    throw new MissingToolError('kcat was not found on the PATH, and installing it requires apt-get and root');
   }
   const env = { DEBIAN_FRONTEND: 'noninteractive' };
   await runCommand('apt-get', ['update', '-qq'], { deadlineMs: 120_000, env });
@@ -49,7 +49,7 @@ async function installPackage(): Promise<string> {
       // Try the other package name.
     }
   }
-  throw new MissingTool('apt-get could not install kcat or kafkacat');
+  throw new MissingToolError('apt-get could not install kcat or kafkacat');
 }
 
 class KcatClient implements InteropClient {
@@ -62,8 +62,8 @@ class KcatClient implements InteropClient {
     lz4: true,
     zstd: true,
   };
-  readonly notOffered: Readonly<Record<string, string>> = { 'create topic': NO_ADMIN };
-  readonly ownScenarios: readonly Scenario[] = [];
+  readonly unsupported: Readonly<Record<string, string>> = { 'create topic': NO_ADMIN };
+  readonly extraScenarios: readonly Scenario[] = [];
   readonly #command: string;
   readonly #bootstrap: string;
   readonly #admin: InteropClient;
@@ -76,7 +76,7 @@ class KcatClient implements InteropClient {
   }
 
   /** kcat sets the same headers on all records of one invocation. */
-  headersOf(): Readonly<Record<string, string>> {
+  headersFor(): Readonly<Record<string, string>> {
     return { source: SOURCE };
   }
 
@@ -96,7 +96,7 @@ class KcatClient implements InteropClient {
     const metadata = JSON.parse(await this.#run(['-L', '-J', '-t', topic])) as {
       topics: { topic: string; partitions: { leader: number }[] }[];
     };
-    const partitions = metadata.topics.find((one) => one.topic === topic)?.partitions ?? [];
+    const partitions = metadata.topics.find((entry) => entry.topic === topic)?.partitions ?? [];
     return partitions.filter(({ leader }) => leader >= 0).length;
   }
 
@@ -123,7 +123,7 @@ class KcatClient implements InteropClient {
     // kcat cannot seek in group mode. Reading from a timestamp is a separate mode without a group.
     const mode =
       startAt === undefined ? ['-G', group, topic] : ['-C', '-t', topic, '-o', `s@${startAt.timestamp}`];
-    const settings = [
+    const configs = [
       `enable.auto.commit=${commits}`,
       'auto.offset.reset=earliest',
       `session.timeout.ms=${SESSION_TIMEOUT_MS}`,
@@ -136,10 +136,10 @@ class KcatClient implements InteropClient {
       '-u',
       '-f',
       FORMAT,
-      ...settings.flatMap((setting) => ['-X', setting]),
+      ...configs.flatMap((config) => ['-X', config]),
       ...mode,
     ];
-    return new StreamingMember(this.#command, args, understand);
+    return new StreamingMember(this.#command, args, parseLine);
   }
 
   close(): Promise<void> {
@@ -152,7 +152,7 @@ class KcatClient implements InteropClient {
 }
 
 /** Parses a record in FORMAT, or `% Group g rebalanced (memberid m): assigned: t [0], t [1]`. */
-function understand(line: string): Said {
+function parseLine(line: string): ToolEvent {
   const [partition, offset, timestamp, headers = '', key, ...value] = line.split('\t');
   if (key !== undefined) {
     return {

@@ -19,13 +19,13 @@ import { buildEndTransactionBatch } from '@moldau/protocol/records/control-recor
 import { buildBatch } from '@moldau/protocol/records/record-writer.ts';
 import type { BatchOptions, NewRecord } from '@moldau/protocol/records/record-writer.ts';
 import { CODEC_NAMES } from '@moldau/protocol/compression/codec.ts';
-import { cacheFolder, installOnce } from '../cache-folder.ts';
-import { needCommand } from '../missing-tool.ts';
+import { cacheDirectory, installOnce } from '../cache-folder.ts';
+import { requireCommand } from '../missing-tool.ts';
 import { runCommand } from '../run-command.ts';
 
 const BATCHES = 200;
 const FIRST_OFFSET = 2 ** 33;
-const folder = import.meta.dirname;
+const directory = import.meta.dirname;
 
 export interface JavaRecordsResult {
   /** Number of batches and records compared. */
@@ -35,35 +35,35 @@ export interface JavaRecordsResult {
 
 /** @throws MissingToolError if Java is not installed, or if Maven is not installed and KAFKA_DIST is unset */
 export async function runJavaRecords(seed: number = Date.now() % 2 ** 31): Promise<JavaRecordsResult> {
-  const java = needCommand(['java'], 'compare record batches with those of Kafka');
+  const java = requireCommand(['java'], 'compare record batches with those of Kafka');
   const classPath = await kafkaClassPath();
-  const tool = ['-Dfile.encoding=UTF-8', '-cp', classPath, join(folder, 'RecordsTool.java')];
+  const tool = ['-Dfile.encoding=UTF-8', '-cp', classPath, join(directory, 'RecordsTool.java')];
   const failures: string[] = [];
   let checks = 0;
 
   const written = randomBatches(seed);
   const batches = written.map(({ bytes }) => bytes);
-  const logFolder = join(cacheFolder, `java-records-${process.pid}`);
-  mkdirSync(logFolder, { recursive: true });
+  const logDirectory = join(cacheDirectory, `java-records-${process.pid}`);
+  mkdirSync(logDirectory, { recursive: true });
   try {
-    const segment = join(logFolder, `${String(FIRST_OFFSET).padStart(20, '0')}.log`);
+    const segment = join(logDirectory, `${String(FIRST_OFFSET).padStart(20, '0')}.log`);
     writeFileSync(segment, Buffer.concat(batches));
     const ours = written.flatMap(({ bytes, records }) => [...dumpBatch(bytes).slice(0, 1), ...records]);
-    const javas = lines(await runCommand(java, [...tool, 'read', segment]));
-    checks += compare(`seed ${seed}, written by Moldau, read by Java`, ours, javas, failures);
+    const javaLines = lines(await runCommand(java, [...tool, 'read', segment]));
+    checks += compare(`seed ${seed}, written by Moldau, read by Java`, ours, javaLines, failures);
     const dump = await runCommand(java, ['-cp', classPath, ...dumpCommand(segment)]);
     checks += checkDump(dump, batches, seed, failures);
   } finally {
-    rmSync(logFolder, { recursive: true, force: true });
+    rmSync(logDirectory, { recursive: true, force: true });
   }
 
-  const ofJava = await runCommand(java, [...tool, 'write', String(seed)]);
-  for (const section of ofJava.split(/^# /m).slice(1)) {
-    const [name = '', hex = '', ...javas] = lines(section);
+  const javaOutput = await runCommand(java, [...tool, 'write', String(seed)]);
+  for (const section of javaOutput.split(/^# /m).slice(1)) {
+    const [name = '', hex = '', ...javaLines] = lines(section);
     const bytes = Buffer.from(hex.replace(/^hex /, ''), 'hex');
-    const verdict = checkBatch(bytes, 0, bytes.length, 'log');
-    if (verdict !== undefined) failures.push(`seed ${seed}, batch written by Java, ${name}: ${verdict}`);
-    else checks += compare(`seed ${seed}, batch written by Java, ${name}`, dumpBatch(bytes), javas, failures);
+    const problem = checkBatch(bytes, 0, bytes.length, 'log');
+    if (problem !== undefined) failures.push(`seed ${seed}, batch written by Java, ${name}: ${problem}`);
+    else checks += compare(`seed ${seed}, batch written by Java, ${name}`, dumpBatch(bytes), javaLines, failures);
   }
   return { checks, failures };
 }
@@ -71,9 +71,9 @@ export async function runJavaRecords(seed: number = Date.now() % 2 ** 31): Promi
 async function kafkaClassPath(): Promise<string> {
   const dist = process.env['KAFKA_DIST'];
   if (dist !== undefined && dist !== '') return join(dist, 'lib', '*');
-  const maven = needCommand(['mvn'], 'fetch the jars of Kafka');
-  const pom = join(folder, 'pom.xml');
-  const target = join(cacheFolder, 'java-records-classpath.txt');
+  const maven = requireCommand(['mvn'], 'fetch the jars of Kafka');
+  const pom = join(directory, 'pom.xml');
+  const target = join(cacheDirectory, 'java-records-classpath.txt');
   await installOnce('java-records', target, [pom], () =>
     runCommand(maven, ['-q', '-B', '-f', pom, 'dependency:build-classpath', `-Dmdep.outputFile=${target}`]),
   );
@@ -96,15 +96,15 @@ function lines(text: string): string[] {
 
 /** Compares line by line and records the first difference. Returns the number of matching lines. */
 function compare(
-  what: string,
+  label: string,
   ours: readonly string[],
-  javas: readonly string[],
+  javaLines: readonly string[],
   failures: string[],
 ): number {
-  const length = Math.max(ours.length, javas.length);
+  const length = Math.max(ours.length, javaLines.length);
   for (let index = 0; index < length; index++) {
-    if (ours[index] !== javas[index]) {
-      failures.push(`${what}: line ${index + 1}\n  Moldau ${ours[index]}\n  Java   ${javas[index]}`);
+    if (ours[index] !== javaLines[index]) {
+      failures.push(`${label}: line ${index + 1}\n  Moldau ${ours[index]}\n  Java   ${javaLines[index]}`);
       return index;
     }
   }
@@ -131,9 +131,9 @@ const bytes: fc.Arbitrary<Uint8Array> = fc.oneof(
   fc.uint8Array({ maxLength: 60 }),
   // Compressible, and sometimes larger than a snappy or lz4 block.
   fc.tuple(fc.uint8Array({ minLength: 1, maxLength: 9 }), fc.nat(20_000)).map(([part, times]) => {
-    const whole = new Uint8Array(part.length * times);
-    for (let at = 0; at < whole.length; at += part.length) whole.set(part, at);
-    return whole;
+    const repeated = new Uint8Array(part.length * times);
+    for (let at = 0; at < repeated.length; at += part.length) repeated.set(part, at);
+    return repeated;
   }),
 );
 
@@ -188,7 +188,7 @@ function randomBatches(seed: number): WrittenBatch[] {
     const bytes = buildBatch({ ...options, baseOffset });
     result.push({
       bytes,
-      records: options.records.map((record, index) => lineOf(record, baseOffset + index, options)),
+      records: options.records.map((record, index) => expectedLine(record, baseOffset + index, options)),
     });
     baseOffset = batchNextOffset(bytes, 0);
     if (options.transactional !== true) continue;
@@ -206,7 +206,7 @@ function randomBatches(seed: number): WrittenBatch[] {
   return result;
 }
 
-function lineOf(record: NewRecord, offset: number, batch: BatchOptions): string {
+function expectedLine(record: NewRecord, offset: number, batch: BatchOptions): string {
   const { timestamp = -1, key = null, value = null, headers = [] } = record;
   return dumpRecord({ offset, timestamp: batch.logAppendTime ?? timestamp, key, value, headers });
 }

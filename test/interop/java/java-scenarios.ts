@@ -49,29 +49,29 @@ async function configs(context: ScenarioContext, tools: JavaTools): Promise<void
   assert.match(broker, /^ {2}num\.partitions=\d+ /m, 'the broker\'s configs');
 
   await tools.run('topics', ['--delete', '--topic', topic]);
-  const left = await tools.run('topics', ['--list', '--exclude-internal']);
-  assert.ok(!left.split('\n').includes(topic), `${topic} is still listed after its deletion`);
+  const remaining = await tools.run('topics', ['--list', '--exclude-internal']);
+  assert.ok(!remaining.split('\n').includes(topic), `${topic} is still listed after its deletion`);
 }
 
 /** Lists, describes, resets and deletes a group, and checks the log start and end offsets. */
 async function groups(context: ScenarioContext, tools: JavaTools): Promise<void> {
-  const { client, name } = context;
+  const { client, uniqueName } = context;
   const topic = await newTopic(context, 'grouped');
-  const group = name('grouped-group');
+  const group = uniqueName('grouped-group');
   await client.produce(topic, 'none', { from: 0, to: COUNT });
   await readAll(context, { topic, group, commits: true }, COUNT);
 
   const offsets = async (time: string): Promise<Map<number, number>> => {
     return parseOffsets(await tools.run('offsets', ['--topic', topic, '--time', time]));
   };
-  const ends = await offsets('latest');
-  assert.equal(sum(ends), COUNT, 'sum of the log end offsets');
+  const endOffsets = await offsets('latest');
+  assert.equal(sum(endOffsets), COUNT, 'sum of the log end offsets');
   assert.deepEqual([...(await offsets('earliest')).values()], [0, 0, 0], 'earliest offsets');
   for (const [partition, offset] of await offsets('max-timestamp')) {
-    assert.ok(offset < (ends.get(partition) ?? 0), `offset of partition ${partition}'s latest timestamp`);
+    assert.ok(offset < (endOffsets.get(partition) ?? 0), `offset of partition ${partition}'s latest timestamp`);
   }
 
-  assert.deepEqual(await client.committed(group, topic), ends, 'committed offsets as described');
+  assert.deepEqual(await client.committed(group, topic), endOffsets, 'committed offsets as described');
   assert.ok((await tools.run('groups', ['--list'])).split('\n').includes(group), 'the group is listed');
   assert.match(await tools.run('groups', ['--describe', '--group', group, '--state']), /\sEmpty\s+0\s*$/m);
   await tools.run('groups', [

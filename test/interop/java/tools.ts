@@ -1,7 +1,7 @@
 // Kafka's command-line tools, downloaded by Maven into the cache directory.
 import { delimiter, join } from 'node:path';
-import { cacheFolder, here, installOnce } from '../cache-folder.ts';
-import { needCommand } from '../missing-tool.ts';
+import { cacheDirectory, interopDirectory, installOnce } from '../cache-folder.ts';
+import { requireCommand } from '../missing-tool.ts';
 import { runCommand } from '../run-command.ts';
 import { ToolRunner } from './tool-runner.ts';
 
@@ -20,7 +20,7 @@ const TOOLS = {
 const CONSOLE_CONSUMER = 'org.apache.kafka.tools.consumer.ConsoleConsumer';
 
 /** The only enabled logger. It reports rebalances on stderr, which the console consumer does not print. */
-const REBALANCES = 'org.apache.kafka.clients.consumer.internals.ConsumerRebalanceListenerInvoker';
+const REBALANCE_LOGGER = 'org.apache.kafka.clients.consumer.internals.ConsumerRebalanceListenerInvoker';
 const LOGGING = 'org.slf4j.simpleLogger';
 
 /** Use one JIT tier and one GC thread, because startup dominates the tools' run time. */
@@ -33,12 +33,12 @@ const JVM = ['-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-Xshare:auto', '-Xm
 export async function installKafka(
   version = KAFKA_VERSION,
 ): Promise<{ readonly java: string; readonly classPath: string }> {
-  const java = needCommand(['java'], "run Kafka's command-line tools");
-  const javac = needCommand(['javac'], 'compile ToolRunner.java');
-  const pom = join(here, 'java', 'pom.xml');
-  const source = join(here, 'java', 'ToolRunner.java');
-  const maven = needCommand(['mvn'], "fetch Kafka's command-line tools");
-  const libraries = join(cacheFolder, `java-${version}`);
+  const java = requireCommand(['java'], "run Kafka's command-line tools");
+  const javac = requireCommand(['javac'], 'compile ToolRunner.java');
+  const pom = join(interopDirectory, 'java', 'pom.xml');
+  const source = join(interopDirectory, 'java', 'ToolRunner.java');
+  const maven = requireCommand(['mvn'], "fetch Kafka's command-line tools");
+  const libraries = join(cacheDirectory, `java-${version}`);
   await installOnce(`java-${version}`, libraries, [pom, source], async () => {
     const goal = ['dependency:copy-dependencies', `-DoutputDirectory=${libraries}`, '-DincludeScope=runtime'];
     await runCommand(maven, ['-q', '-B', '-f', pom, `-Dkafka.version=${version}`, ...goal], {
@@ -93,7 +93,7 @@ export class JavaTools {
    * killed.
    */
   consoleConsumer(args: readonly string[]): string[] {
-    const logs = [`-D${LOGGING}.defaultLogLevel=off`, `-D${LOGGING}.log.${REBALANCES}=info`];
+    const logs = [`-D${LOGGING}.defaultLogLevel=off`, `-D${LOGGING}.log.${REBALANCE_LOGGER}=info`];
     return [
       ...logs,
       ...JVM,

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { isDue, isExpected, isMet, parseExpected, parseResult, type Expectation } from './expected.ts';
+import { shouldRun, mustPass, isMet, parseExpected, parseResult, type Expectation } from './expected.ts';
 import type { GroupProtocol } from '../options.ts';
-import type { LaterTest } from './later.ts';
+import type { DeferredTest } from './later.ts';
 
 const EXPECTED_KAFKA = `# a comment with PASS
 0001_multiobj          PASS    PASS   0/0
@@ -14,14 +14,14 @@ const EXPECTED_KAFKA = `# a comment with PASS
 0170_share_consumer_subscription PASS - 23/0
 `;
 const TESTS = `0001_multiobj default \n0045_subscribe_update_topic_remove noautocreate \n0061_consumer_lag default\n0107_topic_recreate noautocreate\n`;
-const LATER: readonly LaterTest[] = [
+const DEFERRED_TESTS: readonly DeferredTest[] = [
   { test: '0061_consumer_lag', needs: 'something', subtestsBefore: 1 },
   { test: '0103_transactions', needs: 'something', subtestsBefore: 0 },
 ];
 
 function expectations(protocol: GroupProtocol = 'classic'): Map<string, Expectation> {
   return new Map(
-    parseExpected(EXPECTED_KAFKA, TESTS, protocol, LATER).map((expectation) => [
+    parseExpected(EXPECTED_KAFKA, TESTS, protocol, DEFERRED_TESTS).map((expectation) => [
       expectation.test.slice(0, 4),
       expectation,
     ]),
@@ -30,10 +30,10 @@ function expectations(protocol: GroupProtocol = 'classic'): Map<string, Expectat
 
 test('only tests that pass on Kafka must pass, and deferred tests run in part or not at all', () => {
   const expected = expectations();
-  const names = (wanted: (expectation: Expectation) => boolean): string[] =>
-    [...expected].filter(([, expectation]) => wanted(expectation)).map(([name]) => name);
-  assert.deepEqual(names(isExpected), ['0001', '0045', '0061', '0170']);
-  assert.deepEqual(names(isDue), ['0001', '0045', '0061', '0092', '0107', '0170']);
+  const names = (predicate: (expectation: Expectation) => boolean): string[] =>
+    [...expected].filter(([, expectation]) => predicate(expectation)).map(([name]) => name);
+  assert.deepEqual(names(mustPass), ['0001', '0045', '0061', '0170']);
+  assert.deepEqual(names(shouldRun), ['0001', '0045', '0061', '0092', '0107', '0170']);
   assert.deepEqual(
     names(({ scenario }) => scenario === 'noautocreate'),
     ['0045', '0107'],
@@ -43,7 +43,7 @@ test('only tests that pass on Kafka must pass, and deferred tests run in part or
 test('the consumer protocol uses its own result column and excludes share group tests', () => {
   const expected = [...expectations('consumer')];
   assert.deepEqual(
-    expected.flatMap(([name, expectation]) => (isExpected(expectation) ? [name] : [])),
+    expected.flatMap(([name, expectation]) => (mustPass(expectation) ? [name] : [])),
     ['0001', '0061'],
   );
   assert.ok(!expected.some(([name]) => name === '0170'));
@@ -57,10 +57,10 @@ test('a partly deferred test is met once its required subtests pass', () => {
 });
 
 test('any other test is met only by PASS, regardless of its subtests', () => {
-  const whole = expectations().get('0001')!;
-  assert.equal(isMet(whole, parseResult('PASS 0001_multiobj 1.0 0')!), true);
+  const complete = expectations().get('0001')!;
+  assert.equal(isMet(complete, parseResult('PASS 0001_multiobj 1.0 0')!), true);
   for (const state of ['FAIL', 'TIMEOUT', 'SKIP'])
-    assert.equal(isMet(whole, parseResult(`${state} 0001_multiobj 1.0 9`)!), false);
+    assert.equal(isMet(complete, parseResult(`${state} 0001_multiobj 1.0 9`)!), false);
 });
 
 test('ignores lines that are not results', () => {

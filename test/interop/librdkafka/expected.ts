@@ -1,7 +1,7 @@
 // The expected results of librdkafka's tests: Apache Kafka's results, minus the tests that need features that
 // Moldau does not support yet.
 import type { GroupProtocol } from '../options.ts';
-import { LATER, type LaterTest } from './later.ts';
+import { DEFERRED_TESTS, type DeferredTest } from './later.ts';
 
 export interface Expectation {
   readonly test: string;
@@ -11,8 +11,8 @@ export interface Expectation {
    * `pass`: the test passes on Kafka. `unreliable`: it is skipped, fails or is flaky on Kafka, so its result
    * is only printed.
    */
-  readonly kafka: 'pass' | 'not-settled';
-  readonly later: LaterTest | undefined;
+  readonly kafka: 'pass' | 'unreliable';
+  readonly deferred: DeferredTest | undefined;
 }
 
 /** An output line of the test runner: `PASS|FAIL|SKIP|TIMEOUT name seconds subtests-passed`. */
@@ -33,7 +33,7 @@ export function parseExpected(
   expectedKafka: string,
   tests: string,
   protocol: GroupProtocol = 'classic',
-  notYet: readonly LaterTest[] = LATER,
+  deferredTests: readonly DeferredTest[] = DEFERRED_TESTS,
 ): Expectation[] {
   const scenarios = new Map(
     rows(tests).map(([test = '', scenario = 'default']) => [test, scenario] as const),
@@ -44,8 +44,8 @@ export function parseExpected(
     .map(({ test, kafka }) => ({
       test,
       scenario: scenarios.get(test) ?? 'default',
-      kafka: kafka === 'PASS' ? 'pass' : 'not-settled',
-      later: notYet.find((later) => later.test === test),
+      kafka: kafka === 'PASS' ? 'pass' : 'unreliable',
+      deferred: deferredTests.find((deferred) => deferred.test === test),
     }));
 }
 
@@ -66,16 +66,16 @@ export function parseResult(line: string): TestResult | undefined {
 }
 
 /** Whether the test should run. A deferred test runs only if some of its subtests must already pass. */
-export function isDue({ later }: Expectation): boolean {
-  return later === undefined || later.subtestsBefore > 0;
+export function shouldRun({ deferred }: Expectation): boolean {
+  return deferred === undefined || deferred.subtestsBefore > 0;
 }
 
 /** Whether the test must pass, in full or up to its first deferred subtest. */
-export function isExpected(expectation: Expectation): boolean {
-  return expectation.kafka === 'pass' && isDue(expectation);
+export function mustPass(expectation: Expectation): boolean {
+  return expectation.kafka === 'pass' && shouldRun(expectation);
 }
 
 /** Whether the result meets the expectation. */
-export function isMet({ later }: Expectation, { state, subtestsPassed }: TestResult): boolean {
-  return state === 'PASS' || (later !== undefined && subtestsPassed >= later.subtestsBefore);
+export function isMet({ deferred }: Expectation, { state, subtestsPassed }: TestResult): boolean {
+  return state === 'PASS' || (deferred !== undefined && subtestsPassed >= deferred.subtestsBefore);
 }

@@ -1,7 +1,7 @@
 // The tests that need features that Moldau does not support yet. Remove an entry when its feature is
 // implemented.
 
-export interface LaterTest {
+export interface DeferredTest {
   readonly test: string;
   /** The missing feature. */
   readonly needs: string;
@@ -11,4 +11,4 @@ export interface LaterTest {
   readonly subtestsBefore: number;
 }
 
-export const LATER: readonly LaterTest[] = [];
+export const DEFERRED_TESTS: readonly DeferredTest[] = [];

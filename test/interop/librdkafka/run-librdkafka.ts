@@ -8,12 +8,12 @@ import { spawn } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { cacheFolder, root } from '../cache-folder.ts';
+import { cacheDirectory, root } from '../cache-folder.ts';
 import { startMoldau } from '../moldau-process.ts';
 import type { InteropOptions } from '../options.ts';
 import {
-  isDue,
-  isExpected,
+  shouldRun,
+  mustPass,
   isMet,
   parseExpected,
   parseResult,
@@ -22,7 +22,7 @@ import {
 } from './expected.ts';
 
 /** The broker configs that the suite's README requires. */
-const SETTINGS = [
+const BROKER_CONFIGS = [
   'num.partitions=4',
   'group.initial.rebalance.delay.ms=500',
   'group.min.session.timeout.ms=6000',
@@ -38,13 +38,13 @@ const SCENARIOS: Readonly<Record<string, string>> = {
 };
 
 /** Timeout per test. The longest, 0113, takes about ten minutes and mostly waits. */
-const LIMIT_SECONDS = '900';
+const TIMEOUT_SECONDS = '900';
 
 interface Outcome {
   readonly expectation: Expectation;
   readonly result: TestResult;
   /** Whether the test was retried. */
-  readonly again: boolean;
+  readonly retried: boolean;
 }
 
 /**
@@ -61,26 +61,26 @@ export async function runLibrdkafka(options: InteropOptions): Promise<number> {
   }
   const read = (file: string): string => readFileSync(join(suite, file), 'utf8');
   const expected = parseExpected(read('expected-kafka.txt'), read('tests.txt'), options.groupProtocol);
-  const chosen = expected.filter((expectation) => isChosen(expectation, options));
+  const selected = expected.filter((expectation) => isSelected(expectation, options));
   const outcomes: Outcome[] = [];
-  let orderly = true;
+  let cleanShutdown = true;
   for (const scenario of Object.keys(SCENARIOS)) {
-    const tests = chosen.filter((expectation) => expectation.scenario === scenario);
-    if (tests.length > 0) orderly = (await runScenario(suite, scenario, tests, options, outcomes)) && orderly;
+    const tests = selected.filter((expectation) => expectation.scenario === scenario);
+    if (tests.length > 0) cleanShutdown = (await runScenario(suite, scenario, tests, options, outcomes)) && cleanShutdown;
   }
-  return report(expected, chosen, outcomes) && orderly ? 0 : 1;
+  return report(expected, selected, outcomes) && cleanShutdown ? 0 : 1;
 }
 
 /**
  * Selects the tests requested by number or name, or else all runnable tests. An external broker supports only
  * the default scenario.
  */
-function isChosen(expectation: Expectation, { tests, bootstrap }: InteropOptions): boolean {
+function isSelected(expectation: Expectation, { tests, bootstrap }: InteropOptions): boolean {
   if (bootstrap !== undefined && expectation.scenario !== 'default') return false;
-  if (tests === undefined) return isDue(expectation);
+  if (tests === undefined) return shouldRun(expectation);
   return tests
     .split(',')
-    .some((asked) => asked === expectation.test || asked === expectation.test.slice(0, 4));
+    .some((requested) => requested === expectation.test || requested === expectation.test.slice(0, 4));
 }
 
 /** Returns whether Moldau stayed up and shut down cleanly. */
@@ -91,40 +91,40 @@ async function runScenario(
   options: InteropOptions,
   outcomes: Outcome[],
 ): Promise<boolean> {
-  const settings = [...SETTINGS, SCENARIOS[scenario] as string];
+  const configs = [...BROKER_CONFIGS, SCENARIOS[scenario] as string];
   const brokers = options.cluster ? [] : ['--brokers', '3'];
-  const flags = [...brokers, ...settings.flatMap((setting) => ['--set', setting])];
+  const flags = [...brokers, ...configs.flatMap((config) => ['--set', config])];
   const moldau = options.bootstrap === undefined ? await startMoldau(flags, options.cluster) : undefined;
   const bootstrap = moldau?.bootstrap ?? options.bootstrap ?? '';
-  const out = join(cacheFolder, 'librdkafka', scenario);
+  const out = join(cacheDirectory, 'librdkafka', scenario);
   process.stdout.write(`librdkafka: scenario ${scenario} against ${bootstrap}, logs in ${out}\n`);
-  const same = [
+  const commonArgs = [
     '--scenario',
     scenario,
     '--group-protocol',
     options.groupProtocol,
     '--timeout',
-    LIMIT_SECONDS,
+    TIMEOUT_SECONDS,
   ];
-  let how: string | undefined;
+  let exit: string | undefined;
   try {
-    const run = (chosen: readonly Expectation[], jobs: number, folder: string): Promise<TestResult[]> =>
-      runTests(join(suite, 'run'), [bootstrap, ...same, '--jobs', `${jobs}`, '--out', folder], chosen);
+    const run = (selected: readonly Expectation[], jobs: number, directory: string): Promise<TestResult[]> =>
+      runTests(join(suite, 'run'), [bootstrap, ...commonArgs, '--jobs', `${jobs}`, '--out', directory], selected);
     const results = await run(tests, options.parallel, out);
-    const isBad = (test: Expectation): boolean => isExpected(test) && !passes(test, results);
-    const bad = tests.filter((test) => isBad(test));
-    const second =
-      bad.length > 0 && moldau?.exited() === undefined ? await run(bad, 1, join(out, 'again')) : [];
+    const hasFailed = (test: Expectation): boolean => mustPass(test) && !passes(test, results);
+    const failed = tests.filter((test) => hasFailed(test));
+    const retryResults =
+      failed.length > 0 && moldau?.exited() === undefined ? await run(failed, 1, join(out, 'again')) : [];
     for (const expectation of tests) {
-      const again = second.find(({ test }) => test === expectation.test);
-      const result = again ?? results.find(({ test }) => test === expectation.test);
-      if (result !== undefined) outcomes.push({ expectation, result, again: again !== undefined });
+      const retried = retryResults.find(({ test }) => test === expectation.test);
+      const result = retried ?? results.find(({ test }) => test === expectation.test);
+      if (result !== undefined) outcomes.push({ expectation, result, retried: retried !== undefined });
     }
   } finally {
-    how = moldau?.exited() ?? (await moldau?.stop());
+    exit = moldau?.exited() ?? (await moldau?.stop());
   }
-  if (how === undefined || how === 'ended with status 0') return true;
-  process.stdout.write(`moldau ${how}\n${moldau?.log() ?? ''}\n`);
+  if (exit === undefined || exit === 'ended with status 0') return true;
+  process.stdout.write(`moldau ${exit}\n${moldau?.log() ?? ''}\n`);
   return false;
 }
 
@@ -147,42 +147,42 @@ async function runTests(run: string, args: string[], tests: readonly Expectation
 /** Prints the report. Returns false if a required test failed or did not run. */
 function report(
   expected: readonly Expectation[],
-  chosen: readonly Expectation[],
+  selected: readonly Expectation[],
   outcomes: readonly Outcome[],
 ): boolean {
-  const due = chosen.filter((expectation) => isExpected(expectation));
-  const good = due.filter((expectation) =>
+  const required = selected.filter((expectation) => mustPass(expectation));
+  const passed = required.filter((expectation) =>
     outcomes.some((outcome) => outcome.expectation === expectation && isMet(expectation, outcome.result)),
   );
   const write = (line: string): void => void process.stdout.write(`${line}\n`);
   write('');
-  for (const expectation of due) {
-    if (good.includes(expectation)) continue;
+  for (const expectation of required) {
+    if (passed.includes(expectation)) continue;
     const result = outcomes.find((outcome) => outcome.expectation === expectation)?.result;
     write(
       `FAILS    ${expectation.test}: ${result === undefined ? 'not run' : result.state}; it passes on Kafka`,
     );
   }
-  for (const { expectation, again } of outcomes) {
-    if (again && good.includes(expectation)) write(`retried  ${expectation.test}`);
+  for (const { expectation, retried } of outcomes) {
+    if (retried && passed.includes(expectation)) write(`retried  ${expectation.test}`);
   }
   for (const { expectation, result } of outcomes) {
-    if (expectation.kafka === 'not-settled')
+    if (expectation.kafka === 'unreliable')
       write(`${result.state.padEnd(8)} ${expectation.test}: not required, because it is unreliable on Kafka`);
   }
-  for (const { later, test } of expected) {
-    if (later !== undefined)
+  for (const { deferred, test } of expected) {
+    if (deferred !== undefined)
       write(
-        `deferred ${test}: ${later.needs}${later.subtestsBefore > 0 ? `; the first ${later.subtestsBefore} subtests must pass` : ''}`,
+        `deferred ${test}: ${deferred.needs}${deferred.subtestsBefore > 0 ? `; the first ${deferred.subtestsBefore} subtests must pass` : ''}`,
       );
   }
-  const later = expected.filter((expectation) => expectation.later !== undefined).length;
-  const partly = due.filter((expectation) => expectation.later !== undefined).length;
+  const deferred = expected.filter((expectation) => expectation.deferred !== undefined).length;
+  const partly = required.filter((expectation) => expectation.deferred !== undefined).length;
   write(
-    `\nlibrdkafka: ${good.length} of ${due.length} required tests pass (${partly} are required ` + `only in part); ${later} deferred`,
+    `\nlibrdkafka: ${passed.length} of ${required.length} required tests pass (${partly} are required ` + `only in part); ${deferred} deferred`,
   );
   write(
-    `${good.length} passed, ${due.length - good.length} failed, ${expected.length - chosen.length} skipped`,
+    `${passed.length} passed, ${required.length - passed.length} failed, ${expected.length - selected.length} skipped`,
   );
-  return good.length === due.length;
+  return passed.length === required.length;
 }

@@ -2,33 +2,33 @@
 // partitions, and the consumer must discover them. If the client cannot, a new member must.
 import assert from 'node:assert/strict';
 import { FEATURES } from '../client.ts';
-import { askUntil } from '../deadline.ts';
+import { pollUntil } from '../deadline.ts';
 import type { Scenario } from '../scenario.ts';
 import { distinct, verifyRecords } from '../verify.ts';
 import { newTopic } from './create-topic.ts';
 import { untilMembers } from './read-all.ts';
 
 /** Number of records produced before the partitions are added. */
-const BEFORE = 2000;
+const RECORDS_BEFORE_GROWTH = 2000;
 
 export const addPartitions: Scenario = {
   name: 'add partitions',
   async run(context) {
-    const { client, rows, name } = context;
+    const { client, rows, uniqueName } = context;
     const topic = await newTopic(context, 'growing');
-    await client.produce(topic, 'none', { from: 0, to: BEFORE });
-    const options = { topic, group: name('growing-group'), commits: false };
+    await client.produce(topic, 'none', { from: 0, to: RECORDS_BEFORE_GROWTH });
+    const options = { topic, group: uniqueName('growing-group'), commits: false };
     let member = await context.join(options);
-    await untilMembers([member], `${BEFORE} records`, () => member.received.distinct >= BEFORE);
+    await untilMembers([member], `${RECORDS_BEFORE_GROWTH} records`, () => member.received.distinct >= RECORDS_BEFORE_GROWTH);
 
     await client.addPartitions(topic, 6);
-    await askUntil(
+    await pollUntil(
       `${topic} to have 6 partitions`,
       () => client.partitionCount(topic),
       (count) => count === 6,
     );
-    await client.produce(topic, 'none', { from: BEFORE, to: rows.length });
-    if (client.notOffered[FEATURES.findsPartitions] !== undefined) {
+    await client.produce(topic, 'none', { from: RECORDS_BEFORE_GROWTH, to: rows.length });
+    if (client.unsupported[FEATURES.discoversPartitions] !== undefined) {
       await member.leave();
       member = await context.join(options);
     }

@@ -5,7 +5,7 @@ import { commitAndResume, readAgain } from './commit-and-resume.ts';
 import { createTopic } from './create-topic.ts';
 import { roundTrips } from './round-trip.ts';
 import { seekByTime } from './seek-by-time.ts';
-import { suddenDeath } from './sudden-death.ts';
+import { rebalanceAfterCrash } from './sudden-death.ts';
 
 export const allScenarios: readonly Scenario[] = [
   createTopic,
@@ -13,6 +13,6 @@ export const allScenarios: readonly Scenario[] = [
   commitAndResume,
   readAgain,
   seekByTime,
-  suddenDeath,
+  rebalanceAfterCrash,
   addPartitions,
 ];

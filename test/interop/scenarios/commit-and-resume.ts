@@ -11,23 +11,23 @@ import { newTopic } from './create-topic.ts';
 import { readAll } from './read-all.ts';
 
 /** Number of records that the group reads before it commits. */
-const FIRST = 9000;
+const RECORDS_BEFORE_COMMIT = 9000;
 
 export const commitAndResume: Scenario = {
   name: 'commit and resume',
   async run(context) {
-    const { client, rows, name } = context;
+    const { client, rows, uniqueName } = context;
     const topic = await newTopic(context, 'resume');
-    const group = name('resume-group');
-    await client.produce(topic, 'none', { from: 0, to: FIRST });
-    const first = await readAll(context, { topic, group, commits: true }, FIRST);
-    verifyRecords(client, first, rows.slice(0, FIRST));
-    if (client.notOffered[FEATURES.committed] === undefined) {
-      assert.deepEqual(sorted(await client.committed(group, topic)), ends(first), 'committed offsets');
+    const group = uniqueName('resume-group');
+    await client.produce(topic, 'none', { from: 0, to: RECORDS_BEFORE_COMMIT });
+    const first = await readAll(context, { topic, group, commits: true }, RECORDS_BEFORE_COMMIT);
+    verifyRecords(client, first, rows.slice(0, RECORDS_BEFORE_COMMIT));
+    if (client.unsupported[FEATURES.committed] === undefined) {
+      assert.deepEqual(sorted(await client.committed(group, topic)), endOffsets(first), 'committed offsets');
     }
 
-    await client.produce(topic, 'none', { from: FIRST, to: rows.length });
-    const second = await readAll(context, { topic, group, commits: true }, rows.length - FIRST);
+    await client.produce(topic, 'none', { from: RECORDS_BEFORE_COMMIT, to: rows.length });
+    const second = await readAll(context, { topic, group, commits: true }, rows.length - RECORDS_BEFORE_COMMIT);
     verifyDeliveryOrder([...first, ...second]);
     verifyRecords(client, [...first, ...second], rows);
   },
@@ -36,11 +36,11 @@ export const commitAndResume: Scenario = {
 export const readAgain: Scenario = {
   name: 're-read from offset 0',
   async run(context) {
-    const { client, rows, name } = context;
+    const { client, rows, uniqueName } = context;
     const topic = await newTopic(context, 'again');
     await client.produce(topic, 'none', { from: 0, to: rows.length });
-    const once = await readAll(context, { topic, group: name('once-group'), commits: true }, rows.length);
-    const again = await readAll(context, { topic, group: name('again-group'), commits: false }, rows.length);
+    const once = await readAll(context, { topic, group: uniqueName('once-group'), commits: true }, rows.length);
+    const again = await readAll(context, { topic, group: uniqueName('again-group'), commits: false }, rows.length);
     verifyDeliveryOrder(again);
     for (const [partition, records] of Map.groupBy(again, (record) => record.partition)) {
       assert.equal(records[0]?.offset, 0, `first offset of partition ${partition}`);
@@ -55,7 +55,7 @@ function sorted(offsets: ReadonlyMap<number, number>): [number, number][] {
 }
 
 /** Returns the offset after the last record of each partition. */
-function ends(records: readonly ReceivedRecord[]): [number, number][] {
+function endOffsets(records: readonly ReceivedRecord[]): [number, number][] {
   const next = new Map<number, number>();
   for (const { partition, offset } of records)
     next.set(partition, Math.max(next.get(partition) ?? 0, offset + 1));

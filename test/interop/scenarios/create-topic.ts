@@ -1,5 +1,5 @@
 // Creates a topic with 3 partitions and checks its metadata.
-import { askUntil } from '../deadline.ts';
+import { pollUntil } from '../deadline.ts';
 import type { Scenario, ScenarioContext } from '../scenario.ts';
 
 export const createTopic: Scenario = {
@@ -10,10 +10,10 @@ export const createTopic: Scenario = {
 };
 
 /** Creates a topic with 3 partitions and waits until the client sees them. */
-export async function newTopic({ client, name }: ScenarioContext, what: string): Promise<string> {
-  const topic = name(what);
+export async function newTopic({ client, uniqueName }: ScenarioContext, prefix: string): Promise<string> {
+  const topic = uniqueName(prefix);
   await client.createTopic(topic, 3);
-  await askUntil(
+  await pollUntil(
     `${topic} to have 3 partitions`,
     () => client.partitionCount(topic),
     (count) => count === 3,

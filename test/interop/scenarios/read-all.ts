@@ -21,7 +21,7 @@ export async function readAll(
  */
 export function untilMembers(
   members: readonly Member[],
-  what: string,
+  description: string,
   condition: () => boolean,
 ): Promise<void> {
   const progress = (): string =>
@@ -29,8 +29,8 @@ export function untilMembers(
       .map(({ received, assigned }) => `${received.records.length} records in [${[...assigned].join(', ')}]`)
       .join(' and ');
   return until(
-    members.map((member) => member.changing),
-    what,
+    members.map((member) => member.changes),
+    description,
     condition,
     progress,
   );

@@ -6,13 +6,13 @@ import { distinct, verifyRecords } from '../verify.ts';
 import { newTopic } from './create-topic.ts';
 import { untilMembers } from './read-all.ts';
 
-export const suddenDeath: Scenario = {
+export const rebalanceAfterCrash: Scenario = {
   name: 'rebalance after a crash',
   async run(context) {
-    const { client, rows, name } = context;
+    const { client, rows, uniqueName } = context;
     const half = rows.length / 2;
     const topic = await newTopic(context, 'rebalance');
-    const group = name('rebalance-group');
+    const group = uniqueName('rebalance-group');
     const survivor = await context.join({ topic, group, commits: true });
     await untilMembers(
       [survivor],
@@ -20,20 +20,20 @@ export const suddenDeath: Scenario = {
       () => survivor.assigned.size === 3,
     );
 
-    const doomed = await context.join({ topic, group, commits: false });
-    await untilMembers([survivor, doomed], 'both members to share 3 partitions', () => {
-      const [first, second] = [survivor.assigned, doomed.assigned];
+    const victim = await context.join({ topic, group, commits: false });
+    await untilMembers([survivor, victim], 'both members to share 3 partitions', () => {
+      const [first, second] = [survivor.assigned, victim.assigned];
       return (
         first.size > 0 && second.size > 0 && first.size + second.size === 3 && first.isDisjointFrom(second)
       );
     });
     await client.produce(topic, 'none', { from: 0, to: half });
-    await untilMembers([survivor, doomed], `${half} records between both`, () => {
-      return survivor.received.distinct + doomed.received.distinct >= half;
+    await untilMembers([survivor, victim], `${half} records between both`, () => {
+      return survivor.received.distinct + victim.received.distinct >= half;
     });
-    assert.ok(doomed.received.distinct > 0, 'the second member reads its partitions');
+    assert.ok(victim.received.distinct > 0, 'the second member reads its partitions');
 
-    await doomed.kill();
+    await victim.kill();
     await client.produce(topic, 'none', { from: half, to: rows.length });
     await untilMembers(
       [survivor],

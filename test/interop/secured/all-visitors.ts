@@ -5,27 +5,27 @@ import { join } from 'node:path';
 import { connect } from '@moldau/client';
 import { startAgentClient } from '../agent/agent-client.ts';
 import { securityArguments } from '../agent/security.ts';
-import { here } from '../cache-folder.ts';
+import { interopDirectory } from '../cache-folder.ts';
 import type { InteropClient } from '../client.ts';
 import { confluentKafkaPython, installConfluentKafka } from '../clients/confluent-kafka-python.ts';
 import { franzGo } from '../clients/franz-go.ts';
 import { kafkajs } from '../clients/kafkajs.ts';
 import { until } from '../deadline.ts';
 import { readRows, rowsFile } from '../rows-file.ts';
-import { javaVisitor } from './java-visitor.ts';
-import type { Way } from './locked-broker.ts';
-import { RECORDS, type Visitor } from './visitor.ts';
+import { javaProbe } from './java-visitor.ts';
+import type { AuthMethod } from './locked-broker.ts';
+import { RECORDS, type ClientProbe } from './visitor.ts';
 
-const moldauClient: Visitor = {
+const moldauProbe: ClientProbe = {
   name: '@moldau/client',
   prepare: async () => ({
-    knowsTokens: true,
-    async visit({ bootstrap, security: { ca, cert, key, sasl } }, topic) {
+    supportsDelegationTokens: true,
+    async roundTrip({ bootstrap, security: { ca, cert, key, sasl } }, topic) {
       const read = (file: string): string => readFileSync(file, 'utf8');
-      const own = cert === undefined || key === undefined ? {} : { cert: read(cert), key: read(key) };
+      const clientCertificate = cert === undefined || key === undefined ? {} : { cert: read(cert), key: read(key) };
       await using kafka = connect({
         brokers: [bootstrap],
-        tls: { ca: read(ca), ...own },
+        tls: { ca: read(ca), ...clientCertificate },
         ...(sasl === undefined
           ? {}
           : { sasl: 'token' in sasl ? { ...sasl, token: () => ({ value: sasl.token }) } : sasl }),
@@ -41,23 +41,23 @@ const moldauClient: Visitor = {
 };
 
 /** Creates a probe from an agent, which receives its security options as its last argument. */
-function agentVisitor(
+function agentProbe(
   name: string,
-  start: (way: Way) => Promise<InteropClient>,
-  knowsTokens = false,
-): Visitor {
+  start: (method: AuthMethod) => Promise<InteropClient>,
+  supportsDelegationTokens = false,
+): ClientProbe {
   return {
     name,
     prepare: async () => ({
-      knowsTokens,
-      async visit(way, topic) {
-        const client = await start(way);
+      supportsDelegationTokens,
+      async roundTrip(method, topic) {
+        const client = await start(method);
         try {
           await client.produce(topic, 'none', { from: 0, to: RECORDS });
           const member = await client.join({ topic, group: topic, commits: false });
           try {
             const isRead = (): boolean => member.received.distinct === RECORDS;
-            await until([member.changing], `${RECORDS} records of ${topic}`, isRead);
+            await until([member.changes], `${RECORDS} records of ${topic}`, isRead);
           } finally {
             await member.kill();
           }
@@ -69,9 +69,9 @@ function agentVisitor(
   };
 }
 
-const kafkaPython = agentVisitor('kafka-python', async ({ bootstrap, security }) => {
+const kafkaPythonProbe = agentProbe('kafka-python', async ({ bootstrap, security }) => {
   const python = await installConfluentKafka();
-  const agent = join(here, 'python', 'kafka_python_agent.py');
+  const agent = join(interopDirectory, 'python', 'kafka_python_agent.py');
   return startAgentClient({
     name: 'kafka-python',
     command: [python, agent, bootstrap, ...securityArguments(security)],
@@ -79,13 +79,13 @@ const kafkaPython = agentVisitor('kafka-python', async ({ bootstrap, security })
   });
 });
 
-export const allVisitors: readonly Visitor[] = [
-  javaVisitor,
-  agentVisitor('kafkajs', ({ bootstrap, security }) => kafkajs.prepare(bootstrap, security)),
-  agentVisitor('confluent-kafka', ({ bootstrap, security }) =>
+export const allProbes: readonly ClientProbe[] = [
+  javaProbe,
+  agentProbe('kafkajs', ({ bootstrap, security }) => kafkajs.prepare(bootstrap, security)),
+  agentProbe('confluent-kafka', ({ bootstrap, security }) =>
     confluentKafkaPython.prepare(bootstrap, security),
   ),
-  kafkaPython,
-  agentVisitor('franz-go', ({ bootstrap, security }) => franzGo.prepare(bootstrap, security), true),
-  moldauClient,
+  kafkaPythonProbe,
+  agentProbe('franz-go', ({ bootstrap, security }) => franzGo.prepare(bootstrap, security), true),
+  moldauProbe,
 ];

@@ -4,20 +4,20 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { connect } from '@moldau/client';
-import { createAuthority, issue } from '@moldau/broker/security/certificates/authority.ts';
-import { issuer } from '../../client/connection/token-issuer.ts';
+import { createCa, issueCertificate } from '@moldau/broker/security/certificates/authority.ts';
+import { createTokenIssuer } from '../../client/connection/token-issuer.ts';
 import { freePorts } from '../../crash/free-ports.ts';
-import type { PasswordLogin, Security } from '../agent/security.ts';
+import type { PasswordCredentials, Security } from '../agent/security.ts';
 import { startMoldau } from '../moldau-process.ts';
 
-export interface Way {
+export interface AuthMethod {
   readonly name: string;
   readonly bootstrap: string;
   readonly security: Security;
 }
 
-export interface LockedBroker {
-  readonly ways: readonly Way[];
+export interface SecuredBroker {
+  readonly methods: readonly AuthMethod[];
   createTopics(names: readonly string[]): Promise<void>;
   /**
    * Stops the broker. Resolves to a description of the failure if it did not stay up and shut down cleanly.
@@ -29,90 +29,90 @@ interface Listener {
   readonly name: string;
   readonly address: string;
   readonly version: string;
-  readonly asks: 'certificate' | 'login';
+  readonly authentication: 'certificate' | 'sasl';
 }
 
-const VERSIONS = ['TLSv1.2', 'TLSv1.3'] as const;
+const TLS_VERSIONS = ['TLSv1.2', 'TLSv1.3'] as const;
 const ALICE = { username: 'alice', password: 'a secret, =1' };
 const HOUR_MS = 3_600_000;
 
-export async function startLockedBroker(): Promise<LockedBroker> {
-  const folder = mkdtempSync(join(tmpdir(), 'moldau-locked-'));
+export async function startSecuredBroker(): Promise<SecuredBroker> {
+  const directory = mkdtempSync(join(tmpdir(), 'moldau-locked-'));
   const file = (name: string, text: string): string => {
-    writeFileSync(join(folder, name), text);
-    return join(folder, name);
+    writeFileSync(join(directory, name), text);
+    return join(directory, name);
   };
   const nowMs = Date.now();
-  const authority = createAuthority({ name: 'the suite', nowMs, days: 1 });
+  const rootCa = createCa({ name: 'the suite', nowMs, days: 1 });
   const pair = (name: string, hosts: readonly string[]): string => {
-    const { key, certificate } = issue(authority, { name, hosts, nowMs, days: 1 });
+    const { key, certificate } = issueCertificate(rootCa, { name, hosts, nowMs, days: 1 });
     return file(`${name}.pem`, key + certificate);
   };
-  const ca = file('ca.pem', authority.certificate);
-  const own = pair(ALICE.username, []);
-  const { keys, token } = issuer();
-  const listeners = await listenersOf();
-  const settings = [
-    ...settingsOf(listeners),
+  const ca = file('ca.pem', rootCa.certificate);
+  const clientPem = pair(ALICE.username, []);
+  const { keys, token } = createTokenIssuer();
+  const listeners = await createListeners();
+  const configs = [
+    ...listenerConfigs(listeners),
     `ssl.keystore.location=${pair('broker', ['localhost'])}`,
     `ssl.truststore.location=${ca}`,
     `sasl.oauthbearer.jwks.endpoint.url=${pathToFileURL(file('keys.json', keys)).href}`,
     'sasl.oauthbearer.allow.unverified.issuer=true',
     'sasl.oauthbearer.allow.unverified.audience=true',
   ];
-  const moldau = await startMoldau(['--config', file('server.properties', settings.join('\n'))]);
+  const moldau = await startMoldau(['--config', file('server.properties', configs.join('\n'))]);
   const kafka = connect({ brokers: [moldau.bootstrap] });
   for (const mechanism of ['SCRAM-SHA-256', 'SCRAM-SHA-512'] as const)
     await kafka.admin.users.set({ user: ALICE.username, password: ALICE.password, mechanism });
-  const logins: readonly NonNullable<Security['sasl']>[] = [
+  const credentials: readonly NonNullable<Security['sasl']>[] = [
     { mechanism: 'PLAIN', ...ALICE },
     { mechanism: 'SCRAM-SHA-256', ...ALICE },
     { mechanism: 'SCRAM-SHA-512', ...ALICE },
     { mechanism: 'OAUTHBEARER', token: token(HOUR_MS).value },
-    await delegationToken(listeners.find(({ asks }) => asks === 'login')!.address, authority.certificate),
+    await delegationToken(listeners.find(({ authentication }) => authentication === 'sasl')!.address, rootCa.certificate),
   ];
   return {
-    ways: listeners.flatMap(({ version, asks, address: bootstrap }): Way[] =>
-      asks === 'certificate'
-        ? [{ name: `certificate, ${version}`, bootstrap, security: { ca, cert: own, key: own } }]
-        : logins.map((sasl) => ({ name: `${nameOf(sasl)}, ${version}`, bootstrap, security: { ca, sasl } })),
+    methods: listeners.flatMap(({ version, authentication, address: bootstrap }): AuthMethod[] =>
+      authentication === 'certificate'
+        ? [{ name: `certificate, ${version}`, bootstrap, security: { ca, cert: clientPem, key: clientPem } }]
+        : credentials.map((sasl) => ({ name: `${mechanismName(sasl)}, ${version}`, bootstrap, security: { ca, sasl } })),
     ),
     async createTopics(names) {
       await kafka.admin.topics.create(names.map((topic) => ({ topic, partitions: 1 })));
     },
     async stop() {
       await kafka.close();
-      const how = moldau.exited() ?? (await moldau.stop());
-      rmSync(folder, { recursive: true, force: true });
-      return how === 'ended with status 0' ? undefined : `${how}: ${moldau.log()}`;
+      const exit = moldau.exited() ?? (await moldau.stop());
+      rmSync(directory, { recursive: true, force: true });
+      return exit === 'ended with status 0' ? undefined : `${exit}: ${moldau.log()}`;
     },
   };
 }
 
-async function listenersOf(): Promise<readonly Listener[]> {
-  let port = await freePorts(2 * VERSIONS.length);
-  return VERSIONS.flatMap((version) =>
-    (['certificate', 'login'] as const).map((asks) => ({
-      name: `${asks}${port}`.toUpperCase(),
+async function createListeners(): Promise<readonly Listener[]> {
+  let port = await freePorts(2 * TLS_VERSIONS.length);
+  return TLS_VERSIONS.flatMap((version) =>
+    (['certificate', 'sasl'] as const).map((authentication) => ({
+      name: `${authentication}${port}`.toUpperCase(),
       address: `localhost:${port++}`,
       version,
-      asks,
+      authentication,
     })),
   );
 }
 
 /** The first listener is plaintext. The command line sets its address. */
-const settingsOf = (listeners: readonly Listener[]): readonly string[] => [
+const listenerConfigs = (listeners: readonly Listener[]): readonly string[] => [
   `listeners=${['PLAINTEXT://:1', ...listeners.map(({ name, address }) => `${name}://${address}`)].join()}`,
   `listener.security.protocol.map=${[
     'PLAINTEXT:PLAINTEXT',
-    ...listeners.map(({ name, asks }) => `${name}:${asks === 'login' ? 'SASL_SSL' : 'SSL'}`),
+    ...listeners.map(({ name, authentication }) => `${name}:${authentication === 'sasl' ? 'SASL_SSL' : 'SSL'}`),
   ].join()}`,
-  ...listeners.flatMap(({ name, asks, version }) => {
-    const own = `listener.name.${name.toLowerCase()}.ssl`;
+  ...listeners.flatMap(({ name, authentication, version }) => {
+    const prefix = `listener.name.${name.toLowerCase()}.ssl`;
     return [
-      `${own}.enabled.protocols=${version}`,
-      `${own}.client.auth=${asks === 'certificate' ? 'required' : 'none'}`,
+      `${prefix}.enabled.protocols=${version}`,
+      `${prefix}.client.auth=${authentication === 'certificate' ? 'required' : 'none'}`,
     ];
   }),
   'ssl.keystore.type=PEM',
@@ -123,7 +123,7 @@ const settingsOf = (listeners: readonly Listener[]): readonly string[] => [
 ];
 
 /** Authenticates as alice and creates a delegation token for that user. */
-async function delegationToken(broker: string, ca: string): Promise<PasswordLogin> {
+async function delegationToken(broker: string, ca: string): Promise<PasswordCredentials> {
   const sasl = { mechanism: 'SCRAM-SHA-512', ...ALICE } as const;
   await using alice = connect({ brokers: [broker], tls: { ca }, sasl });
   const { tokenId, hmac } = await alice.admin.tokens.create();
@@ -135,5 +135,5 @@ async function delegationToken(broker: string, ca: string): Promise<PasswordLogi
   };
 }
 
-const nameOf = (sasl: NonNullable<Security['sasl']>): string =>
+const mechanismName = (sasl: NonNullable<Security['sasl']>): string =>
   'delegationToken' in sasl ? 'delegation token' : sasl.mechanism;

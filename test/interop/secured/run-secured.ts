@@ -1,29 +1,29 @@
 // `npm run test:interop -- --secured`: every client authenticates with every mechanism over every TLS
 // version, then produces and consumes.
-import { installClientsNode } from '../clients-node/folder.ts';
+import { installNodeClients } from '../clients-node/folder.ts';
 import { loadRows } from '../dataset.ts';
-import { isToleratedGap } from '../missing-tool.ts';
+import { isSkippable } from '../missing-tool.ts';
 import type { InteropOptions } from '../options.ts';
 import type { Result } from '../result.ts';
 import { writeRowsFile } from '../rows-file.ts';
-import { startLockedBroker, type Way } from './locked-broker.ts';
-import { allVisitors } from './all-visitors.ts';
-import type { Visiting, Visitor } from './visitor.ts';
+import { startSecuredBroker, type AuthMethod } from './locked-broker.ts';
+import { allProbes } from './all-visitors.ts';
+import type { PreparedProbe, ClientProbe } from './visitor.ts';
 
 export async function runSecured(
   { clients, parallel }: Pick<InteropOptions, 'clients' | 'parallel'>,
   results: Result[],
 ): Promise<void> {
-  await installClientsNode();
+  await installNodeClients();
   writeRowsFile(loadRows(Date.now()));
-  const visitors = allVisitors.filter(({ name }) => clients?.includes(name) ?? true);
-  const broker = await startLockedBroker();
+  const probes = allProbes.filter(({ name }) => clients?.includes(name) ?? true);
+  const broker = await startSecuredBroker();
   try {
-    await broker.createTopics(visitors.flatMap((visitor) => broker.ways.map((way) => topicOf(visitor, way))));
-    const queue = [...visitors];
+    await broker.createTopics(probes.flatMap((probe) => broker.methods.map((method) => topicName(probe, method))));
+    const queue = [...probes];
     const worker = async (): Promise<void> => {
-      for (let visitor = queue.shift(); visitor !== undefined; visitor = queue.shift())
-        await goThrough(visitor, broker.ways, results);
+      for (let probe = queue.shift(); probe !== undefined; probe = queue.shift())
+        await runProbe(probe, broker.methods, results);
     };
     await Promise.all(Array.from({ length: parallel }, worker));
   } finally {
@@ -33,12 +33,12 @@ export async function runSecured(
   }
 }
 
-const topicOf = ({ name }: Visitor, way: Way): string =>
-  `${name}-${way.name}`.replaceAll(/[^a-zA-Z0-9.]+/g, '-');
+const topicName = ({ name }: ClientProbe, method: AuthMethod): string =>
+  `${name}-${method.name}`.replaceAll(/[^a-zA-Z0-9.]+/g, '-');
 
-async function goThrough(visitor: Visitor, ways: readonly Way[], results: Result[]): Promise<void> {
-  const client = visitor.name;
-  const attempt = async <T>(scenario: string, what: () => Promise<T>): Promise<T | undefined> => {
+async function runProbe(probe: ClientProbe, methods: readonly AuthMethod[], results: Result[]): Promise<void> {
+  const client = probe.name;
+  const attempt = async <T>(scenario: string, action: () => Promise<T>): Promise<T | undefined> => {
     const started = performance.now();
     const report = (outcome: Result['outcome'], reason = ''): void => {
       const seconds = (performance.now() - started) / 1000;
@@ -46,20 +46,20 @@ async function goThrough(visitor: Visitor, ways: readonly Way[], results: Result
       process.stdout.write(`${outcome} ${client}: ${scenario} (${seconds.toFixed(1)} s) ${reason}\n`);
     };
     try {
-      const done = await what();
+      const result = await action();
       report('pass');
-      return done;
+      return result;
     } catch (error) {
-      report(isToleratedGap(error) ? 'skip' : 'fail', (error as Error).message);
+      report(isSkippable(error) ? 'skip' : 'fail', (error as Error).message);
       return undefined;
     }
   };
-  const visiting: Visiting | undefined = await attempt('start', () => visitor.prepare());
-  if (visiting === undefined) return;
-  for (const way of ways) {
-    const isToken = way.security.sasl !== undefined && 'delegationToken' in way.security.sasl;
-    if (isToken && !visiting.knowsTokens) continue;
-    await attempt(way.name, () => visiting.visit(way, topicOf(visitor, way)));
+  const prepared: PreparedProbe | undefined = await attempt('start', () => probe.prepare());
+  if (prepared === undefined) return;
+  for (const method of methods) {
+    const isToken = method.security.sasl !== undefined && 'delegationToken' in method.security.sasl;
+    if (isToken && !prepared.supportsDelegationTokens) continue;
+    await attempt(method.name, () => prepared.roundTrip(method, topicName(probe, method)));
   }
-  await visiting.close?.();
+  await prepared.close?.();
 }

@@ -6,10 +6,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { BrokerProcess } from '../../crash/broker-process.ts';
 import { JavaPrograms } from '../../crash/java-programs.ts';
-import { KafkaProcess, NODE_SETTINGS } from '../../interop/adopt/kafka-process.ts';
+import { KafkaProcess, NODE_CONFIGS } from '../../interop/adopt/kafka-process.ts';
 import { installKafka } from '../../interop/java/tools.ts';
 import { freePort } from '../../interop/moldau-process.ts';
-import { lockedSettings } from '../doors.ts';
+import { securedConfigs } from '../doors.ts';
 import { INTENDED, type IntendedDifference } from './intended.ts';
 
 const RUN_TIMEOUT_MS = 600_000;
@@ -38,20 +38,20 @@ async function startKafkaServer(cleanup: AsyncDisposableStack): Promise<string> 
   const installation = await installKafka();
   const [plain, sasl, controller] = [await freeAddress(), await freeAddress(), await freeAddress()];
   const kafka = await KafkaProcess.start(installation, directory, [
-    ...lockedSettings(plain, sasl),
+    ...securedConfigs(plain, sasl),
     ...CONFIGS,
     `listeners=IN://${sasl},PLAINTEXT://${plain},CONTROLLER://${controller}`,
     `advertised.listeners=IN://${sasl},PLAINTEXT://${plain}`,
     `controller.quorum.voters=0@${controller}`,
   ]);
-  cleanup.defer(() => kafka.end('SIGKILL'));
+  cleanup.defer(() => kafka.stop('SIGKILL'));
   return sasl;
 }
 
 /** Returns the address of the SASL listener. */
 async function startMoldauServer(cleanup: AsyncDisposableStack): Promise<string> {
   const [plain, sasl] = [await freeAddress(), await freeAddress()];
-  const configs = ['node.id=0', ...NODE_SETTINGS, ...lockedSettings(plain, sasl), ...CONFIGS];
+  const configs = ['node.id=0', ...NODE_CONFIGS, ...securedConfigs(plain, sasl), ...CONFIGS];
   const directory = await mkdtemp(join(tmpdir(), 'moldau-java-api-'));
   cleanup.defer(() => rm(directory, { recursive: true, force: true }));
   const broker = new BrokerProcess(

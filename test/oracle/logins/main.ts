@@ -5,22 +5,22 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
-import { askLockedKafka } from '../ask-locked-kafka.ts';
-import { writeAnswers } from '../kept-answers.ts';
-import { signers } from './signers.ts';
-import { tell } from './story.ts';
+import { withSecuredKafka } from '../ask-locked-kafka.ts';
+import { writeResponses } from '../kept-answers.ts';
+import { createIssuers } from './signers.ts';
+import { runScenario } from './story.ts';
 
 const OAUTH = 'org.apache.kafka.common.security.oauthbearer';
-const folder = mkdtempSync(join(tmpdir(), 'moldau-keys-'));
-const { keys, jwt } = signers();
-const file = join(folder, 'keys.json');
+const directory = mkdtempSync(join(tmpdir(), 'moldau-keys-'));
+const { keys, jwt } = createIssuers();
+const file = join(directory, 'keys.json');
 writeFileSync(file, keys);
 const url = pathToFileURL(file).href;
 // Kafka reads the list of allowed URLs only from a system property.
 process.env['JAVA_TOOL_OPTIONS'] = `-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls=${url}`;
 try {
-  const answers = await askLockedKafka(
-    ({ open, settle }) => tell({ open: () => open(true), settle, jwt, pass: (ms) => delay(ms) }),
+  const responses = await withSecuredKafka(
+    ({ open, awaitPropagation }) => runScenario({ open: () => open(true), awaitPropagation, jwt, advanceTime: (ms) => delay(ms) }),
     [
       'sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER',
       `listener.name.in.oauthbearer.sasl.jaas.config=${OAUTH}.OAuthBearerLoginModule required;`,
@@ -31,7 +31,7 @@ try {
       'delegation.token.expiry.check.interval.ms=1000',
     ],
   );
-  writeAnswers(new URL('kafka-answers.txt', import.meta.url), answers);
+  writeResponses(new URL('kafka-responses.txt', import.meta.url), responses);
 } finally {
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 }

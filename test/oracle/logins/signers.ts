@@ -1,13 +1,13 @@
 // Two JWT issuers for the authentication scenario: one that the server trusts and one that it does not.
-import { issuer } from '../../client/connection/token-issuer.ts';
+import { createTokenIssuer } from '../../client/connection/token-issuer.ts';
 
-export function signers(): {
+export function createIssuers(): {
   readonly keys: string;
-  readonly jwt: (lifetimeMs: number, stranger?: boolean) => string;
+  readonly jwt: (lifetimeMs: number, untrusted?: boolean) => string;
 } {
-  const [known, strange] = [issuer(), issuer()];
+  const [trustedIssuer, untrustedIssuer] = [createTokenIssuer(), createTokenIssuer()];
   return {
-    keys: known.keys,
-    jwt: (lifetimeMs, stranger = false) => (stranger ? strange : known).token(lifetimeMs).value,
+    keys: trustedIssuer.keys,
+    jwt: (lifetimeMs, untrusted = false) => (untrusted ? untrustedIssuer : trustedIssuer).token(lifetimeMs).value,
   };
 }

@@ -12,11 +12,11 @@ import test from 'node:test';
 import { ensureInternalTopic } from '@moldau/broker/handlers/auto-create-topic.ts';
 import type { Services } from '@moldau/broker/handlers/services.ts';
 import { AclOperation, PatternType, PermissionType, ResourceType } from '@moldau/broker/image/acl-binding.ts';
-import { batchOf } from '@moldau/broker/testing/batches.ts';
+import { testBatch } from '@moldau/broker/testing/batches.ts';
 import { createTopic, produce } from '@moldau/broker/testing/calls.ts';
 import { simulate, type SimulatedCluster } from '@moldau/broker/testing/simulated-cluster.ts';
-import { askByName } from '../ask-by-name.ts';
-import { PREFIX, ROUNDS, type Rule } from './rounds.ts';
+import { requestByName } from '../ask-by-name.ts';
+import { PREFIX, ROUNDS, type Acl } from './rounds.ts';
 
 type Permission = `${'TOPIC' | 'GROUP' | 'TRANSACTIONAL_ID' | 'CLUSTER'} ${keyof typeof AclOperation}`;
 
@@ -31,14 +31,14 @@ interface Action {
   readonly effects: readonly string[];
 }
 
-const SETTINGS = [
+const BROKER_CONFIGS = [
   'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
   'offsets.topic.num.partitions=1',
   'transaction.state.log.num.partitions=1',
   'share.coordinator.state.topic.num.partitions=1',
 ];
 const FORBIDDEN = 'other-';
-const SETTLE_MS = 50;
+const PROPAGATION_MS = 50;
 const OFFSETS = 'log __consumer_offsets';
 const TRANSACTIONS = 'log __transaction_state';
 
@@ -75,7 +75,7 @@ const ACTIONS: readonly Action[] = [
       {
         acks: -1,
         timeoutMs: 1000,
-        topicData: [{ name: '%topic', partitionData: [{ index: 0, records: batchOf(['x']) }] }],
+        topicData: [{ name: '%topic', partitionData: [{ index: 0, records: testBatch(['x']) }] }],
       },
       [['TOPIC WRITE']],
       'log %topic',
@@ -273,14 +273,14 @@ function snapshot({ metadata: { image }, partitions }: Services): Map<string, st
 }
 
 /** Kafka's semantics for the ACLs of one round, written independently of the broker's authorizer. */
-function isGranted(rules: readonly Rule[], permission: Permission): boolean {
+function isGranted(acls: readonly Acl[], permission: Permission): boolean {
   const [type, operation] = permission.split(' ') as [keyof typeof ResourceType, keyof typeof AclOperation];
   const has = (permissionType: number, ...names: (keyof typeof AclOperation)[]): boolean =>
-    rules.some(
-      (rule) =>
-        rule.resourceType === ResourceType[type] &&
-        rule.permissionType === permissionType &&
-        names.some((name) => rule.operation === AclOperation[name]),
+    acls.some(
+      (acl) =>
+        acl.resourceType === ResourceType[type] &&
+        acl.permissionType === permissionType &&
+        names.some((name) => acl.operation === AclOperation[name]),
     );
   const implying = operation === 'DESCRIBE' ? (['READ', 'WRITE', 'DELETE', 'ALTER'] as const) : [];
   return !has(PermissionType.DENY, operation) && has(PermissionType.ALLOW, operation, 'ALL', ...implying);
@@ -296,7 +296,7 @@ function withPrefix<Value>(value: Value, prefix: string): Value {
 }
 
 /** Returns the requests whose effects differ from the expected ones. */
-async function playRound(cluster: SimulatedCluster, rules: readonly Rule[]): Promise<string[]> {
+async function runRound(cluster: SimulatedCluster, acls: readonly Acl[]): Promise<string[]> {
   const { services } = cluster.running.brokers[0]!;
   const everything = [
     ResourceType.TOPIC,
@@ -311,60 +311,60 @@ async function playRound(cluster: SimulatedCluster, rules: readonly Rule[]): Pro
     permissionType: PermissionType.ALLOW,
     host: 'admin',
   }));
-  const ofRound = rules.map(({ resourcePatternType, ...rule }) => ({
-    ...rule,
+  const roundAcls = acls.map(({ resourcePatternType, ...acl }) => ({
+    ...acl,
     patternType: resourcePatternType,
     host: 'client',
   }));
-  const added = [...everything, ...ofRound].map((acl) => ({ ...acl, principal: 'User:ANONYMOUS' }));
+  const added = [...everything, ...roundAcls].map((acl) => ({ ...acl, principal: 'User:ANONYMOUS' }));
   await services.metadata.propose(() => ({
     changes: [{ kind: 'acls-changed', added, removed: [] }],
-    answer: 0,
+    response: 0,
   }));
   const [admin, client] = [await cluster.connect(0, 'admin'), await cluster.connect(0, 'client')];
   for (const keyType of [0, 1])
-    await askByName(admin, 'FindCoordinator', { keyType, coordinatorKeys: ['x'] });
+    await requestByName(admin, 'FindCoordinator', { keyType, coordinatorKeys: ['x'] });
   for (const prefix of [PREFIX, FORBIDDEN]) {
     for (const name of ['topic', 'doomed']) await createTopic(admin, prefix + name);
-    await produce(admin, `${prefix}topic`, batchOf(['a', 'b']));
+    await produce(admin, `${prefix}topic`, testBatch(['a', 'b']));
     for (const group of ['m-group', `${prefix}doomed`])
-      await askByName(admin, 'OffsetCommit', commit(group, `${prefix}topic`), 9);
+      await requestByName(admin, 'OffsetCommit', commit(group, `${prefix}topic`), 9);
   }
-  const wrong: string[] = [];
-  const play = async (
+  const mismatches: string[] = [];
+  const runAction = async (
     { api, version, fields, needs, effects }: Action,
     prefix: string,
     ignored = '',
   ): Promise<void> => {
     const before = snapshot(services);
-    await askByName(client, api, withPrefix(fields, prefix), version);
-    await cluster.sleep(SETTLE_MS);
+    await requestByName(client, api, withPrefix(fields, prefix), version);
+    await cluster.sleep(PROPAGATION_MS);
     const after = snapshot(services);
     const changed = [...new Set([...before.keys(), ...after.keys()])].filter(
       (key) => key !== ignored && before.get(key) !== after.get(key),
     );
     const covers = (permission: Permission): boolean =>
-      isGranted(rules, permission) && (prefix === PREFIX || permission.startsWith('CLUSTER'));
+      isGranted(acls, permission) && (prefix === PREFIX || permission.startsWith('CLUSTER'));
     const expected = needs.some((set) => set.every(covers)) ? withPrefix(effects, prefix) : [];
     if (changed.toSorted().join() !== expected.toSorted().join())
-      wrong.push(`${api} on ${prefix}*: changed [${changed.join()}], expected [${expected.join()}]`);
+      mismatches.push(`${api} on ${prefix}*: changed [${changed.join()}], expected [${expected.join()}]`);
   };
-  for (const each of ACTIONS) for (const prefix of [FORBIDDEN, PREFIX]) await play(each, prefix);
-  for (const each of CLUSTER_ACTIONS) await play(each, PREFIX);
+  for (const each of ACTIONS) for (const prefix of [FORBIDDEN, PREFIX]) await runAction(each, prefix);
+  for (const each of CLUSTER_ACTIONS) await runAction(each, PREFIX);
   // As in Kafka, READ on the group alone is enough to create the empty share group in __consumer_offsets.
-  const mayCreateGroup = isGranted(rules, 'GROUP READ') ? OFFSETS : '';
+  const mayCreateGroup = isGranted(acls, 'GROUP READ') ? OFFSETS : '';
   await ensureInternalTopic(services, '__share_group_state');
-  await cluster.sleep(SETTLE_MS);
+  await cluster.sleep(PROPAGATION_MS);
   for (const each of SHARE_ACTIONS)
-    for (const prefix of [FORBIDDEN, PREFIX]) await play(each, prefix, mayCreateGroup);
-  return wrong;
+    for (const prefix of [FORBIDDEN, PREFIX]) await runAction(each, prefix, mayCreateGroup);
+  return mismatches;
 }
 
 test('a request changes exactly what its ACLs permit, for every set of ACLs', async () => {
-  const wrong: string[] = [];
-  for (const { name, rules } of ROUNDS)
-    await simulate({ settings: SETTINGS }, async (cluster) => {
-      wrong.push(...(await playRound(cluster, rules)).map((difference) => `${name}: ${difference}`));
+  const mismatches: string[] = [];
+  for (const { name, acls } of ROUNDS)
+    await simulate({ config: BROKER_CONFIGS }, async (cluster) => {
+      mismatches.push(...(await runRound(cluster, acls)).map((difference) => `${name}: ${difference}`));
     });
-  assert.deepEqual(wrong.slice(0, 20), []);
+  assert.deepEqual(mismatches.slice(0, 20), []);
 });

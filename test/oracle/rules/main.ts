@@ -7,9 +7,9 @@ import { parseArgs } from 'node:util';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { StructValue } from '../../../packages/protocol/gen/interpreter.ts';
 import { WireClient } from '../../crash/wire-client.ts';
-import { askByName } from '../ask-by-name.ts';
-import { writeAnswers } from '../kept-answers.ts';
-import { prepare, walk, type Server } from './walk.ts';
+import { requestByName } from '../ask-by-name.ts';
+import { writeResponses } from '../kept-answers.ts';
+import { prepare, runRounds, type Server } from './walk.ts';
 
 const { values } = parseArgs({ options: { kafka: { type: 'string' }, prepare: { type: 'boolean' } } });
 if (values.kafka === undefined) {
@@ -17,43 +17,43 @@ if (values.kafka === undefined) {
   process.exit(2);
 }
 const port = Number(values.kafka.slice(values.kafka.lastIndexOf(':') + 1));
-const ANSWERS = new URL('kafka-answers.txt', import.meta.url);
+const RESPONSES_FILE = new URL('kafka-responses.txt', import.meta.url);
 /** Time for a metadata change to reach Kafka's broker. */
-const SETTLE_MS = 250;
-const ANSWER_LIMIT_MS = 20_000;
+const PROPAGATION_MS = 250;
+const RESPONSE_TIMEOUT_MS = 20_000;
 
 class Kafka implements Server {
   readonly hosts = { admin: '127.0.0.1', client: '127.0.0.2' };
   readonly #clients = new Map<string, WireClient>();
 
-  async ask(
-    who: 'admin' | 'client',
+  async send(
+    role: 'admin' | 'client',
     api: string,
     version: number,
     fields: Record<string, unknown>,
   ): Promise<StructValue> {
-    let client = this.#clients.get(who);
-    const late = new AbortController();
+    let client = this.#clients.get(role);
+    const timeout = new AbortController();
     try {
-      client ??= await WireClient.open(port, this.hosts[who]);
-      this.#clients.set(who, client);
+      client ??= await WireClient.open(port, this.hosts[role]);
+      this.#clients.set(role, client);
       return await Promise.race([
-        askByName(client, api, fields, version),
-        delay(ANSWER_LIMIT_MS, undefined, { signal: late.signal }).then(() => {
+        requestByName(client, api, fields, version),
+        delay(RESPONSE_TIMEOUT_MS, undefined, { signal: timeout.signal }).then(() => {
           throw new Error('timed out waiting for a response');
         }),
       ]);
     } catch (error) {
       client?.close();
-      this.#clients.delete(who);
-      return { noAnswer: (error as Error).message };
+      this.#clients.delete(role);
+      return { noResponse: (error as Error).message };
     } finally {
-      late.abort();
+      timeout.abort();
     }
   }
 
-  settle(): Promise<void> {
-    return delay(SETTLE_MS);
+  awaitPropagation(): Promise<void> {
+    return delay(PROPAGATION_MS);
   }
 
   close(): void {
@@ -63,5 +63,5 @@ class Kafka implements Server {
 
 const kafka = new Kafka();
 if (values.prepare === true) await prepare(kafka);
-else writeAnswers(ANSWERS, await walk(kafka, () => true));
+else writeResponses(RESPONSES_FILE, await runRounds(kafka, () => true));
 kafka.close();

@@ -6,53 +6,53 @@
 // - Even if it is allowed, a request changes nothing that shows in a later response. Requests therefore use
 //   validateOnly, unknown members and the like.
 // - The API, version and variant form the request's key in kafka-responses.txt.
-import { batchOf } from '@moldau/broker/testing/batches.ts';
+import { testBatch } from '@moldau/broker/testing/batches.ts';
 
 /** Server-specific IDs that the requests need. */
-export interface Subjects {
+export interface ServerIds {
   readonly topicIds: ReadonlyMap<string, Uint8Array>;
   readonly brokerId: number;
 }
 
-export interface Asked {
+export interface RequestSpec {
   /** Kafka's name of the API. */
   readonly api: string;
   readonly version: number;
   /** Distinguishes several requests of the same API and version. */
-  readonly what?: string;
-  readonly fields: (subjects: Subjects) => Record<string, unknown>;
+  readonly variant?: string;
+  readonly fields: (ids: ServerIds) => Record<string, unknown>;
 }
 
 export const TOPICS = ['m-topic', 'other'];
 export const GROUPS = ['m-group', 'other'];
 export const TRANSACTIONAL_IDS = ['m-transaction', 'other'];
 /** Topics for the DeleteTopics requests. They are recreated before each round. */
-export const DOOMED_TOPICS = ['m-doomed', 'm-doomed-too', 'doomed', 'doomed-too'];
+export const DELETABLE_TOPICS = ['m-doomed', 'm-doomed-too', 'doomed', 'doomed-too'];
 
-const CLUSTER_TYPES = { broker: 4, logger: 8, metrics: 16, group: 32, topic: 2 };
-const idOf = ({ topicIds }: Subjects, name: string): Uint8Array => topicIds.get(name) ?? new Uint8Array(16);
+const CONFIG_RESOURCE_TYPES = { broker: 4, logger: 8, metrics: 16, group: 32, topic: 2 };
+const getTopicId = ({ topicIds }: ServerIds, name: string): Uint8Array => topicIds.get(name) ?? new Uint8Array(16);
 const NO_PRODUCER = { producerId: 987_654, producerEpoch: 0 };
 const PARTITION = [{ partitionIndex: 0 }];
 const UNKNOWN_MEMBER = { memberId: 'nobody', generationId: 7 };
 
-const asked = (api: string, version: number, fields: Asked['fields'], what?: string): Asked => ({
+const spec = (api: string, version: number, fields: RequestSpec['fields'], variant?: string): RequestSpec => ({
   api,
   version,
   fields,
-  ...(what === undefined ? {} : { what }),
+  ...(variant === undefined ? {} : { variant }),
 });
 
-const produced = (subjects: Subjects, transactionalId: string | null) => ({
+const produceFields = (ids: ServerIds, transactionalId: string | null) => ({
   acks: -1,
   timeoutMs: 1000,
   transactionalId,
   topicData: TOPICS.map((name) => ({
     name,
-    topicId: idOf(subjects, name),
+    topicId: getTopicId(ids, name),
     partitionData: [
       {
         index: 0,
-        records: batchOf(
+        records: testBatch(
           ['value'],
           transactionalId === null ? {} : { ...NO_PRODUCER, baseSequence: 0, transactional: true },
         ),
@@ -61,46 +61,46 @@ const produced = (subjects: Subjects, transactionalId: string | null) => ({
   })),
 });
 
-const fetched = (subjects: Subjects) => ({
+const fetchFields = (ids: ServerIds) => ({
   maxWaitMs: 0,
   maxBytes: 1000,
   sessionEpoch: -1,
   topics: TOPICS.map((topic) => ({
     topic,
-    topicId: idOf(subjects, topic),
+    topicId: getTopicId(ids, topic),
     partitions: [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1000 }],
   })),
 });
 
-const committed = (subjects: Subjects, groupId: string) => ({
+const committed = (ids: ServerIds, groupId: string) => ({
   groupId,
   generationIdOrMemberEpoch: -1,
   topics: TOPICS.map((name) => ({
     name,
-    topicId: idOf(subjects, name),
+    topicId: getTopicId(ids, name),
     partitions: [{ partitionIndex: 0, committedOffset: 5 }],
   })),
 });
 
-const RECORDS: readonly Asked[] = [
-  asked('Produce', 12, (subjects) => produced(subjects, null), 'by name'),
-  asked('Produce', 13, (subjects) => produced(subjects, null), 'by id'),
-  asked('Produce', 13, (subjects) => produced(subjects, 'm-transaction'), 'in a transaction'),
-  asked('Fetch', 12, fetched, 'by name'),
-  asked('Fetch', 17, fetched, 'by id'),
-  asked('ListOffsets', 10, () => ({
+const RECORDS: readonly RequestSpec[] = [
+  spec('Produce', 12, (ids) => produceFields(ids, null), 'by name'),
+  spec('Produce', 13, (ids) => produceFields(ids, null), 'by id'),
+  spec('Produce', 13, (ids) => produceFields(ids, 'm-transaction'), 'in a transaction'),
+  spec('Fetch', 12, fetchFields, 'by name'),
+  spec('Fetch', 17, fetchFields, 'by id'),
+  spec('ListOffsets', 10, () => ({
     replicaId: -1,
     topics: TOPICS.map((name) => ({ name, partitions: [{ partitionIndex: 0, timestamp: -2 }] })),
   })),
-  asked('OffsetForLeaderEpoch', 4, () => ({
+  spec('OffsetForLeaderEpoch', 4, () => ({
     replicaId: -1,
     topics: TOPICS.map((topic) => ({ topic, partitions: [{ partition: 0, leaderEpoch: 0 }] })),
   })),
-  asked('DeleteRecords', 2, () => ({
+  spec('DeleteRecords', 2, () => ({
     timeoutMs: 1000,
     topics: TOPICS.map((name) => ({ name, partitions: [{ partitionIndex: 0, offset: 0 }] })),
   })),
-  asked('DescribeProducers', 0, () => ({
+  spec('DescribeProducers', 0, () => ({
     topics: TOPICS.map((name) => ({ name, partitionIndexes: [7] })),
   })),
 ];
@@ -114,193 +114,193 @@ const DESCRIBED = {
   allowAutoTopicCreation: false,
 };
 
-const TOPIC_REQUESTS: readonly Asked[] = [
-  asked('Metadata', 0, () => ({ topics: named(TOPICS) }), 'by name, version 0'),
-  asked('Metadata', 8, () => ({ ...DESCRIBED, topics: named([...TOPICS, 'm-unknown']) }), 'by name'),
-  asked('Metadata', 10, () => ({ ...DESCRIBED, topics: null }), 'all'),
-  asked(
+const TOPIC_REQUESTS: readonly RequestSpec[] = [
+  spec('Metadata', 0, () => ({ topics: named(TOPICS) }), 'by name, version 0'),
+  spec('Metadata', 8, () => ({ ...DESCRIBED, topics: named([...TOPICS, 'm-unknown']) }), 'by name'),
+  spec('Metadata', 10, () => ({ ...DESCRIBED, topics: null }), 'all'),
+  spec(
     'Metadata',
     13,
-    (subjects) => ({
+    (ids) => ({
       includeTopicAuthorizedOperations: true,
       allowAutoTopicCreation: false,
-      topics: TOPICS.map((name) => ({ name: null, topicId: idOf(subjects, name) })),
+      topics: TOPICS.map((name) => ({ name: null, topicId: getTopicId(ids, name) })),
     }),
     'by id',
   ),
-  asked('DescribeTopicPartitions', 0, () => ({
+  spec('DescribeTopicPartitions', 0, () => ({
     topics: named([...TOPICS, 'm-unknown']),
     responsePartitionLimit: 100,
   })),
-  asked('DescribeTopicPartitions', 0, () => ({ topics: [], responsePartitionLimit: 100 }), 'all'),
-  asked('CreateTopics', 7, () => ({
+  spec('DescribeTopicPartitions', 0, () => ({ topics: [], responsePartitionLimit: 100 }), 'all'),
+  spec('CreateTopics', 7, () => ({
     validateOnly: true,
     timeoutMs: 1000,
     topics: ['m-new', 'new', 'm-topic'].map((name) => ({ name, ...NEW_TOPIC })),
   })),
-  asked('CreatePartitions', 3, () => ({
+  spec('CreatePartitions', 3, () => ({
     validateOnly: true,
     timeoutMs: 1000,
     topics: [...TOPICS, 'm-unknown', 'unknown'].map((name) => ({ name, count: 5, assignments: null })),
   })),
-  asked(
+  spec(
     'DeleteTopics',
     5,
     () => ({ topicNames: ['m-doomed', 'doomed', 'm-unknown', 'unknown'], timeoutMs: 1000 }),
     'by name',
   ),
-  asked(
+  spec(
     'DeleteTopics',
     6,
-    (subjects) => ({
+    (ids) => ({
       timeoutMs: 1000,
       topics: [
-        { name: null, topicId: idOf(subjects, 'm-doomed-too') },
-        { name: null, topicId: idOf(subjects, 'doomed-too') },
+        { name: null, topicId: getTopicId(ids, 'm-doomed-too') },
+        { name: null, topicId: getTopicId(ids, 'doomed-too') },
         { name: null, topicId: new Uint8Array(16).fill(9) },
       ],
     }),
     'by id',
   ),
-  asked('ElectLeaders', 2, () => ({
+  spec('ElectLeaders', 2, () => ({
     electionType: 0,
     timeoutMs: 1000,
     topicPartitions: TOPICS.map((topic) => ({ topic, partitions: [0] })),
   })),
-  asked('AlterPartitionReassignments', 0, () => ({
+  spec('AlterPartitionReassignments', 0, () => ({
     timeoutMs: 1000,
     topics: TOPICS.map((name) => ({ name, partitions: [{ partitionIndex: 0, replicas: null }] })),
   })),
-  asked('ListPartitionReassignments', 0, () => ({ timeoutMs: 1000, topics: null })),
+  spec('ListPartitionReassignments', 0, () => ({ timeoutMs: 1000, topics: null })),
 ];
 
-const resources = ({ brokerId }: Subjects, extra: Record<string, unknown>) => [
-  ...TOPICS.map((resourceName) => ({ resourceType: CLUSTER_TYPES.topic, resourceName, ...extra })),
-  ...GROUPS.map((resourceName) => ({ resourceType: CLUSTER_TYPES.group, resourceName, ...extra })),
-  { resourceType: CLUSTER_TYPES.broker, resourceName: String(brokerId), ...extra },
-  { resourceType: CLUSTER_TYPES.metrics, resourceName: 'm-metrics', ...extra },
+const resources = ({ brokerId }: ServerIds, extra: Record<string, unknown>) => [
+  ...TOPICS.map((resourceName) => ({ resourceType: CONFIG_RESOURCE_TYPES.topic, resourceName, ...extra })),
+  ...GROUPS.map((resourceName) => ({ resourceType: CONFIG_RESOURCE_TYPES.group, resourceName, ...extra })),
+  { resourceType: CONFIG_RESOURCE_TYPES.broker, resourceName: String(brokerId), ...extra },
+  { resourceType: CONFIG_RESOURCE_TYPES.metrics, resourceName: 'm-metrics', ...extra },
 ];
 
-const CONFIGS: readonly Asked[] = [
-  asked('DescribeConfigs', 4, (subjects) => ({
-    resources: resources(subjects, { configurationKeys: ['retention.ms'] }),
+const CONFIGS: readonly RequestSpec[] = [
+  spec('DescribeConfigs', 4, (ids) => ({
+    resources: resources(ids, { configurationKeys: ['retention.ms'] }),
   })),
-  asked('IncrementalAlterConfigs', 1, (subjects) => ({
+  spec('IncrementalAlterConfigs', 1, (ids) => ({
     validateOnly: true,
-    resources: resources(subjects, { configs: [] }),
+    resources: resources(ids, { configs: [] }),
   })),
-  asked('AlterConfigs', 2, (subjects) => ({
+  spec('AlterConfigs', 2, (ids) => ({
     validateOnly: true,
-    resources: resources(subjects, { configs: [] }),
+    resources: resources(ids, { configs: [] }),
   })),
-  asked('ListConfigResources', 1, () => ({ resourceTypes: [CLUSTER_TYPES.metrics] }), 'client metrics'),
-  asked('ListConfigResources', 1, () => ({ resourceTypes: [CLUSTER_TYPES.topic] }), 'topics'),
+  spec('ListConfigResources', 1, () => ({ resourceTypes: [CONFIG_RESOURCE_TYPES.metrics] }), 'client metrics'),
+  spec('ListConfigResources', 1, () => ({ resourceTypes: [CONFIG_RESOURCE_TYPES.topic] }), 'topics'),
 ];
 
 const coordinators = (keyType: number, keys: readonly string[]) => [
-  asked('FindCoordinator', 3, () => ({ keyType, key: keys[0] }), `one, type ${keyType}`),
-  asked('FindCoordinator', 6, () => ({ keyType, coordinatorKeys: keys }), `type ${keyType}`),
+  spec('FindCoordinator', 3, () => ({ keyType, key: keys[0] }), `one, type ${keyType}`),
+  spec('FindCoordinator', 6, () => ({ keyType, coordinatorKeys: keys }), `type ${keyType}`),
 ];
 
-const GROUP_REQUESTS: readonly Asked[] = [
+const GROUP_REQUESTS: readonly RequestSpec[] = [
   ...coordinators(0, GROUPS),
-  asked('JoinGroup', 9, () => ({
+  spec('JoinGroup', 9, () => ({
     groupId: 'm-group',
     sessionTimeoutMs: 1,
     rebalanceTimeoutMs: 1000,
     protocolType: 'consumer',
     protocols: [{ name: 'range', metadata: new Uint8Array(0) }],
   })),
-  asked('SyncGroup', 5, () => ({
+  spec('SyncGroup', 5, () => ({
     groupId: 'm-group',
     protocolType: 'consumer',
     protocolName: 'range',
     ...UNKNOWN_MEMBER,
   })),
-  asked('Heartbeat', 4, () => ({ groupId: 'm-group', ...UNKNOWN_MEMBER })),
-  asked('LeaveGroup', 5, () => ({ groupId: 'm-group', members: [{ memberId: 'nobody' }] })),
-  asked('DescribeGroups', 6, () => ({ groups: GROUPS, includeAuthorizedOperations: true })),
-  asked('ListGroups', 5, () => ({})),
-  asked('DeleteGroups', 2, () => ({ groupsNames: ['m-unknown', 'other'] })),
-  asked('OffsetCommit', 9, (subjects) => committed(subjects, 'm-group'), 'by name'),
-  asked('OffsetCommit', 10, (subjects) => committed(subjects, 'm-group'), 'by id'),
-  asked(
+  spec('Heartbeat', 4, () => ({ groupId: 'm-group', ...UNKNOWN_MEMBER })),
+  spec('LeaveGroup', 5, () => ({ groupId: 'm-group', members: [{ memberId: 'nobody' }] })),
+  spec('DescribeGroups', 6, () => ({ groups: GROUPS, includeAuthorizedOperations: true })),
+  spec('ListGroups', 5, () => ({})),
+  spec('DeleteGroups', 2, () => ({ groupsNames: ['m-unknown', 'other'] })),
+  spec('OffsetCommit', 9, (ids) => committed(ids, 'm-group'), 'by name'),
+  spec('OffsetCommit', 10, (ids) => committed(ids, 'm-group'), 'by id'),
+  spec(
     'OffsetFetch',
     7,
     () => ({ groupId: 'm-group', topics: TOPICS.map((name) => ({ name, partitionIndexes: [0] })) }),
     'one group',
   ),
-  asked('OffsetFetch', 7, () => ({ groupId: 'm-group', topics: null }), 'one group, all topics'),
+  spec('OffsetFetch', 7, () => ({ groupId: 'm-group', topics: null }), 'one group, all topics'),
   ...[9, 10].map((version) =>
-    asked(
+    spec(
       'OffsetFetch',
       version,
-      (subjects) => ({
+      (ids) => ({
         groups: GROUPS.map((groupId) => ({
           groupId,
-          topics: TOPICS.map((name) => ({ name, topicId: idOf(subjects, name), partitionIndexes: [0] })),
+          topics: TOPICS.map((name) => ({ name, topicId: getTopicId(ids, name), partitionIndexes: [0] })),
         })),
       }),
       version === 9 ? 'by name' : 'by id',
     ),
   ),
-  asked(
+  spec(
     'OffsetFetch',
     10,
     () => ({ groups: GROUPS.map((groupId) => ({ groupId, topics: null })) }),
     'all topics',
   ),
-  asked('OffsetDelete', 0, () => ({
+  spec('OffsetDelete', 0, () => ({
     groupId: 'm-group',
     topics: TOPICS.map((name) => ({ name, partitions: [{ partitionIndex: 3 }] })),
   })),
-  asked('ConsumerGroupHeartbeat', 1, () => ({
+  spec('ConsumerGroupHeartbeat', 1, () => ({
     groupId: 'm-group',
     memberId: 'AAAAAAAAAAAAAAAAAAAAAQ',
     memberEpoch: 7,
     subscribedTopicNames: TOPICS,
     topicPartitions: null,
   })),
-  asked('ConsumerGroupDescribe', 1, () => ({ groupIds: GROUPS, includeAuthorizedOperations: true })),
-  asked('ShareGroupHeartbeat', 1, () => ({
+  spec('ConsumerGroupDescribe', 1, () => ({ groupIds: GROUPS, includeAuthorizedOperations: true })),
+  spec('ShareGroupHeartbeat', 1, () => ({
     groupId: 'm-group',
     memberId: 'AAAAAAAAAAAAAAAAAAAAAQ',
     memberEpoch: 7,
     subscribedTopicNames: TOPICS,
   })),
-  asked('ShareGroupDescribe', 1, () => ({ groupIds: GROUPS, includeAuthorizedOperations: true })),
+  spec('ShareGroupDescribe', 1, () => ({ groupIds: GROUPS, includeAuthorizedOperations: true })),
 ];
 
 const SHARE_MEMBER = { groupId: 'm-group', memberId: 'b2Fvb2Fvb2Fvb2Fvb2FvbQ' };
 /** Builds a share state request for a partition that has no state. */
-const state = (what: string, fields: Record<string, unknown>): Asked =>
-  asked(what === 'Summary' ? 'ReadShareGroupStateSummary' : `${what}ShareGroupState`, 0, (subjects) => ({
+const shareStateRequest = (variant: string, fields: Record<string, unknown>): RequestSpec =>
+  spec(variant === 'Summary' ? 'ReadShareGroupStateSummary' : `${variant}ShareGroupState`, 0, (ids) => ({
     groupId: 'm-group',
-    topics: [{ topicId: idOf(subjects, 'm-topic'), partitions: [{ partition: 0, ...fields }] }],
+    topics: [{ topicId: getTopicId(ids, 'm-topic'), partitions: [{ partition: 0, ...fields }] }],
   }));
 const sharedTopics = (partition: Record<string, unknown>) =>
   TOPICS.map((topicName) => ({ topicName, partitions: [{ partitionIndex: 0, ...partition }] }));
 
-const SHARE_AND_STREAMS: readonly Asked[] = [
-  asked('ShareFetch', 2, () => ({ ...SHARE_MEMBER, shareSessionEpoch: 7 })),
-  asked('ShareAcknowledge', 2, () => ({ ...SHARE_MEMBER, shareSessionEpoch: 7 })),
-  state('Initialize', { partition: -1 }),
-  ...['Read', 'Write', 'Summary', 'Delete'].map((what) => state(what, {})),
-  asked('DescribeShareGroupOffsets', 1, () => ({
+const SHARE_AND_STREAMS: readonly RequestSpec[] = [
+  spec('ShareFetch', 2, () => ({ ...SHARE_MEMBER, shareSessionEpoch: 7 })),
+  spec('ShareAcknowledge', 2, () => ({ ...SHARE_MEMBER, shareSessionEpoch: 7 })),
+  shareStateRequest('Initialize', { partition: -1 }),
+  ...['Read', 'Write', 'Summary', 'Delete'].map((variant) => shareStateRequest(variant, {})),
+  spec('DescribeShareGroupOffsets', 1, () => ({
     groups: GROUPS.map((groupId) => ({
       groupId,
       topics: TOPICS.map((topicName) => ({ topicName, partitions: [0] })),
     })),
   })),
-  asked('AlterShareGroupOffsets', 0, () => ({
+  spec('AlterShareGroupOffsets', 0, () => ({
     groupId: 'm-group',
     topics: sharedTopics({ startOffset: 0 }),
   })),
-  asked('DeleteShareGroupOffsets', 0, () => ({
+  spec('DeleteShareGroupOffsets', 0, () => ({
     groupId: 'm-group',
     topics: TOPICS.map((topicName) => ({ topicName })),
   })),
-  asked('StreamsGroupHeartbeat', 0, () => ({
+  spec('StreamsGroupHeartbeat', 0, () => ({
     groupId: 'm-group',
     memberId: 'nobody',
     memberEpoch: 0,
@@ -311,23 +311,23 @@ const SHARE_AND_STREAMS: readonly Asked[] = [
     warmupTasks: [],
     topology: { epoch: 0, subtopologies: [{ subtopologyId: '0', sourceTopics: TOPICS }] },
   })),
-  asked('StreamsGroupTopologyDescriptionUpdate', 0, () => ({
+  spec('StreamsGroupTopologyDescriptionUpdate', 0, () => ({
     groupId: 'm-group',
     memberId: 'nobody',
     topologyDescription: { subtopologies: [], globalStores: [] },
   })),
-  asked('StreamsGroupDescribe', 0, () => ({ groupIds: GROUPS, includeAuthorizedOperations: true })),
+  spec('StreamsGroupDescribe', 0, () => ({ groupIds: GROUPS, includeAuthorizedOperations: true })),
 ];
 
-const ENDED = { ...NO_PRODUCER, transactionalId: 'm-transaction' };
+const TRANSACTION_FIELDS = { ...NO_PRODUCER, transactionalId: 'm-transaction' };
 const ADDED = { name: 'm-topic', partitions: [0] };
 
-const TRANSACTIONS: readonly Asked[] = [
+const TRANSACTIONS: readonly RequestSpec[] = [
   ...coordinators(1, TRANSACTIONAL_IDS),
-  asked('InitProducerId', 5, () => ({ transactionalId: null, transactionTimeoutMs: 1000 }), 'idempotent'),
-  asked('InitProducerId', 5, () => ({ transactionalId: 'm-new', transactionTimeoutMs: 0 }), 'transactional'),
+  spec('InitProducerId', 5, () => ({ transactionalId: null, transactionTimeoutMs: 1000 }), 'idempotent'),
+  spec('InitProducerId', 5, () => ({ transactionalId: 'm-new', transactionTimeoutMs: 0 }), 'transactional'),
   ...[['m-topic'], TOPICS].map((topics) =>
-    asked(
+    spec(
       'AddPartitionsToTxn',
       3,
       () => ({
@@ -339,30 +339,30 @@ const TRANSACTIONS: readonly Asked[] = [
       `${topics.length} topics`,
     ),
   ),
-  asked('AddPartitionsToTxn', 5, () => ({ transactions: [{ ...ENDED, topics: [ADDED] }] }), 'of brokers'),
-  asked('AddOffsetsToTxn', 4, () => ({ ...ENDED, groupId: 'm-group' })),
-  asked('TxnOffsetCommit', 5, () => ({
-    ...ENDED,
+  spec('AddPartitionsToTxn', 5, () => ({ transactions: [{ ...TRANSACTION_FIELDS, topics: [ADDED] }] }), 'of brokers'),
+  spec('AddOffsetsToTxn', 4, () => ({ ...TRANSACTION_FIELDS, groupId: 'm-group' })),
+  spec('TxnOffsetCommit', 5, () => ({
+    ...TRANSACTION_FIELDS,
     groupId: 'm-group',
     topics: TOPICS.map((name) => ({ name, partitions: [{ partitionIndex: 0, committedOffset: 5 }] })),
   })),
-  asked('TxnOffsetCommit', 6, (subjects) => ({
-    ...ENDED,
+  spec('TxnOffsetCommit', 6, (ids) => ({
+    ...TRANSACTION_FIELDS,
     groupId: 'm-group',
     topics: TOPICS.map((name) => ({
-      topicId: idOf(subjects, name),
+      topicId: getTopicId(ids, name),
       partitions: [{ partitionIndex: 0, committedOffset: 5 }],
     })),
   })),
-  asked('EndTxn', 5, () => ({ ...ENDED, committed: false })),
-  asked('WriteTxnMarkers', 1, () => ({
+  spec('EndTxn', 5, () => ({ ...TRANSACTION_FIELDS, committed: false })),
+  spec('WriteTxnMarkers', 1, () => ({
     markers: [{ ...NO_PRODUCER, topics: [{ name: 'm-topic', partitionIndexes: [7] }] }],
   })),
-  asked('DescribeTransactions', 0, () => ({ transactionalIds: [...TRANSACTIONAL_IDS, 'm-unknown'] })),
-  asked('ListTransactions', 2, () => ({})),
+  spec('DescribeTransactions', 0, () => ({ transactionalIds: [...TRANSACTIONAL_IDS, 'm-unknown'] })),
+  spec('ListTransactions', 2, () => ({})),
 ];
 
-const ANY_RULE = {
+const ANY_ACL = {
   patternTypeFilter: 1,
   principalFilter: null,
   hostFilter: null,
@@ -371,29 +371,29 @@ const ANY_RULE = {
 };
 const QUOTA = [{ entityType: 'client-id', entityName: 'm-client' }];
 
-const CLUSTER: readonly Asked[] = [
-  asked('DescribeCluster', 2, () => ({ endpointType: 1, includeClusterAuthorizedOperations: true })),
-  asked('DescribeQuorum', 2, () => ({
+const CLUSTER: readonly RequestSpec[] = [
+  spec('DescribeCluster', 2, () => ({ endpointType: 1, includeClusterAuthorizedOperations: true })),
+  spec('DescribeQuorum', 2, () => ({
     topics: [{ topicName: '__cluster_metadata', partitions: PARTITION }],
   })),
-  asked('DescribeLogDirs', 4, () => ({ topics: [{ topic: 'm-topic', partitions: [0] }] })),
-  asked('AlterReplicaLogDirs', 2, () => ({
+  spec('DescribeLogDirs', 4, () => ({ topics: [{ topic: 'm-topic', partitions: [0] }] })),
+  spec('AlterReplicaLogDirs', 2, () => ({
     dirs: [{ path: '/nowhere', topics: TOPICS.map((name) => ({ name, partitions: [0] })) }],
   })),
-  asked('UpdateFeatures', 2, () => ({ validateOnly: true, timeoutMs: 1000 })),
-  asked('UnregisterBroker', 0, () => ({ brokerId: 99 })),
-  asked('UnregisterController', 0, () => ({ controllerId: 99 })),
-  asked('DescribeClientQuotas', 1, () => ({
+  spec('UpdateFeatures', 2, () => ({ validateOnly: true, timeoutMs: 1000 })),
+  spec('UnregisterBroker', 0, () => ({ brokerId: 99 })),
+  spec('UnregisterController', 0, () => ({ controllerId: 99 })),
+  spec('DescribeClientQuotas', 1, () => ({
     components: [{ entityType: 'client-id', matchType: 0, match: 'm-client' }],
   })),
-  asked('AlterClientQuotas', 1, () => ({
+  spec('AlterClientQuotas', 1, () => ({
     validateOnly: true,
     entries: [{ entity: QUOTA, ops: [{ key: 'producer_byte_rate', value: 1000 }] }],
   })),
-  asked('DescribeUserScramCredentials', 0, () => ({ users: [{ name: 'nobody' }] })),
-  asked('AlterUserScramCredentials', 0, () => ({ deletions: [{ name: 'nobody', mechanism: 1 }] })),
-  asked('DescribeAcls', 3, () => ({ ...ANY_RULE, resourceTypeFilter: 2, resourceNameFilter: 'none' })),
-  asked('CreateAcls', 3, () => ({
+  spec('DescribeUserScramCredentials', 0, () => ({ users: [{ name: 'nobody' }] })),
+  spec('AlterUserScramCredentials', 0, () => ({ deletions: [{ name: 'nobody', mechanism: 1 }] })),
+  spec('DescribeAcls', 3, () => ({ ...ANY_ACL, resourceTypeFilter: 2, resourceNameFilter: 'none' })),
+  spec('CreateAcls', 3, () => ({
     creations: [
       {
         resourceType: 2,
@@ -406,12 +406,12 @@ const CLUSTER: readonly Asked[] = [
       },
     ],
   })),
-  asked('DeleteAcls', 3, () => ({
-    filters: [{ ...ANY_RULE, resourceTypeFilter: 2, resourceNameFilter: 'none' }],
+  spec('DeleteAcls', 3, () => ({
+    filters: [{ ...ANY_ACL, resourceTypeFilter: 2, resourceNameFilter: 'none' }],
   })),
 ];
 
-export const REQUESTS: readonly Asked[] = [
+export const REQUESTS: readonly RequestSpec[] = [
   ...RECORDS,
   // Runs before the topic deletions, which take a while to propagate.
   ...CONFIGS,

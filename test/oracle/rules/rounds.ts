@@ -6,7 +6,7 @@ import { AclOperation, PatternType, PermissionType, ResourceType } from '@moldau
 /** The ACLs apply to resource names with this prefix, and to the cluster. */
 export const PREFIX = 'm-';
 
-export interface Rule {
+export interface Acl {
   readonly resourceType: number;
   readonly resourceName: string;
   readonly resourcePatternType: number;
@@ -17,7 +17,7 @@ export interface Rule {
 export interface Round {
   /** For example `only TOPIC READ`. The name is a key in kafka-responses.txt. */
   readonly name: string;
-  readonly rules: readonly Rule[];
+  readonly acls: readonly Acl[];
 }
 
 const { READ, WRITE, CREATE, DELETE, ALTER, DESCRIBE, CLUSTER_ACTION, DESCRIBE_CONFIGS, ALTER_CONFIGS } =
@@ -42,30 +42,30 @@ const OPERATIONS = {
 type Type = keyof typeof OPERATIONS;
 const TYPES = Object.keys(OPERATIONS) as readonly Type[];
 
-const rule = (type: Type, operation: number, permissionType: number = PermissionType.ALLOW): Rule => ({
+const acl = (type: Type, operation: number, permissionType: number = PermissionType.ALLOW): Acl => ({
   resourceType: ResourceType[type],
   resourceName: type === 'CLUSTER' ? 'kafka-cluster' : PREFIX,
   resourcePatternType: type === 'CLUSTER' ? PatternType.LITERAL : PatternType.PREFIXED,
   operation,
   permissionType,
 });
-const all = (types: readonly Type[]): Rule[] => types.map((type) => rule(type, AclOperation.ALL));
+const allowAll = (types: readonly Type[]): Acl[] => types.map((type) => acl(type, AclOperation.ALL));
 
-function nameOf(operation: number): string {
+function operationName(operation: number): string {
   return Object.entries(AclOperation).find(([, code]) => code === operation)?.[0] ?? '';
 }
 
 export const ROUNDS: readonly Round[] = [
-  { name: 'nothing', rules: [] },
-  { name: 'everything', rules: all(TYPES) },
+  { name: 'nothing', acls: [] },
+  { name: 'everything', acls: allowAll(TYPES) },
   ...TYPES.flatMap((type) =>
     OPERATIONS[type].flatMap((operation): Round[] => {
-      const name = `${type} ${nameOf(operation)}`;
+      const name = `${type} ${operationName(operation)}`;
       const others = TYPES.filter((other) => other !== type);
       return [
-        { name: `only ${name}`, rules: [rule(type, operation)] },
-        { name: `${name} and all else`, rules: [rule(type, operation), ...all(others)] },
-        { name: `not ${name}`, rules: [rule(type, operation, PermissionType.DENY), ...all(TYPES)] },
+        { name: `only ${name}`, acls: [acl(type, operation)] },
+        { name: `${name} and all else`, acls: [acl(type, operation), ...allowAll(others)] },
+        { name: `not ${name}`, acls: [acl(type, operation, PermissionType.DENY), ...allowAll(TYPES)] },
       ];
     }),
   ),

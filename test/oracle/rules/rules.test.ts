@@ -5,55 +5,55 @@ import test from 'node:test';
 import { allApis } from '@moldau/broker/handlers/all-apis.ts';
 import type { SimulatedClient } from '@moldau/broker/testing/simulated-client.ts';
 import { simulate, type SimulatedCluster } from '@moldau/broker/testing/simulated-cluster.ts';
-import { askByName, requestCodec } from '../ask-by-name.ts';
-import { differences, readAnswers, type Answers } from '../kept-answers.ts';
+import { requestByName, requestCodec } from '../ask-by-name.ts';
+import { differences, readResponses, type RecordedResponses } from '../kept-answers.ts';
 import { INTENDED } from './intended.ts';
-import { prepare, walk, type Server } from './walk.ts';
+import { prepare, runRounds, type Server } from './walk.ts';
 
 const AUTHORIZER = 'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer';
 const HOSTS = { admin: 'admin', client: 'client' };
 /** Longer than any operation takes in the simulation. */
-const SETTLE_MS = 100;
+const PROPAGATION_MS = 100;
 
-async function serverOf(cluster: SimulatedCluster): Promise<Server> {
+async function connectServer(cluster: SimulatedCluster): Promise<Server> {
   const clients: Record<string, SimulatedClient> = {
     admin: await cluster.connect(0, HOSTS.admin),
     client: await cluster.connect(0, HOSTS.client),
   };
   return {
     hosts: HOSTS,
-    ask: (who, api, version, fields) => askByName(clients[who] as SimulatedClient, api, fields, version),
-    settle: () => cluster.sleep(SETTLE_MS),
+    send: (role, api, version, fields) => requestByName(clients[role] as SimulatedClient, api, fields, version),
+    awaitPropagation: () => cluster.sleep(PROPAGATION_MS),
   };
 }
 
-async function ourAnswers(): Promise<Answers> {
+async function moldauResponses(): Promise<RecordedResponses> {
   const apis = allApis();
-  const settings = [
+  const config = [
     AUTHORIZER,
     'allow.everyone.if.no.acl.found=true',
     'share.coordinator.state.topic.num.partitions=1',
   ];
-  let answers: Answers = new Map();
-  await simulate({ settings }, async (cluster) => {
-    await prepare(await serverOf(cluster));
+  let responses: RecordedResponses = new Map();
+  await simulate({ config }, async (cluster) => {
+    await prepare(await connectServer(cluster));
     // From here on, anything that no ACL allows is denied.
-    settings[1] = 'allow.everyone.if.no.acl.found=false';
+    config[1] = 'allow.everyone.if.no.acl.found=false';
     await cluster.stop();
     await cluster.start();
-    answers = await walk(await serverOf(cluster), (api) => apis.has(requestCodec(api).apiKey));
+    responses = await runRounds(await connectServer(cluster), (api) => apis.has(requestCodec(api).apiKey));
   });
-  return answers;
+  return responses;
 }
 
 test('responses match Kafka\'s for every set of ACLs', async () => {
-  const kafka = readAnswers(new URL('kafka-answers.txt', import.meta.url));
+  const kafka = readResponses(new URL('kafka-responses.txt', import.meta.url));
   const found = new Map<string, string[]>();
   const used = new Set<string>();
-  for (const { request, round, path, where, kafka: k, moldau: m } of differences(kafka, await ourAnswers())) {
+  for (const { request, round, path, where, kafka: k, moldau: m } of differences(kafka, await moldauResponses())) {
     const intended = INTENDED.find(
-      ({ request: begins, field }) =>
-        request.startsWith(begins) && (path.endsWith(field) || where.includes(`${field}.`)),
+      ({ request: prefix, field }) =>
+        request.startsWith(prefix) && (path.endsWith(field) || where.includes(`${field}.`)),
     );
     if (intended !== undefined) {
       used.add(intended.reason);

@@ -1,6 +1,6 @@
 // Inputs on which Moldau must agree with Kafka: JAAS configs, principal mapping rules and certificate subjects.
-import { subjectOf } from '@moldau/broker/security/tls/distinguished-name.ts';
-import { principalMapping } from '@moldau/broker/security/tls/principal-mapping.ts';
+import { readSubject } from '@moldau/broker/security/tls/distinguished-name.ts';
+import { compilePrincipalMapping } from '@moldau/broker/security/tls/principal-mapping.ts';
 import { parseJaasOptions } from '@moldau/broker/settings/jaas-config.ts';
 
 export type Case = readonly [kind: 'jaas' | 'mapping' | 'subject', ...args: string[]];
@@ -103,9 +103,9 @@ export function evaluate([kind, first = '', second = '']: Case): Result {
     if (kind === 'subject') {
       // A certificate whose fields before the subject are empty.
       const before = Array.from({ length: 4 }, () => der(0x30));
-      return [subjectOf(der(0x30, der(0x30, ...before, Buffer.from(first, 'hex'))))];
+      return [readSubject(der(0x30, der(0x30, ...before, Buffer.from(first, 'hex'))))];
     }
-    const principal = principalMapping(first)(second);
+    const principal = compilePrincipalMapping(first)(second);
     return principal === undefined ? null : [principal];
   } catch {
     return null;

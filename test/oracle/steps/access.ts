@@ -5,7 +5,7 @@
 // allow.everyone.if.no.acl.found=true. The steps delete all ACLs afterwards, because other steps use the same
 // Kafka.
 import type { StructValue } from '../../../packages/protocol/gen/interpreter.ts';
-import type { Memory, Step } from '../step.ts';
+import type { RunState, Step } from '../step.ts';
 import { list } from './requests.ts';
 
 const TOPIC = 2;
@@ -21,7 +21,7 @@ const DESCRIBE = 8;
 const DENY = 2;
 const ALLOW = 3;
 
-interface Rule {
+interface Acl {
   readonly resourceType: number;
   readonly resourceName: string;
   readonly resourcePatternType: number;
@@ -31,11 +31,11 @@ interface Rule {
   readonly permissionType: number;
 }
 
-const topicOf = ({ run }: Memory): string => `access-${run}`;
+const topicName = ({ run }: RunState): string => `access-${run}`;
 
-const rule = (memory: Memory, init: Partial<Rule> = {}): Rule => ({
+const acl = (state: RunState, init: Partial<Acl> = {}): Acl => ({
   resourceType: TOPIC,
-  resourceName: topicOf(memory),
+  resourceName: topicName(state),
   resourcePatternType: LITERAL,
   principal: 'User:oracle',
   host: '*',
@@ -44,16 +44,16 @@ const rule = (memory: Memory, init: Partial<Rule> = {}): Rule => ({
   ...init,
 });
 
-const create = (name: string, rules: (memory: Memory) => readonly Rule[]): Step => ({
+const create = (name: string, acls: (state: RunState) => readonly Acl[]): Step => ({
   name: `acls: create ${name}`,
   api: 'CreateAcls',
-  settleMs: 300,
-  fields: (memory) => ({ creations: rules(memory) }),
+  waitMs: 300,
+  fields: (state) => ({ creations: acls(state) }),
 });
 
-const filterOf = (memory: Memory, init: Record<string, unknown> = {}) => ({
+const aclFilter = (state: RunState, init: Record<string, unknown> = {}) => ({
   resourceTypeFilter: TOPIC,
-  resourceNameFilter: topicOf(memory),
+  resourceNameFilter: topicName(state),
   patternTypeFilter: ANY,
   principalFilter: null,
   hostFilter: null,
@@ -63,64 +63,64 @@ const filterOf = (memory: Memory, init: Record<string, unknown> = {}) => ({
 });
 
 /** Neither server guarantees an order. */
-function sorted(answer: StructValue): unknown {
+function sorted(response: StructValue): unknown {
   const text = (value: unknown): string => JSON.stringify(value);
   const inOrder = (values: unknown): unknown[] =>
     [...list(values ?? [])].sort((a, b) => (text(a) < text(b) ? -1 : 1));
   return {
-    ...answer,
-    ...('resources' in answer
+    ...response,
+    ...('resources' in response
       ? {
           resources: inOrder(
-            list(answer['resources']).map((resource) => ({ ...resource, acls: inOrder(resource['acls']) })),
+            list(response['resources']).map((resource) => ({ ...resource, acls: inOrder(resource['acls']) })),
           ),
         }
       : {}),
-    ...('filterResults' in answer
+    ...('filterResults' in response
       ? {
-          filterResults: list(answer['filterResults']).map((result) => ({
+          filterResults: list(response['filterResults']).map((result) => ({
             ...result,
             matchingAcls: inOrder(result['matchingAcls']),
           })),
         }
       : {}),
-    ...('results' in answer ? { results: inOrder(answer['results']) } : {}),
+    ...('results' in response ? { results: inOrder(response['results']) } : {}),
   };
 }
 
-const describe = (name: string, init: (memory: Memory) => Record<string, unknown> = () => ({})): Step => ({
+const describe = (name: string, init: (state: RunState) => Record<string, unknown> = () => ({})): Step => ({
   name: `acls: describe ${name}`,
   api: 'DescribeAcls',
-  fields: (memory) => filterOf(memory, init(memory)),
+  fields: (state) => aclFilter(state, init(state)),
   compared: sorted,
 });
 
-const remove = (name: string, filters: (memory: Memory) => readonly Record<string, unknown>[]): Step => ({
+const remove = (name: string, filters: (state: RunState) => readonly Record<string, unknown>[]): Step => ({
   name: `acls: delete ${name}`,
   api: 'DeleteAcls',
-  settleMs: 300,
-  fields: (memory) => ({ filters: filters(memory) }),
+  waitMs: 300,
+  fields: (state) => ({ filters: filters(state) }),
   compared: sorted,
 });
 
-const RULES: readonly Step[] = [
-  create('two', (memory) => [rule(memory), rule(memory, { operation: WRITE })]),
-  create('a duplicate', (memory) => [rule(memory)]),
-  create('a prefix and a wildcard', (memory) => [
-    rule(memory, { resourceName: 'acc', resourcePatternType: PREFIXED, host: '192.0.2.1' }),
-    rule(memory, { resourceName: '*', principal: 'User:nobody', permissionType: DENY }),
+const ACL_STEPS: readonly Step[] = [
+  create('two', (state) => [acl(state), acl(state, { operation: WRITE })]),
+  create('a duplicate', (state) => [acl(state)]),
+  create('a prefix and a wildcard', (state) => [
+    acl(state, { resourceName: 'acc', resourcePatternType: PREFIXED, host: '192.0.2.1' }),
+    acl(state, { resourceName: '*', principal: 'User:nobody', permissionType: DENY }),
   ]),
-  create('with an empty name and a wrong cluster name', (memory) => [
-    rule(memory, { resourceName: '' }),
-    rule(memory, { resourceType: CLUSTER }),
+  create('with an empty name and a wrong cluster name', (state) => [
+    acl(state, { resourceName: '' }),
+    acl(state, { resourceType: CLUSTER }),
   ]),
-  create('with ANY resource type', (memory) => [rule(memory, { resourceType: ANY })]),
-  create('with ANY pattern type', (memory) => [rule(memory, { resourcePatternType: ANY })]),
-  create('with MATCH pattern type', (memory) => [rule(memory, { resourcePatternType: MATCH })]),
-  create('with ANY operation', (memory) => [rule(memory, { operation: ANY })]),
-  create('with ANY permission', (memory) => [rule(memory, { permissionType: ANY })]),
-  create('with an unknown operation', (memory) => [rule(memory, { operation: 99 })]),
-  create('with a malformed principal', (memory) => [rule(memory, { principal: 'nobody' })]),
+  create('with ANY resource type', (state) => [acl(state, { resourceType: ANY })]),
+  create('with ANY pattern type', (state) => [acl(state, { resourcePatternType: ANY })]),
+  create('with MATCH pattern type', (state) => [acl(state, { resourcePatternType: MATCH })]),
+  create('with ANY operation', (state) => [acl(state, { operation: ANY })]),
+  create('with ANY permission', (state) => [acl(state, { permissionType: ANY })]),
+  create('with an unknown operation', (state) => [acl(state, { operation: 99 })]),
+  create('with a malformed principal', (state) => [acl(state, { principal: 'nobody' })]),
   create('nothing', () => []),
   describe('by name'),
   describe('matching the topic', () => ({ patternTypeFilter: MATCH })),
@@ -131,17 +131,17 @@ const RULES: readonly Step[] = [
   describe('by permission', () => ({ permissionType: DENY, resourceNameFilter: '*' })),
 ];
 
-const CLEAN: readonly Step[] = [
-  remove('by operation', (memory) => [filterOf(memory, { operation: WRITE })]),
-  remove('by two filters', (memory) => [filterOf(memory), filterOf(memory, { operation: DESCRIBE })]),
+const CLEANUP_STEPS: readonly Step[] = [
+  remove('by operation', (state) => [aclFilter(state, { operation: WRITE })]),
+  remove('by two filters', (state) => [aclFilter(state), aclFilter(state, { operation: DESCRIBE })]),
   remove('the rest', () => [
-    { ...filterOf({ run: '' } as Memory), resourceTypeFilter: ANY, resourceNameFilter: null },
+    { ...aclFilter({ run: '' } as RunState), resourceTypeFilter: ANY, resourceNameFilter: null },
   ]),
   remove('nothing', () => []),
 ];
 
-const upsertion = (memory: Memory, name: string, init: Record<string, unknown> = {}) => ({
-  name: `${name}-${memory.run}`,
+const upsertion = (state: RunState, name: string, init: Record<string, unknown> = {}) => ({
+  name: `${name}-${state.run}`,
   mechanism: 1,
   iterations: 4096,
   salt: new Uint8Array(16).fill(3),
@@ -149,56 +149,56 @@ const upsertion = (memory: Memory, name: string, init: Record<string, unknown> =
   ...init,
 });
 
-const alter = (name: string, fields: (memory: Memory) => Record<string, unknown>): Step => ({
+const alter = (name: string, fields: (state: RunState) => Record<string, unknown>): Step => ({
   name: `users: ${name}`,
   api: 'AlterUserScramCredentials',
-  settleMs: 300,
+  waitMs: 300,
   fields,
   compared: sorted,
 });
 
-const users = (name: string, names: (memory: Memory) => readonly string[]): Step => ({
+const users = (name: string, names: (state: RunState) => readonly string[]): Step => ({
   name: `users: describe ${name}`,
   api: 'DescribeUserScramCredentials',
-  fields: (memory) => ({ users: names(memory).map((user) => ({ name: `${user}-${memory.run}` })) }),
+  fields: (state) => ({ users: names(state).map((user) => ({ name: `${user}-${state.run}` })) }),
   compared: sorted,
 });
 
-const USERS: readonly Step[] = [
-  alter('set two', (memory) => ({
-    upsertions: [upsertion(memory, 'a'), upsertion(memory, 'b', { mechanism: 2, iterations: 8192 })],
+const USER_STEPS: readonly Step[] = [
+  alter('set two', (state) => ({
+    upsertions: [upsertion(state, 'a'), upsertion(state, 'b', { mechanism: 2, iterations: 8192 })],
   })),
-  alter('set invalid credentials', (memory) => ({
+  alter('set invalid credentials', (state) => ({
     upsertions: [
-      upsertion(memory, 'few', { iterations: 4095 }),
-      upsertion(memory, 'many', { iterations: 16_385 }),
-      upsertion(memory, 'odd', { mechanism: 7 }),
-      { ...upsertion(memory, ''), name: '' },
+      upsertion(state, 'few', { iterations: 4095 }),
+      upsertion(state, 'many', { iterations: 16_385 }),
+      upsertion(state, 'odd', { mechanism: 7 }),
+      { ...upsertion(state, ''), name: '' },
     ],
   })),
-  alter('set one twice', (memory) => ({
-    upsertions: [upsertion(memory, 'c'), upsertion(memory, 'c', { mechanism: 2 })],
+  alter('set one twice', (state) => ({
+    upsertions: [upsertion(state, 'c'), upsertion(state, 'c', { mechanism: 2 })],
   })),
-  alter('delete and set', (memory) => ({
-    deletions: [{ name: `a-${memory.run}`, mechanism: 1 }],
-    upsertions: [upsertion(memory, 'a', { mechanism: 2 })],
+  alter('delete and set', (state) => ({
+    deletions: [{ name: `a-${state.run}`, mechanism: 1 }],
+    upsertions: [upsertion(state, 'a', { mechanism: 2 })],
   })),
-  alter('delete unknown credentials', (memory) => ({
+  alter('delete unknown credentials', (state) => ({
     deletions: [
-      { name: `none-${memory.run}`, mechanism: 1 },
-      { name: `a-${memory.run}`, mechanism: 2 },
-      { name: `b-${memory.run}`, mechanism: 9 },
+      { name: `none-${state.run}`, mechanism: 1 },
+      { name: `a-${state.run}`, mechanism: 2 },
+      { name: `b-${state.run}`, mechanism: 9 },
     ],
   })),
   users('two known and one unknown', () => ['a', 'b', 'none']),
   users('one twice', () => ['a', 'a']),
-  alter('delete both', (memory) => ({
+  alter('delete both', (state) => ({
     deletions: [
-      { name: `a-${memory.run}`, mechanism: 1 },
-      { name: `b-${memory.run}`, mechanism: 2 },
+      { name: `a-${state.run}`, mechanism: 1 },
+      { name: `b-${state.run}`, mechanism: 2 },
     ],
   })),
   users('deleted users', () => ['a', 'b']),
 ];
 
-export const access: readonly Step[] = [...RULES, ...CLEAN, ...USERS];
+export const access: readonly Step[] = [...ACL_STEPS, ...CLEANUP_STEPS, ...USER_STEPS];

@@ -12,32 +12,32 @@ import {
 } from '@moldau/protocol/records/batch-header.ts';
 import { CODEC_NAMES, type CodecName } from '@moldau/protocol/compression/codec.ts';
 import { buildBatch, type BatchOptions } from '@moldau/protocol/records/record-writer.ts';
-import type { Memory, Step } from '../step.ts';
+import type { RunState, Step } from '../step.ts';
 
 const PRODUCE_BY_NAME = 12;
 const FETCH_BY_NAME = 12;
 const NOW = Date.now();
 const DAY_MS = 86_400_000;
 /** `max.message.bytes` of the topic with a small limit. */
-const SMALL = 1000;
+const SMALL_LIMIT_BYTES = 1000;
 
 /** Returns the name of the topic for a purpose. */
-const topicOf =
-  (what: string) =>
-  (m: Memory): string =>
-    `oracle-batch-${what}-${m.run}`;
+const topicName =
+  (purpose: string) =>
+  (m: RunState): string =>
+    `oracle-batch-${purpose}-${m.run}`;
 
-function create(what: string, configs: Readonly<Record<string, string>>, numPartitions = 1): Step {
+function create(purpose: string, configs: Readonly<Record<string, string>>, numPartitions = 1): Step {
   return {
-    name: `batches: create ${what}`,
+    name: `batches: create ${purpose}`,
     api: 'CreateTopics',
     version: 7,
-    settleMs: 300,
+    waitMs: 300,
     fields: (m) => ({
       timeoutMs: 5000,
       topics: [
         {
-          name: topicOf(what)(m),
+          name: topicName(purpose)(m),
           numPartitions,
           replicationFactor: 1,
           assignments: [],
@@ -48,16 +48,16 @@ function create(what: string, configs: Readonly<Record<string, string>>, numPart
   };
 }
 
-function produce(name: string, what: string, records: Uint8Array, index = 0): Step {
+function produce(name: string, purpose: string, records: Uint8Array, index = 0): Step {
   return {
-    name: `batches: ${name} to ${what}`,
+    name: `batches: ${name} to ${purpose}`,
     api: 'Produce',
     version: PRODUCE_BY_NAME,
     fields: (m) => ({
       acks: -1,
       timeoutMs: 5000,
       transactionalId: null,
-      topicData: [{ name: topicOf(what)(m), partitionData: [{ index, records }] }],
+      topicData: [{ name: topicName(purpose)(m), partitionData: [{ index, records }] }],
     }),
   };
 }
@@ -68,9 +68,9 @@ interface Limits {
   readonly minBytes?: number;
 }
 
-function fetch(name: string, what: string, limits: Limits = {}, partitions: readonly number[] = [0]): Step {
+function fetch(name: string, purpose: string, limits: Limits = {}, partitions: readonly number[] = [0]): Step {
   return {
-    name: `batches: fetch ${what}: ${name}`,
+    name: `batches: fetch ${purpose}: ${name}`,
     api: 'Fetch',
     version: FETCH_BY_NAME,
     fields: (m) => ({
@@ -80,7 +80,7 @@ function fetch(name: string, what: string, limits: Limits = {}, partitions: read
       sessionEpoch: -1,
       topics: [
         {
-          topic: topicOf(what)(m),
+          topic: topicName(purpose)(m),
           partitions: partitions.map((partition) => ({
             partition,
             fetchOffset: 0,
@@ -110,7 +110,7 @@ function batch(
 }
 
 /** Modifies a batch and recomputes its CRC. */
-function changed(bytes: Uint8Array, change: (view: DataView) => void): Uint8Array {
+function modified(bytes: Uint8Array, change: (view: DataView) => void): Uint8Array {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   change(view);
   view.setInt32(BATCH_CRC_AT, batchComputedCrc(bytes, 0));
@@ -120,11 +120,11 @@ function changed(bytes: Uint8Array, change: (view: DataView) => void): Uint8Arra
 /** Builds a batch of exactly this size. */
 function sized(bytes: number, codec: CodecName = 'none'): Uint8Array {
   for (let size = bytes; size >= 0; size -= 1) {
-    const made = buildBatch({
+    const built = buildBatch({
       codec,
       records: [{ timestamp: NOW, key: Buffer.from('k'), value: Buffer.alloc(size, 1) }],
     });
-    if (made.length === bytes) return made;
+    if (built.length === bytes) return built;
   }
   throw new Error(`no batch of ${bytes} bytes`);
 }
@@ -132,17 +132,17 @@ function sized(bytes: number, codec: CodecName = 'none'): Uint8Array {
 const TARGETS = ['uncompressed', 'gzip', 'snappy', 'lz4', 'zstd'];
 
 /** A batch whose compressed records are corrupt. */
-const damaged = (codec: CodecName): Uint8Array =>
-  changed(batch({ codec, size: 300 }), (view) => {
+const corrupted = (codec: CodecName): Uint8Array =>
+  modified(batch({ codec, size: 300 }), (view) => {
     for (let at = 70; at < 80; at += 1) view.setUint8(at, 0xff);
   });
 
 /** Two batches whose header has the wrong record count. */
-const counts = (target: string): Step[] => [
+const wrongCounts = (target: string): Step[] => [
   produce(
     'a count too large',
     target,
-    changed(batch({ codec: 'none' }), (view) => {
+    modified(batch({ codec: 'none' }), (view) => {
       view.setInt32(BATCH_RECORD_COUNT_AT, 4);
       view.setInt32(23, 3);
     }),
@@ -150,7 +150,7 @@ const counts = (target: string): Step[] => [
   produce(
     'a count too small',
     target,
-    changed(batch({ codec: 'none' }), (view) => {
+    modified(batch({ codec: 'none' }), (view) => {
       view.setInt32(BATCH_RECORD_COUNT_AT, 2);
       view.setInt32(23, 1);
     }),
@@ -172,12 +172,12 @@ const recompressing = TARGETS.flatMap((target) => [
   ),
   ...CODEC_NAMES.slice(1)
     .filter((codec) => codec !== target)
-    .map((codec) => produce(`corrupt ${codec}`, target, damaged(codec))),
+    .map((codec) => produce(`corrupt ${codec}`, target, corrupted(codec))),
   fetch('all records', target),
-  ...counts(target),
+  ...wrongCounts(target),
   ...CODEC_NAMES.slice(1)
     .filter((codec) => codec === target)
-    .map((codec) => produce('corrupt, in the topic\'s codec', target, damaged(codec))),
+    .map((codec) => produce('corrupt, in the topic\'s codec', target, corrupted(codec))),
 ]);
 
 /** A batch whose records have the offsets 0, 1 and 3, while its header says 0 to 2. */
@@ -204,31 +204,31 @@ const gaps = [
 
 /** A batch with a valid header and garbage records. */
 const garbage = (codec: CodecName): Uint8Array =>
-  changed(batch({ codec }), (view) => {
+  modified(batch({ codec }), (view) => {
     for (let at = RECORD_BATCH_OVERHEAD; at < view.byteLength; at += 1) view.setUint8(at, 0x55);
   });
 
 const withInt64 = (at: number, value: bigint): Uint8Array =>
-  changed(batch(), (view) => view.setBigInt64(at, value));
+  modified(batch(), (view) => view.setBigInt64(at, value));
 
 /** Batches that would block a partition's consumers, and values beyond JavaScript's safe integers. */
-const senseless = [
-  create('senseless', {}),
-  ...counts('senseless'),
-  ...CODEC_NAMES.map((codec) => produce(`garbage, ${codec}`, 'senseless', garbage(codec))),
+const malformed = [
+  create('malformed', {}),
+  ...wrongCounts('malformed'),
+  ...CODEC_NAMES.map((codec) => produce(`garbage, ${codec}`, 'malformed', garbage(codec))),
   produce(
     'a count of two billion',
-    'senseless',
-    changed(batch(), (view) => {
+    'malformed',
+    modified(batch(), (view) => {
       view.setInt32(BATCH_RECORD_COUNT_AT, 2 ** 31 - 1);
       view.setInt32(BATCH_LAST_OFFSET_DELTA_AT, 2 ** 31 - 2);
     }),
   ),
-  produce('a base timestamp of 2^60', 'senseless', withInt64(BATCH_BASE_TIMESTAMP_AT, 2n ** 60n)),
-  produce('a base timestamp of -2^60', 'senseless', withInt64(BATCH_BASE_TIMESTAMP_AT, -(2n ** 60n))),
-  produce('a max timestamp of 2^60', 'senseless', withInt64(BATCH_MAX_TIMESTAMP_AT, 2n ** 60n)),
-  produce('a base offset of 2^60', 'senseless', withInt64(BATCH_BASE_OFFSET_AT, 2n ** 60n)),
-  fetch('all records', 'senseless'),
+  produce('a base timestamp of 2^60', 'malformed', withInt64(BATCH_BASE_TIMESTAMP_AT, 2n ** 60n)),
+  produce('a base timestamp of -2^60', 'malformed', withInt64(BATCH_BASE_TIMESTAMP_AT, -(2n ** 60n))),
+  produce('a max timestamp of 2^60', 'malformed', withInt64(BATCH_MAX_TIMESTAMP_AT, 2n ** 60n)),
+  produce('a base offset of 2^60', 'malformed', withInt64(BATCH_BASE_OFFSET_AT, 2n ** 60n)),
+  fetch('all records', 'malformed'),
 ];
 
 const stamping = [
@@ -255,41 +255,41 @@ const recordErrors = [
 ];
 
 const sizes = [
-  create('small', { 'max.message.bytes': String(SMALL) }, 2),
-  produce('exactly at the limit', 'small', sized(SMALL)),
-  produce('one above', 'small', sized(SMALL + 1)),
-  produce('at the limit again', 'small', sized(SMALL)),
-  produce('at the limit, the other partition', 'small', sized(SMALL), 1),
-  create('small-plain', { 'max.message.bytes': String(SMALL), 'compression.type': 'uncompressed' }),
+  create('small', { 'max.message.bytes': String(SMALL_LIMIT_BYTES) }, 2),
+  produce('exactly at the limit', 'small', sized(SMALL_LIMIT_BYTES)),
+  produce('one above', 'small', sized(SMALL_LIMIT_BYTES + 1)),
+  produce('at the limit again', 'small', sized(SMALL_LIMIT_BYTES)),
+  produce('at the limit, the other partition', 'small', sized(SMALL_LIMIT_BYTES), 1),
+  create('small-plain', { 'max.message.bytes': String(SMALL_LIMIT_BYTES), 'compression.type': 'uncompressed' }),
   produce('grows above the limit', 'small-plain', batch({ codec: 'gzip', size: 2000 })),
-  create('small-gzip', { 'max.message.bytes': String(SMALL), 'compression.type': 'gzip' }),
+  create('small-gzip', { 'max.message.bytes': String(SMALL_LIMIT_BYTES), 'compression.type': 'gzip' }),
   produce('would shrink below the limit', 'small-gzip', batch({ size: 2000 })),
   produce('a base offset', 'small', batch({ baseOffset: 7 })),
   create('segments', { 'internal.segment.bytes': '3000', 'max.message.bytes': '1000000' }),
   produce('larger than a segment', 'segments', sized(3001)),
   produce('as large as a segment', 'segments', sized(3000)),
   fetch('all', 'small'),
-  fetch('a partition limit below a batch', 'small', { partitionMaxBytes: SMALL - 1 }),
-  fetch('a partition limit of one batch', 'small', { partitionMaxBytes: SMALL }),
-  fetch('a partition limit just below two', 'small', { partitionMaxBytes: 2 * SMALL - 1 }),
-  fetch('a partition limit of two', 'small', { partitionMaxBytes: 2 * SMALL }),
-  fetch('a limit below a batch', 'small', { maxBytes: SMALL - 1 }),
-  fetch('a limit of one batch', 'small', { maxBytes: SMALL }),
-  fetch('a limit of two', 'small', { maxBytes: 2 * SMALL }),
+  fetch('a partition limit below a batch', 'small', { partitionMaxBytes: SMALL_LIMIT_BYTES - 1 }),
+  fetch('a partition limit of one batch', 'small', { partitionMaxBytes: SMALL_LIMIT_BYTES }),
+  fetch('a partition limit just below two', 'small', { partitionMaxBytes: 2 * SMALL_LIMIT_BYTES - 1 }),
+  fetch('a partition limit of two', 'small', { partitionMaxBytes: 2 * SMALL_LIMIT_BYTES }),
+  fetch('a limit below a batch', 'small', { maxBytes: SMALL_LIMIT_BYTES - 1 }),
+  fetch('a limit of one batch', 'small', { maxBytes: SMALL_LIMIT_BYTES }),
+  fetch('a limit of two', 'small', { maxBytes: 2 * SMALL_LIMIT_BYTES }),
   fetch('maxBytes 0', 'small', { maxBytes: 0 }),
   fetch('partitionMaxBytes 0', 'small', { partitionMaxBytes: 0 }),
-  fetch('two partitions, a limit of one batch', 'small', { maxBytes: SMALL }, [0, 1]),
-  fetch('two partitions, a limit of two batches', 'small', { maxBytes: 2 * SMALL }, [0, 1]),
-  fetch('two partitions, a limit of three batches', 'small', { maxBytes: 3 * SMALL }, [0, 1]),
-  fetch('two partitions, one batch each', 'small', { partitionMaxBytes: SMALL }, [0, 1]),
-  fetch('two partitions, less than a batch each', 'small', { partitionMaxBytes: SMALL - 1 }, [0, 1]),
-  fetch('the other partition first', 'small', { maxBytes: SMALL }, [1, 0]),
+  fetch('two partitions, a limit of one batch', 'small', { maxBytes: SMALL_LIMIT_BYTES }, [0, 1]),
+  fetch('two partitions, a limit of two batches', 'small', { maxBytes: 2 * SMALL_LIMIT_BYTES }, [0, 1]),
+  fetch('two partitions, a limit of three batches', 'small', { maxBytes: 3 * SMALL_LIMIT_BYTES }, [0, 1]),
+  fetch('two partitions, one batch each', 'small', { partitionMaxBytes: SMALL_LIMIT_BYTES }, [0, 1]),
+  fetch('two partitions, less than a batch each', 'small', { partitionMaxBytes: SMALL_LIMIT_BYTES - 1 }, [0, 1]),
+  fetch('the other partition first', 'small', { maxBytes: SMALL_LIMIT_BYTES }, [1, 0]),
 ];
 
-const WHATS = [
+const PURPOSES = [
   ...TARGETS,
   'producer',
-  'senseless',
+  'malformed',
   'stamped',
   'compacted',
   'compacted-gzip',
@@ -304,7 +304,7 @@ const WHATS = [
 export const batches: readonly Step[] = [
   ...recompressing,
   ...gaps,
-  ...senseless,
+  ...malformed,
   ...stamping,
   ...recordErrors,
   ...sizes,
@@ -313,7 +313,7 @@ export const batches: readonly Step[] = [
     api: 'DeleteTopics',
     fields: (m) => ({
       timeoutMs: 5000,
-      topics: WHATS.map((what) => ({ name: topicOf(what)(m), topicId: new Uint8Array(16) })),
+      topics: PURPOSES.map((purpose) => ({ name: topicName(purpose)(m), topicId: new Uint8Array(16) })),
     }),
   },
 ];

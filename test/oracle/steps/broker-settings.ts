@@ -1,5 +1,5 @@
 // Steps for broker and logger configs. Every change is reverted, because other tests use the same Kafka.
-import type { Memory, Step } from '../step.ts';
+import type { RunState, Step } from '../step.ts';
 import { alter, BROKER } from './requests.ts';
 
 const BROKER_LOGGER = 8;
@@ -8,21 +8,21 @@ const DELETE = 1;
 const APPEND = 2;
 const SUBTRACT = 3;
 
-const broker = (m: Memory) => ({ resourceType: BROKER, resourceName: String(m.brokerId) });
+const broker = (m: RunState) => ({ resourceType: BROKER, resourceName: String(m.brokerId) });
 const allBrokers = () => ({ resourceType: BROKER, resourceName: '' });
-const logger = (m: Memory) => ({ resourceType: BROKER_LOGGER, resourceName: String(m.brokerId) });
+const logger = (m: RunState) => ({ resourceType: BROKER_LOGGER, resourceName: String(m.brokerId) });
 
-type ResourceOf = (m: Memory) => Record<string, unknown>;
+type ResourceProvider = (m: RunState) => Record<string, unknown>;
 
 const change = (
   name: string,
-  resource: ResourceOf,
+  resource: ResourceProvider,
   key: string,
   value: string | null,
   operation = SET,
 ): Step => alter(name, [{ name: key, configOperation: operation, value }], resource);
 
-const describe = (name: string, resource: ResourceOf, configurationKeys: string[] | null): Step => ({
+const describe = (name: string, resource: ResourceProvider, configurationKeys: string[] | null): Step => ({
   name: `configs: ${name}`,
   api: 'DescribeConfigs',
   fields: (m) => ({ includeSynonyms: true, resources: [{ ...resource(m), configurationKeys }] }),
@@ -32,7 +32,7 @@ const describe = (name: string, resource: ResourceOf, configurationKeys: string[
 const LARGER = '1048589';
 const NAMES = ['message.max.bytes', 'log.retention.ms', 'ssl.key.password', 'background.threads'];
 
-export const brokerSettings: Step[] = [
+export const brokerConfigs: Step[] = [
   describe('one broker, some', broker, NAMES),
   change('one broker', broker, 'message.max.bytes', LARGER),
   change('all brokers', allBrokers, 'message.max.bytes', '1048590'),

@@ -1,5 +1,5 @@
 // Steps for client metrics subscriptions (KIP-714) and for a client that matches one.
-import type { Memory, Step } from '../step.ts';
+import type { RunState, Step } from '../step.ts';
 import { alter, list } from './requests.ts';
 
 const CLIENT_METRICS = 16;
@@ -7,24 +7,24 @@ const SET = 0;
 const DELETE = 1;
 const APPEND = 2;
 
-const subscription = (m: Memory): string => `oracle-metrics-${m.run}`;
-const resource = (m: Memory) => ({ resourceType: CLIENT_METRICS, resourceName: subscription(m) });
+const subscription = (m: RunState): string => `oracle-metrics-${m.run}`;
+const resource = (m: RunState) => ({ resourceType: CLIENT_METRICS, resourceName: subscription(m) });
 /** Matches only this client. */
-const own = (m: Memory): string => `client_software_name=oracle-${m.run}`;
+const clientSelector = (m: RunState): string => `client_software_name=oracle-${m.run}`;
 
 const change = (name: string, key: string, value: string | null, configOperation = SET): Step =>
   alter(`client metrics, ${name}`, [{ name: key, configOperation, value }], resource);
 
-const describe = (name: string, configurationKeys: string[] | null, resourceOf = resource): Step => ({
+const describe = (name: string, configurationKeys: string[] | null, getResource = resource): Step => ({
   name: `configs: client metrics, ${name}`,
   api: 'DescribeConfigs',
-  fields: (m) => ({ includeSynonyms: true, resources: [{ ...resourceOf(m), configurationKeys }] }),
+  fields: (m) => ({ includeSynonyms: true, resources: [{ ...getResource(m), configurationKeys }] }),
 });
 
 const replace = (name: string, configs: readonly (readonly [string, string | null])[]): Step => ({
   name: `replace configs: client metrics, ${name}`,
   api: 'AlterConfigs',
-  settleMs: 300,
+  waitMs: 300,
   fields: (m) => ({
     resources: [{ ...resource(m), configs: configs.map(([key, value]) => ({ name: key, value })) }],
   }),
@@ -36,15 +36,15 @@ const resources = (name: string, fields: Record<string, unknown>, version?: numb
   api: 'ListConfigResources',
   ...(version === undefined ? {} : { version }),
   fields: () => fields,
-  compared: (answer) => ({
-    ...answer,
-    configResources: list(answer['configResources'] ?? []).filter(({ resourceName }) =>
+  compared: (response) => ({
+    ...response,
+    configResources: list(response['configResources'] ?? []).filter(({ resourceName }) =>
       String(resourceName).startsWith('oracle-metrics-'),
     ),
   }),
 });
 
-const settings: Step[] = [
+const configSteps: Step[] = [
   change('interval', 'interval.ms', '200'),
   change('interval too short', 'interval.ms', '99'),
   change('interval too long', 'interval.ms', '3600001'),
@@ -76,7 +76,7 @@ const settings: Step[] = [
   describe('none', null),
 ];
 
-const push = (name: string, fields: (m: Memory) => Record<string, unknown>): Step => ({
+const push = (name: string, fields: (m: RunState) => Record<string, unknown>): Step => ({
   name: `telemetry: push ${name}`,
   api: 'PushTelemetry',
   fields: (m) => ({
@@ -89,23 +89,23 @@ const push = (name: string, fields: (m: Memory) => Record<string, unknown>): Ste
   }),
 });
 
-const ask = (name: string, settleMs = 0): Step => ({
+const getSubscriptions = (name: string, waitMs = 0): Step => ({
   name: `telemetry: get subscriptions ${name}`,
   api: 'GetTelemetrySubscriptions',
-  settleMs,
+  waitMs,
   fields: (m) => ({ clientInstanceId: m.clientInstanceId }),
-  keep: (answer, m) => {
-    if (answer['errorCode'] !== 0) return;
-    m.clientInstanceId = answer['clientInstanceId'] as Uint8Array;
-    m.subscriptionId = answer['subscriptionId'] as number;
+  save: (response, m) => {
+    if (response['errorCode'] !== 0) return;
+    m.clientInstanceId = response['clientInstanceId'] as Uint8Array;
+    m.subscriptionId = response['subscriptionId'] as number;
   },
 });
 
 const INTERVAL_MS = 500;
 /** Makes the next step wait for one push interval. */
-const later = (step: Step): Step => ({ ...step, settleMs: INTERVAL_MS + 100 });
+const thenWait = (step: Step): Step => ({ ...step, waitMs: INTERVAL_MS + 100 });
 
-const client: Step[] = [
+const clientSteps: Step[] = [
   {
     name: 'versions: with a name for telemetry',
     api: 'ApiVersions',
@@ -116,7 +116,7 @@ const client: Step[] = [
   {
     name: 'replace configs: client metrics, for this client',
     api: 'AlterConfigs',
-    settleMs: 500,
+    waitMs: 500,
     fields: (m) => ({
       resources: [
         {
@@ -124,27 +124,27 @@ const client: Step[] = [
           configs: [
             { name: 'metrics', value: 'org.a.,org.b.' },
             { name: 'interval.ms', value: String(INTERVAL_MS) },
-            { name: 'match', value: own(m) },
+            { name: 'match', value: clientSelector(m) },
           ],
         },
       ],
     }),
   },
-  ask('for the first time'),
-  ask('again immediately'),
+  getSubscriptions('for the first time'),
+  getSubscriptions('again immediately'),
   push('immediately', () => ({})),
   push('too early', () => ({})),
   push('without an id', () => ({ clientInstanceId: new Uint8Array(16) })),
-  later(push('too early, again', () => ({}))),
-  later(push('with another id', (m) => ({ subscriptionId: m.subscriptionId ^ 1 }))),
-  ask('after an unknown id'),
-  later(push('with an unknown compression', () => ({ compressionType: 9 }))),
-  ask('after an unknown compression'),
-  later(push('too large', () => ({ metrics: new Uint8Array(1_048_577) }))),
-  later(push('in time', () => ({}))),
+  thenWait(push('too early, again', () => ({}))),
+  thenWait(push('with another id', (m) => ({ subscriptionId: m.subscriptionId ^ 1 }))),
+  getSubscriptions('after an unknown id'),
+  thenWait(push('with an unknown compression', () => ({ compressionType: 9 }))),
+  getSubscriptions('after an unknown compression'),
+  thenWait(push('too large', () => ({ metrics: new Uint8Array(1_048_577) }))),
+  thenWait(push('in time', () => ({}))),
   push('terminating, early', () => ({ terminating: true })),
-  later(push('after terminating', () => ({ terminating: true }))),
+  thenWait(push('after terminating', () => ({ terminating: true }))),
   replace('cleared', []),
 ];
 
-export const clientMetrics: Step[] = [...settings, ...client];
+export const clientMetrics: Step[] = [...configSteps, ...clientSteps];

@@ -1,83 +1,83 @@
 // Valid and invalid requests of the consumer group protocol (KIP-848). The coordinator's own tests cover
 // complete scenarios.
 import type { Step } from '../step.ts';
-import type { Memory } from '../step.ts';
+import type { RunState } from '../step.ts';
 import { group, topic } from './requests.ts';
 
-const consumers = (memory: Memory): string => `${group(memory)}-consumers`;
+const consumerGroupId = (state: RunState): string => `${group(state)}-consumers`;
 
-const beat = (name: string, fields: (memory: Memory) => Record<string, unknown>, version = 1): Step => ({
+const heartbeat = (name: string, fields: (state: RunState) => Record<string, unknown>, version = 1): Step => ({
   name: `consumer heartbeat: ${name}`,
   api: 'ConsumerGroupHeartbeat',
   version,
-  fields: (memory) => ({
-    groupId: consumers(memory),
+  fields: (state) => ({
+    groupId: consumerGroupId(state),
     memberId: 'one',
     memberEpoch: 0,
-    ...fields(memory),
+    ...fields(state),
   }),
 });
 
-const joining = (memory: Memory): Record<string, unknown> => ({
+const joinFields = (state: RunState): Record<string, unknown> => ({
   rebalanceTimeoutMs: 10_000,
-  subscribedTopicNames: [topic(memory)],
+  subscribedTopicNames: [topic(state)],
   topicPartitions: [],
 });
 
-const describe = (name: string, groupIds: (memory: Memory) => string[], version = 1): Step => ({
+const describe = (name: string, groupIds: (state: RunState) => string[], version = 1): Step => ({
   name: `consumer describe: ${name}`,
   api: 'ConsumerGroupDescribe',
   version,
-  fields: (memory) => ({ groupIds: groupIds(memory), includeAuthorizedOperations: false }),
+  fields: (state) => ({ groupIds: groupIds(state), includeAuthorizedOperations: false }),
 });
 
 export const consumerGroups: Step[] = [
-  describe('no group', (memory) => [consumers(memory)]),
-  describe('a classic group', (memory) => [group(memory)]),
-  beat('no group', () => ({ memberEpoch: 1 })),
-  beat('leave no group', () => ({ memberEpoch: -1 })),
-  beat('no member id', (memory) => ({ ...joining(memory), memberId: '' })),
-  beat('no group id', (memory) => ({ ...joining(memory), groupId: '' })),
-  beat('blank instance id', (memory) => ({ ...joining(memory), instanceId: ' ' })),
-  beat('blank rack', (memory) => ({ ...joining(memory), rackId: '' })),
-  beat('no rebalance timeout', (memory) => ({ ...joining(memory), rebalanceTimeoutMs: -1 })),
-  beat('no subscription', (memory) => ({ ...joining(memory), subscribedTopicNames: null })),
-  beat('no partitions', (memory) => ({ ...joining(memory), topicPartitions: null })),
-  beat('unknown assignor', (memory) => ({ ...joining(memory), serverAssignor: 'made-up' })),
-  beat('invalid epoch', () => ({ memberEpoch: -3 })),
-  beat('static leave without an instance id', () => ({ memberEpoch: -2 })),
-  beat('invalid expression', (memory) => ({
-    ...joining(memory),
+  describe('no group', (state) => [consumerGroupId(state)]),
+  describe('a classic group', (state) => [group(state)]),
+  heartbeat('no group', () => ({ memberEpoch: 1 })),
+  heartbeat('leave no group', () => ({ memberEpoch: -1 })),
+  heartbeat('no member id', (state) => ({ ...joinFields(state), memberId: '' })),
+  heartbeat('no group id', (state) => ({ ...joinFields(state), groupId: '' })),
+  heartbeat('blank instance id', (state) => ({ ...joinFields(state), instanceId: ' ' })),
+  heartbeat('blank rack', (state) => ({ ...joinFields(state), rackId: '' })),
+  heartbeat('no rebalance timeout', (state) => ({ ...joinFields(state), rebalanceTimeoutMs: -1 })),
+  heartbeat('no subscription', (state) => ({ ...joinFields(state), subscribedTopicNames: null })),
+  heartbeat('no partitions', (state) => ({ ...joinFields(state), topicPartitions: null })),
+  heartbeat('unknown assignor', (state) => ({ ...joinFields(state), serverAssignor: 'made-up' })),
+  heartbeat('invalid epoch', () => ({ memberEpoch: -3 })),
+  heartbeat('static leave without an instance id', () => ({ memberEpoch: -2 })),
+  heartbeat('invalid expression', (state) => ({
+    ...joinFields(state),
     subscribedTopicNames: null,
     subscribedTopicRegex: '(',
   })),
-  beat('join', joining),
-  beat('stay', () => ({ memberEpoch: 2 })),
-  beat('stay, with a future epoch', () => ({ memberEpoch: 9 })),
-  beat('stay, with an old epoch', () => ({ memberEpoch: 1 })),
-  beat('unknown member', () => ({ memberEpoch: 2, memberId: 'nobody' })),
-  beat('unknown instance', () => ({ memberEpoch: 2, instanceId: 'nobody' })),
-  beat('subscribe to an unknown topic', () => ({
+  heartbeat('join', joinFields),
+  heartbeat('stay', () => ({ memberEpoch: 2 })),
+  heartbeat('stay, with a future epoch', () => ({ memberEpoch: 9 })),
+  heartbeat('stay, with an old epoch', () => ({ memberEpoch: 1 })),
+  heartbeat('unknown member', () => ({ memberEpoch: 2, memberId: 'nobody' })),
+  heartbeat('unknown instance', () => ({ memberEpoch: 2, instanceId: 'nobody' })),
+  heartbeat('subscribe to an unknown topic', () => ({
     memberEpoch: 2,
     subscribedTopicNames: ['no-such-topic'],
   })),
-  describe('a group', (memory) => [consumers(memory)]),
-  describe('a group, version 0', (memory) => [consumers(memory)], 0),
+  describe('a group', (state) => [consumerGroupId(state)]),
+  describe('a group, version 0', (state) => [consumerGroupId(state)], 0),
   {
     name: 'consumer group as a classic one',
     api: 'DescribeGroups',
-    fields: (memory) => ({ groups: [consumers(memory)] }),
+    fields: (state) => ({ groups: [consumerGroupId(state)] }),
   },
   {
     name: 'consumer group: delete with members',
     api: 'DeleteGroups',
-    fields: (memory) => ({ groupsNames: [consumers(memory)] }),
+    fields: (state) => ({ groupsNames: [consumerGroupId(state)] }),
   },
-  beat('leave', () => ({ memberEpoch: -1 })),
-  describe('an empty group', (memory) => [consumers(memory)]),
+  heartbeat('leave', () => ({ memberEpoch: -1 })),
+  describe('an empty group', (state) => [consumerGroupId(state)]),
   {
     name: 'consumer group: delete',
     api: 'DeleteGroups',
-    fields: (memory) => ({ groupsNames: [consumers(memory)] }),
+    fields: (state) => ({ groupsNames: [consumerGroupId(state)] }),
   },
 ];

@@ -1,8 +1,8 @@
 // The final steps: leader election, cluster information and topic deletion.
 import type { Step } from '../step.ts';
-import { NOBODY, topic, compacted, list } from './requests.ts';
+import { UNKNOWN_TOPIC_ID, topic, compacted, list } from './requests.ts';
 
-export const ending: Step[] = [
+export const finalSteps: Step[] = [
   {
     name: 'elect: preferred',
     api: 'ElectLeaders',
@@ -51,7 +51,7 @@ export const ending: Step[] = [
     compared: ({ errorCode, replicaElectionResults }) => ({
       errorCode,
       results: [
-        ...new Set(list(replicaElectionResults ?? []).map((of) => list(of['partitionResult']).length)),
+        ...new Set(list(replicaElectionResults ?? []).map((result) => list(result['partitionResult']).length)),
       ],
     }),
   },
@@ -85,12 +85,12 @@ export const ending: Step[] = [
   {
     name: 'delete topics: unknown id',
     api: 'DeleteTopics',
-    fields: () => ({ timeoutMs: 5000, topics: [{ name: null, topicId: NOBODY }] }),
+    fields: () => ({ timeoutMs: 5000, topics: [{ name: null, topicId: UNKNOWN_TOPIC_ID }] }),
   },
   {
     name: 'delete topics',
     api: 'DeleteTopics',
-    settleMs: 400,
+    waitMs: 400,
     fields: (m) => ({
       timeoutMs: 5000,
       topics: ['', '-twice', '-x', '.a', '_a']

@@ -15,7 +15,7 @@ function update(
   return {
     name: `features: ${name}`,
     api: 'UpdateFeatures',
-    settleMs: 200,
+    waitMs: 200,
     fields: () => ({
       timeoutMs: 5000,
       validateOnly,
@@ -33,7 +33,7 @@ const firstVersion = (name: string, maxVersionLevel: number, allowDowngrade: boo
   name: `features: first version, ${name}`,
   api: 'UpdateFeatures',
   version: 0,
-  settleMs: 200,
+  waitMs: 200,
   fields: () => ({
     timeoutMs: 5000,
     featureUpdates: [{ feature: 'transaction.version', maxVersionLevel, allowDowngrade }],
@@ -41,14 +41,14 @@ const firstVersion = (name: string, maxVersionLevel: number, allowDowngrade: boo
 });
 
 /** Ignores the list of APIs, which docs/compatibility.md documents. */
-const featuresOf = (answer: StructValue): unknown => ({ ...answer, apiKeys: [] });
+const withoutApiKeys = (response: StructValue): unknown => ({ ...response, apiKeys: [] });
 
 const versions = (name: string, version?: number): Step => ({
   name: `versions: features ${name}`,
   api: 'ApiVersions',
   ...(version === undefined ? {} : { version }),
   fields: () => ({ clientSoftwareName: 'oracle', clientSoftwareVersion: '1' }),
-  compared: featuresOf,
+  compared: withoutApiKeys,
 });
 
 export const features: Step[] = [

@@ -1,20 +1,20 @@
 // Steps for group configs. Every change is reverted.
-import type { Memory, Step } from '../step.ts';
+import type { RunState, Step } from '../step.ts';
 import { alter, GROUP, group } from './requests.ts';
 
 const SET = 0;
 const DELETE = 1;
 const APPEND = 2;
 
-const own = (m: Memory) => ({ resourceType: GROUP, resourceName: `${group(m)}-settings` });
+const groupResource = (m: RunState) => ({ resourceType: GROUP, resourceName: `${group(m)}-settings` });
 
 const change = (name: string, key: string, value: string | null, operation = SET): Step =>
-  alter(`group configs, ${name}`, [{ name: key, configOperation: operation, value }], own);
+  alter(`group configs, ${name}`, [{ name: key, configOperation: operation, value }], groupResource);
 
 const describe = (
   name: string,
   configurationKeys: string[] | null,
-  resource = own,
+  resource = groupResource,
   version?: number,
 ): Step => ({
   name: `configs: group configs, ${name}`,
@@ -25,11 +25,11 @@ const describe = (
 
 const NAMES = ['consumer.session.timeout.ms', 'consumer.heartbeat.interval.ms'];
 
-export const groupSettings: Step[] = [
+export const groupConfigs: Step[] = [
   describe('nothing set', NAMES),
   change('one', 'consumer.session.timeout.ms', '50000'),
   describe('one set', NAMES),
-  ...[1, 2, 3].map((version) => describe(`version ${version}`, NAMES, own, version)),
+  ...[1, 2, 3].map((version) => describe(`version ${version}`, NAMES, groupResource, version)),
   change('unknown', 'no.such', '1'),
   change('unknown removed', 'no.such', null, DELETE),
   change('non-numeric', 'consumer.session.timeout.ms', 'x'),
@@ -45,17 +45,17 @@ export const groupSettings: Step[] = [
   {
     name: 'replace configs: group configs',
     api: 'AlterConfigs',
-    settleMs: 300,
+    waitMs: 300,
     fields: (m) => ({
-      resources: [{ ...own(m), configs: [{ name: 'consumer.heartbeat.interval.ms', value: '6000' }] }],
+      resources: [{ ...groupResource(m), configs: [{ name: 'consumer.heartbeat.interval.ms', value: '6000' }] }],
     }),
   },
   describe('replaced', NAMES),
   {
     name: 'replace configs: group configs, none',
     api: 'AlterConfigs',
-    settleMs: 300,
-    fields: (m) => ({ resources: [{ ...own(m), configs: [] }] }),
+    waitMs: 300,
+    fields: (m) => ({ resources: [{ ...groupResource(m), configs: [] }] }),
   },
   describe('none', NAMES),
   {

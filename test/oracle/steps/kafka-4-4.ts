@@ -2,28 +2,28 @@
 import type { CodecName } from '@moldau/protocol/compression/codec.ts';
 import { buildBatch } from '@moldau/protocol/records/record-writer.ts';
 import type { StructValue } from '../../../packages/protocol/gen/interpreter.ts';
-import type { Memory, Step } from '../step.ts';
+import type { RunState, Step } from '../step.ts';
 import { alter, GROUP } from './requests.ts';
 
-const name = (memory: Memory): string => `oracle-44-${memory.run}`;
+const name = (state: RunState): string => `oracle-44-${state.run}`;
 
 /** The IDs that each server returned. */
-const ids = new WeakMap<Memory, { clusterId?: string; topicId?: Uint8Array }>();
+const ids = new WeakMap<RunState, { clusterId?: string; topicId?: Uint8Array }>();
 
-const step = (what: string, api: string, fields: Step['fields'], more: Partial<Step> = {}): Step => ({
-  name: `4.4: ${what}`,
+const step = (description: string, api: string, fields: Step['fields'], overrides: Partial<Step> = {}): Step => ({
+  name: `4.4: ${description}`,
   api,
   fields,
-  ...more,
+  ...overrides,
 });
 
-const versions = (what: string, fields: Step['fields']): Step =>
+const versions = (description: string, fields: Step['fields']): Step =>
   step(
-    `ApiVersions with ${what}`,
+    `ApiVersions with ${description}`,
     'ApiVersions',
-    (memory) => ({ clientSoftwareName: 'oracle', clientSoftwareVersion: '1', ...fields(memory) }),
+    (state) => ({ clientSoftwareName: 'oracle', clientSoftwareVersion: '1', ...fields(state) }),
     {
-      by: what,
+      client: description,
       compared: ({ errorCode, apiKeys }) => ({ errorCode, hasApis: (apiKeys as unknown[]).length > 0 }),
     },
   );
@@ -33,30 +33,30 @@ const produce = (codec: CodecName, valueBytes: number): Step =>
   step(
     `produce ${valueBytes} bytes, ${codec}`,
     'Produce',
-    (memory) => {
+    (state) => {
       const record = { timestamp: Date.now(), key: null, value: Buffer.alloc(valueBytes), headers: [] };
       const records = buildBatch({ codec, records: [record] });
       return {
         acks: -1,
         timeoutMs: 5000,
-        topicData: [{ name: name(memory), partitionData: [{ index: 0, records }] }],
+        topicData: [{ name: name(state), partitionData: [{ index: 0, records }] }],
       };
     },
     { version: 12, compared: (response) => JSON.stringify(response).match(/"errorCode":-?\d+/g) },
   );
 
-const commit = (what: string, version: number, fields: Record<string, unknown>, topicId?: Uint8Array): Step =>
+const commit = (description: string, version: number, fields: Record<string, unknown>, topicId?: Uint8Array): Step =>
   step(
-    `TxnOffsetCommit ${version}, ${what}`,
+    `TxnOffsetCommit ${version}, ${description}`,
     'TxnOffsetCommit',
-    (memory) => ({
-      transactionalId: name(memory),
-      groupId: name(memory),
-      ...memory.producers.get('4.4'),
+    (state) => ({
+      transactionalId: name(state),
+      groupId: name(state),
+      ...state.producers.get('4.4'),
       topics: [
         {
-          name: name(memory),
-          topicId: topicId ?? ids.get(memory)?.topicId,
+          name: name(state),
+          topicId: topicId ?? ids.get(state)?.topicId,
           partitions: [0, 9].map((partitionIndex) => ({ partitionIndex, committedOffset: 1 })),
         },
       ],
@@ -69,10 +69,10 @@ const commit = (what: string, version: number, fields: Record<string, unknown>, 
 const byPartition = ({ topics }: StructValue): unknown =>
   (topics as StructValue[]).flatMap(({ partitions }) => partitions);
 
-const bothVersions = (what: string, fields: Record<string, unknown>): Step[] =>
-  [5, 6].map((version) => commit(what, version, fields));
+const bothVersions = (description: string, fields: Record<string, unknown>): Step[] =>
+  [5, 6].map((version) => commit(description, version, fields));
 
-const resource = (memory: Memory) => ({ resourceType: GROUP, resourceName: name(memory) });
+const resource = (state: RunState) => ({ resourceType: GROUP, resourceName: name(state) });
 const groupConfig = (key: string, value: string): Step =>
   alter(`4.4, ${key}=${value}`, [{ name: key, configOperation: 0, value }], resource);
 
@@ -102,40 +102,40 @@ export const kafka44: Step[] = [
   step(
     'create a topic',
     'CreateTopics',
-    (memory) => ({
+    (state) => ({
       timeoutMs: 5000,
       topics: [
         {
-          name: name(memory),
+          name: name(state),
           numPartitions: 1,
           replicationFactor: 1,
           configs: [{ name: 'max.decompressed.message.bytes', value: '100' }],
         },
       ],
     }),
-    { settleMs: 1000 },
+    { waitMs: 1000 },
   ),
-  step('look up ids', 'Metadata', (memory) => ({ topics: [{ name: name(memory) }] }), {
-    keep: ({ clusterId, topics }, memory) =>
-      void ids.set(memory, {
+  step('look up ids', 'Metadata', (state) => ({ topics: [{ name: name(state) }] }), {
+    save: ({ clusterId, topics }, state) =>
+      void ids.set(state, {
         clusterId: clusterId as string,
         topicId: (topics as StructValue[])[0]?.['topicId'] as Uint8Array,
       }),
   }),
-  versions('matching ids', (memory) => ({ clusterId: ids.get(memory)?.clusterId, nodeId: memory.brokerId })),
-  versions('another node id', (memory) => ({ clusterId: ids.get(memory)?.clusterId, nodeId: 99 })),
-  versions('another cluster id', (memory) => ({ clusterId: 'other', nodeId: memory.brokerId })),
+  versions('matching ids', (state) => ({ clusterId: ids.get(state)?.clusterId, nodeId: state.brokerId })),
+  versions('another node id', (state) => ({ clusterId: ids.get(state)?.clusterId, nodeId: 99 })),
+  versions('another cluster id', (state) => ({ clusterId: 'other', nodeId: state.brokerId })),
   versions('only a cluster id', () => ({ clusterId: 'other' })),
   versions('only a node id', () => ({ nodeId: 99 })),
   ...(['none', 'gzip', 'zstd'] as const).flatMap((codec) => [produce(codec, 93), produce(codec, 94)]),
   step(
     'start a transactional producer',
     'InitProducerId',
-    (memory) => ({ transactionalId: name(memory), transactionTimeoutMs: 60_000 }),
+    (state) => ({ transactionalId: name(state), transactionTimeoutMs: 60_000 }),
     {
       version: 5,
-      keep: ({ producerId, producerEpoch }, memory) =>
-        void memory.producers.set('4.4', {
+      save: ({ producerId, producerEpoch }, state) =>
+        void state.producers.set('4.4', {
           producerId: producerId as number,
           producerEpoch: producerEpoch as number,
         }),
@@ -147,12 +147,12 @@ export const kafka44: Step[] = [
   step(
     'join a consumer group',
     'ConsumerGroupHeartbeat',
-    (memory) => ({
-      groupId: name(memory),
+    (state) => ({
+      groupId: name(state),
       memberId: 'a',
       memberEpoch: 0,
       rebalanceTimeoutMs: 60_000,
-      subscribedTopicNames: [name(memory)],
+      subscribedTopicNames: [name(state)],
       topicPartitions: [],
     }),
     { compared: ({ errorCode }) => ({ errorCode }) },
@@ -160,21 +160,21 @@ export const kafka44: Step[] = [
   ...bothVersions('wrong member epoch', { memberId: 'a', generationIdOrMemberEpoch: 99 }),
   ...bothVersions('unknown member', { memberId: 'b', generationIdOrMemberEpoch: 1 }),
   ...bothVersions('no member', {}),
-  step('delete groups', 'DeleteGroups', (memory) => ({ groupsNames: [name(memory), 'oracle-none'] })),
-  step('abort', 'EndTxn', (memory) => ({
-    transactionalId: name(memory),
-    ...memory.producers.get('4.4'),
+  step('delete groups', 'DeleteGroups', (state) => ({ groupsNames: [name(state), 'oracle-none'] })),
+  step('abort', 'EndTxn', (state) => ({
+    transactionalId: name(state),
+    ...state.producers.get('4.4'),
     committed: false,
   })),
   step(
     'leave',
     'ConsumerGroupHeartbeat',
-    (memory) => ({ groupId: name(memory), memberId: 'a', memberEpoch: -1 }),
-    { settleMs: 500 },
+    (state) => ({ groupId: name(state), memberId: 'a', memberEpoch: -1 }),
+    { waitMs: 500 },
   ),
   step('unregister an unknown controller', 'UnregisterController', () => ({ controllerId: 99 })),
-  step('unregister the active controller', 'UnregisterController', (memory) => ({
-    controllerId: memory.brokerId,
+  step('unregister the active controller', 'UnregisterController', (state) => ({
+    controllerId: state.brokerId,
   })),
   step('upload a description without a plugin', 'StreamsGroupTopologyDescriptionUpdate', () => ({
     groupId: 'g',
@@ -188,29 +188,29 @@ export const kafka44: Step[] = [
   groupConfig('streams.rack.aware.assignment.tags', 'a,a'),
   groupConfig('streams.acceptable.recovery.lag', '5'),
   groupConfig('errors.deadletterqueue.topic.name', '__dlq'),
-  step('describe group configs', 'DescribeConfigs', (memory) => ({
+  step('describe group configs', 'DescribeConfigs', (state) => ({
     includeSynonyms: true,
-    resources: [{ ...resource(memory), configurationKeys: null }],
+    resources: [{ ...resource(state), configurationKeys: null }],
   })),
   step(
     'describe broker configs',
     'DescribeConfigs',
-    (memory) => ({
+    (state) => ({
       includeSynonyms: true,
       resources: [
-        { resourceType: 4, resourceName: String(memory.brokerId), configurationKeys: BROKER_CONFIGS },
+        { resourceType: 4, resourceName: String(state.brokerId), configurationKeys: BROKER_CONFIGS },
       ],
     }),
     { compared: ({ results }) => (results as StructValue[])[0]?.['configs'] },
   ),
-  step('reset group configs', 'AlterConfigs', (memory) => ({
-    resources: [{ ...resource(memory), configs: [] }],
+  step('reset group configs', 'AlterConfigs', (state) => ({
+    resources: [{ ...resource(state), configs: [] }],
   })),
-  step('delete the group', 'DeleteGroups', (memory) => ({ groupsNames: [name(memory)] })),
+  step('delete the group', 'DeleteGroups', (state) => ({ groupsNames: [name(state)] })),
   step(
     'delete the topic',
     'DeleteTopics',
-    (memory) => ({ timeoutMs: 5000, topics: [{ name: name(memory) }] }),
-    { settleMs: 300 },
+    (state) => ({ timeoutMs: 5000, topics: [{ name: name(state) }] }),
+    { waitMs: 300 },
   ),
 ];

@@ -1,9 +1,9 @@
 // Steps for Produce, including idempotent producers.
 import { BATCH_CRC_AT } from '@moldau/protocol/records/batch-header.ts';
-import type { Memory, Step } from '../step.ts';
-import { INIT_PRODUCER_ID, NOBODY, topic, compacted, NOW, batch, damaged, produce } from './requests.ts';
+import type { RunState, Step } from '../step.ts';
+import { INIT_PRODUCER_ID_VERSION, UNKNOWN_TOPIC_ID, topic, compacted, NOW, batch, corrupted, produce } from './requests.ts';
 
-const SEQUENCED = (m: Memory, values: string[], baseSequence: number, producerEpoch = 0) =>
+const sequencedBatch = (m: RunState, values: string[], baseSequence: number, producerEpoch = 0) =>
   batch(values, { producerId: m.producerId, producerEpoch, baseSequence });
 export const producing: Step[] = [
   produce('three records', () => batch(['a', 'b', 'c'])),
@@ -12,9 +12,9 @@ export const producing: Step[] = [
   produce('acks 5', () => batch(['x']), { acks: 5 }),
   produce('null', () => null),
   produce('empty', () => new Uint8Array(0)),
-  produce('corrupt value', () => damaged((bytes) => bytes.length - 1)),
-  produce('corrupt CRC', () => damaged(() => BATCH_CRC_AT)),
-  produce('unknown magic', () => damaged(() => 16)),
+  produce('corrupt value', () => corrupted((bytes) => bytes.length - 1)),
+  produce('corrupt CRC', () => corrupted(() => BATCH_CRC_AT)),
+  produce('unknown magic', () => corrupted(() => 16)),
   produce('half', () => batch(['half']).subarray(0, 40)),
   produce('two batches', () => Buffer.concat([batch(['1']), batch(['2'])])),
   produce('too large', () => batch(['x'.repeat(1_100_000)])),
@@ -37,30 +37,30 @@ export const producing: Step[] = [
     fields: () => ({
       acks: -1,
       timeoutMs: 1000,
-      topicData: [{ topicId: NOBODY, partitionData: [{ index: 0, records: batch(['x']) }] }],
+      topicData: [{ topicId: UNKNOWN_TOPIC_ID, partitionData: [{ index: 0, records: batch(['x']) }] }],
     }),
   },
   {
     name: 'producer id',
     api: 'InitProducerId',
-    version: INIT_PRODUCER_ID,
+    version: INIT_PRODUCER_ID_VERSION,
     fields: () => ({ transactionalId: null, transactionTimeoutMs: 1000 }),
-    keep: (answer, m) => (m.producerId = answer['producerId'] as number),
+    save: (response, m) => (m.producerId = response['producerId'] as number),
   },
   {
     name: 'producer id: empty transactional id',
     api: 'InitProducerId',
-    version: INIT_PRODUCER_ID,
+    version: INIT_PRODUCER_ID_VERSION,
     fields: () => ({ transactionalId: '', transactionTimeoutMs: 1000 }),
   },
-  produce('sequence 0', (m) => SEQUENCED(m, ['s0', 's1'], 0), { index: 1 }),
-  produce('sequence 0 again', (m) => SEQUENCED(m, ['s0', 's1'], 0), { index: 1 }),
-  produce('sequence with a gap', (m) => SEQUENCED(m, ['s4'], 4), { index: 1 }),
-  produce('sequence 2', (m) => SEQUENCED(m, ['s2'], 2), { index: 1 }),
-  produce('a duplicate with another size', (m) => SEQUENCED(m, ['s0'], 0), { index: 1 }),
-  produce('new epoch not from 0', (m) => SEQUENCED(m, ['x'], 3, 1), { index: 1 }),
-  produce('new epoch from 0', (m) => SEQUENCED(m, ['t0'], 0, 1), { index: 1 }),
-  produce('old epoch', (m) => SEQUENCED(m, ['x'], 3, 0), { index: 1 }),
+  produce('sequence 0', (m) => sequencedBatch(m, ['s0', 's1'], 0), { index: 1 }),
+  produce('sequence 0 again', (m) => sequencedBatch(m, ['s0', 's1'], 0), { index: 1 }),
+  produce('sequence with a gap', (m) => sequencedBatch(m, ['s4'], 4), { index: 1 }),
+  produce('sequence 2', (m) => sequencedBatch(m, ['s2'], 2), { index: 1 }),
+  produce('a duplicate with another size', (m) => sequencedBatch(m, ['s0'], 0), { index: 1 }),
+  produce('new epoch not from 0', (m) => sequencedBatch(m, ['x'], 3, 1), { index: 1 }),
+  produce('new epoch from 0', (m) => sequencedBatch(m, ['t0'], 0, 1), { index: 1 }),
+  produce('old epoch', (m) => sequencedBatch(m, ['x'], 3, 0), { index: 1 }),
   produce(
     'unknown producer not from 0',
     () => batch(['u7'], { producerId: 987_654, producerEpoch: 0, baseSequence: 7 }),

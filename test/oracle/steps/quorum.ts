@@ -5,7 +5,7 @@ import { list, topic } from './requests.ts';
 
 const METADATA = '__cluster_metadata';
 
-const quorumOf = (
+const describeQuorum = (
   name: string,
   topics: (run: string) => readonly (readonly [topicName: string, partitions: readonly number[]])[],
   version?: number,
@@ -23,40 +23,40 @@ const quorumOf = (
 });
 
 /** Makes offsets relative to the high watermark, because the servers' logs differ in length. */
-function withoutPositions(answer: StructValue): unknown {
-  if (answer['topics'] === undefined) return answer;
+function withoutPositions(response: StructValue): unknown {
+  if (response['topics'] === undefined) return response;
   const relative = ({ highWatermark, leaderEpoch, currentVoters, observers, ...rest }: StructValue) => {
-    const behind = (replica: StructValue) => ({
+    const relativeToHighWatermark = (replica: StructValue) => ({
       ...replica,
       logEndOffset: (replica['logEndOffset'] as number) - (highWatermark as number),
     });
     return {
       ...rest,
-      led: (leaderEpoch as number) > 0,
-      currentVoters: list(currentVoters).map(behind),
-      observers: list(observers).map(behind),
+      hasLeader: (leaderEpoch as number) > 0,
+      currentVoters: list(currentVoters).map(relativeToHighWatermark),
+      observers: list(observers).map(relativeToHighWatermark),
     };
   };
   return {
-    ...answer,
-    topics: list(answer['topics']).map((of) => ({ ...of, partitions: list(of['partitions']).map(relative) })),
+    ...response,
+    topics: list(response['topics']).map((entry) => ({ ...entry, partitions: list(entry['partitions']).map(relative) })),
   };
 }
 
 export const quorum: Step[] = [
-  quorumOf('the metadata', () => [[METADATA, [0]]]),
-  quorumOf('the metadata, first version', () => [[METADATA, [0]]], 0),
-  quorumOf('the metadata, second version', () => [[METADATA, [0]]], 1),
-  quorumOf('nothing', () => []),
-  quorumOf('no partition', () => [[METADATA, []]]),
-  quorumOf('another partition', () => [[METADATA, [1]]]),
-  quorumOf('an additional partition', () => [[METADATA, [0, 1]]]),
-  quorumOf('a topic', (name) => [[name, [0]]]),
-  quorumOf('an additional topic', (name) => [
+  describeQuorum('the metadata', () => [[METADATA, [0]]]),
+  describeQuorum('the metadata, first version', () => [[METADATA, [0]]], 0),
+  describeQuorum('the metadata, second version', () => [[METADATA, [0]]], 1),
+  describeQuorum('nothing', () => []),
+  describeQuorum('no partition', () => [[METADATA, []]]),
+  describeQuorum('another partition', () => [[METADATA, [1]]]),
+  describeQuorum('an additional partition', () => [[METADATA, [0, 1]]]),
+  describeQuorum('a topic', (name) => [[name, [0]]]),
+  describeQuorum('an additional topic', (name) => [
     [METADATA, [0]],
     [name, [0]],
   ]),
-  quorumOf('a topic, first version', (name) => [[name, [0]]], 0),
+  describeQuorum('a topic, first version', (name) => [[name, [0]]], 0),
   { name: 'unregister: unknown', api: 'UnregisterBroker', fields: () => ({ brokerId: 99 }) },
   { name: 'unregister: negative', api: 'UnregisterBroker', fields: () => ({ brokerId: -1 }) },
 ];

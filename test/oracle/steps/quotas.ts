@@ -1,14 +1,14 @@
 // Steps for client quotas. Entity names are unique to the run, and all quotas are removed at the end, because
 // other tests use the same Kafka.
 import type { StructValue } from '../../../packages/protocol/gen/interpreter.ts';
-import type { Memory, Step } from '../step.ts';
+import type { RunState, Step } from '../step.ts';
 
 const EXACT = 0;
 const DEFAULT = 1;
 const ANY = 2;
 
-const user = (m: Memory): string => `oracle-user-${m.run}`;
-const client = (m: Memory): string => `oracle-client-${m.run}`;
+const user = (m: RunState): string => `oracle-user-${m.run}`;
+const client = (m: RunState): string => `oracle-client-${m.run}`;
 /** From the range reserved for documentation, so that no real client matches it. */
 const ADDRESS = '192.0.2.77';
 
@@ -20,7 +20,7 @@ interface Entry {
   readonly ops: readonly Op[];
 }
 
-function fieldsOf({ entity, ops }: Entry): StructValue {
+function toFields({ entity, ops }: Entry): StructValue {
   return {
     entity: entity.map(([entityType, entityName]) => ({ entityType, entityName })),
     ops: ops.map(([key, value]) => ({ key, value: value ?? 0, remove: value === null })),
@@ -29,16 +29,16 @@ function fieldsOf({ entity, ops }: Entry): StructValue {
 
 function alter(
   name: string,
-  entries: (m: Memory) => readonly Entry[],
+  entries: (m: RunState) => readonly Entry[],
   options: { version?: number; validateOnly?: boolean } = {},
 ): Step {
   return {
     name: `alter quotas: ${name}`,
     api: 'AlterClientQuotas',
     version: options.version ?? 1,
-    settleMs: 200,
+    waitMs: 200,
     fields: (m) => ({
-      entries: entries(m).map(fieldsOf),
+      entries: entries(m).map(toFields),
       validateOnly: options.validateOnly ?? false,
     }),
   };
@@ -46,7 +46,7 @@ function alter(
 
 function describe(
   name: string,
-  components: (m: Memory) => readonly (readonly [type: string, match: number, name: string | null])[],
+  components: (m: RunState) => readonly (readonly [type: string, match: number, name: string | null])[],
   options: { strict?: boolean; version?: number } = {},
 ): Step {
   return {
@@ -65,7 +65,7 @@ const bytes = (value: number | null): Op => ['producer_byte_rate', value];
 /**
  * Invalid entries. Each is sent in a separate request, so that hash map order does not affect the response.
  */
-const wrong: readonly [name: string, entry: (m: Memory) => Entry][] = [
+const invalidEntries: readonly [name: string, entry: (m: RunState) => Entry][] = [
   ['no entity', () => ({ entity: [], ops: [bytes(1)] })],
   ['an unknown type', () => ({ entity: [['group', 'g']], ops: [bytes(1)] })],
   ['an empty name', () => ({ entity: [['user', '']], ops: [bytes(1)] })],
@@ -132,7 +132,7 @@ const wrong: readonly [name: string, entry: (m: Memory) => Entry][] = [
   ],
 ];
 
-const all = (m: Memory): readonly Entity[] => [
+const allEntities = (m: RunState): readonly Entity[] => [
   [['user', user(m)]],
   [['user', `${user(m)}-2`]],
   [['client-id', client(m)]],
@@ -148,7 +148,7 @@ const all = (m: Memory): readonly Entity[] => [
 ];
 
 export const quotas: readonly Step[] = [
-  ...wrong.map(([name, entry]) => alter(name, (m) => [entry(m)])),
+  ...invalidEntries.map(([name, entry]) => alter(name, (m) => [entry(m)])),
   describe('nothing was set', (m) => [['user', EXACT, user(m)]]),
   alter('validate only', (m) => [{ entity: [['user', user(m)]], ops: [bytes(1000)] }], {
     validateOnly: true,
@@ -222,7 +222,7 @@ export const quotas: readonly Step[] = [
   ...[0, 1, 2, 3, 4, 5].map((i) =>
     alter(`removal ${i}`, (m) => [
       {
-        entity: all(m)[i] as Entity,
+        entity: allEntities(m)[i] as Entity,
         ops: [
           'producer_byte_rate',
           'consumer_byte_rate',

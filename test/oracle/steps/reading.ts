@@ -1,6 +1,6 @@
 // Steps for Fetch, ListOffsets, OffsetForLeaderEpoch and DeleteRecords.
 import type { Step } from '../step.ts';
-import { FETCH_BY_NAME, NOBODY, topic, compacted, NOW, fetch, listOffsets } from './requests.ts';
+import { FETCH_BY_NAME, UNKNOWN_TOPIC_ID, topic, compacted, NOW, fetch, listOffsets } from './requests.ts';
 
 export const reading: Step[] = [
   fetch('from the start', { fetchOffset: 0 }),
@@ -18,7 +18,7 @@ export const reading: Step[] = [
   fetch('unknown session', { fetchOffset: 0 }, { sessionId: 12_345, sessionEpoch: 5 }),
   {
     ...fetch('new session', { fetchOffset: 7 }, { sessionEpoch: 0 }),
-    keep: (answer, m) => (m.sessionId = answer['sessionId'] as number),
+    save: (response, m) => (m.sessionId = response['sessionId'] as number),
   },
   {
     name: 'fetch: session, nothing new',
@@ -40,7 +40,7 @@ export const reading: Step[] = [
       minBytes: 1,
       maxBytes: 1000,
       sessionEpoch: -1,
-      topics: [{ topicId: NOBODY, partitions: [{ partition: 0, partitionMaxBytes: 100 }] }],
+      topics: [{ topicId: UNKNOWN_TOPIC_ID, partitions: [{ partition: 0, partitionMaxBytes: 100 }] }],
     }),
   },
   {

@@ -17,7 +17,7 @@ const reassign = (
 ): Step => ({
   name: `reassign: ${name}`,
   api: 'AlterPartitionReassignments',
-  settleMs: 200,
+  waitMs: 200,
   ...(options.version === undefined ? {} : { version: options.version }),
   fields: (m) => ({
     timeoutMs: 5000,
@@ -36,7 +36,7 @@ const reassign = (
 
 const moveLogs = (
   name: string,
-  dirs: (here: string) => readonly string[],
+  dirs: (currentDir: string) => readonly string[],
   partitions: readonly number[],
   version?: number,
 ): Step => ({
@@ -91,7 +91,7 @@ export const reassignments: Step[] = [
     name: 'log dirs: of the topic',
     api: 'DescribeLogDirs',
     fields: (m) => ({ topics: [{ topic: topic(m), partitions: [0, 1, 44] }] }),
-    keep: (answer, m) => (m.logDir = list(answer['results'])[0]!['logDir'] as string),
+    save: (response, m) => (m.logDir = list(response['results'])[0]!['logDir'] as string),
   },
   {
     name: 'log dirs: of the topic, first version',
@@ -100,9 +100,9 @@ export const reassignments: Step[] = [
     fields: (m) => ({ topics: [{ topic: topic(m), partitions: [0] }] }),
   },
   { name: 'log dirs: of no topic', api: 'DescribeLogDirs', fields: () => ({ topics: [] }) },
-  moveLogs('to the current directory', (here) => [here], [0, 1, 44, -1]),
-  moveLogs('to the current directory, first version', (here) => [here], [0, 0], 1),
-  moveLogs('with a trailing slash', (here) => [`${here}/`], [0]),
+  moveLogs('to the current directory', (currentDir) => [currentDir], [0, 1, 44, -1]),
+  moveLogs('to the current directory, first version', (currentDir) => [currentDir], [0, 0], 1),
+  moveLogs('with a trailing slash', (currentDir) => [`${currentDir}/`], [0]),
   moveLogs('elsewhere', () => ['/no/such/folder'], [0, 44]),
   moveLogs('to a relative path', () => ['data'], [0]),
   moveLogs('nowhere', () => [], []),

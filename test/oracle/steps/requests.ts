@@ -1,7 +1,7 @@
 // Builders and constants shared by the steps.
 import { buildBatch, type BatchOptions } from '@moldau/protocol/records/record-writer.ts';
 import type { StructValue } from '../../../packages/protocol/gen/interpreter.ts';
-import type { Memory, Step } from '../step.ts';
+import type { RunState, Step } from '../step.ts';
 
 export const TOPIC = 2;
 export const BROKER = 4;
@@ -11,12 +11,12 @@ export const PRODUCE_BY_NAME = 12;
 export const FETCH_BY_NAME = 12;
 export const OFFSETS_BY_NAME = 9;
 /** The last stable version (KIP-939). */
-export const INIT_PRODUCER_ID = 5;
-export const NOBODY = new Uint8Array(16).fill(7);
+export const INIT_PRODUCER_ID_VERSION = 5;
+export const UNKNOWN_TOPIC_ID = new Uint8Array(16).fill(7);
 
-export const topic = (m: Memory): string => `oracle-${m.run}`;
-export const compacted = (m: Memory): string => `oracle-compacted-${m.run}`;
-export const group = (m: Memory): string => `oracle-group-${m.run}`;
+export const topic = (m: RunState): string => `oracle-${m.run}`;
+export const compacted = (m: RunState): string => `oracle-compacted-${m.run}`;
+export const group = (m: RunState): string => `oracle-group-${m.run}`;
 export const list = (value: unknown): StructValue[] => value as StructValue[];
 
 /** A timestamp that both servers accept. */
@@ -37,7 +37,7 @@ export function batch(
   });
 }
 
-export function damaged(at: (bytes: Uint8Array) => number): Uint8Array {
+export function corrupted(at: (bytes: Uint8Array) => number): Uint8Array {
   const bytes = batch(['corrupt']);
   bytes[at(bytes)]! ^= 1;
   return bytes;
@@ -45,25 +45,25 @@ export function damaged(at: (bytes: Uint8Array) => number): Uint8Array {
 
 export function create(
   name: string,
-  topicOf: (m: Memory) => Record<string, unknown>,
+  getTopic: (m: RunState) => Record<string, unknown>,
   validateOnly = false,
 ): Step {
   return {
     name: `create: ${name}`,
     api: 'CreateTopics',
-    settleMs: 400,
+    waitMs: 400,
     fields: (m) => ({
       timeoutMs: 5000,
       validateOnly,
-      topics: [{ numPartitions: 1, replicationFactor: 1, assignments: [], configs: [], ...topicOf(m) }],
+      topics: [{ numPartitions: 1, replicationFactor: 1, assignments: [], configs: [], ...getTopic(m) }],
     }),
   };
 }
 
 export function produce(
   name: string,
-  records: (m: Memory) => Uint8Array | null,
-  options: { index?: number; acks?: number; topic?: (m: Memory) => string; transactionalId?: string } = {},
+  records: (m: RunState) => Uint8Array | null,
+  options: { index?: number; acks?: number; topic?: (m: RunState) => string; transactionalId?: string } = {},
 ): Step {
   return {
     name: `produce: ${name}`,
@@ -87,7 +87,7 @@ export function fetch(
   name: string,
   partition: Record<string, unknown>,
   request: Record<string, unknown> = {},
-  topicOf: (m: Memory) => string = topic,
+  getTopic: (m: RunState) => string = topic,
 ): Step {
   return {
     name: `fetch: ${name}`,
@@ -100,7 +100,7 @@ export function fetch(
       sessionEpoch: -1,
       topics: [
         {
-          topic: topicOf(m),
+          topic: getTopic(m),
           partitions: [{ partition: 0, partitionMaxBytes: 1_000_000, currentLeaderEpoch: -1, ...partition }],
         },
       ],
@@ -114,7 +114,7 @@ export function listOffsets(
   timestamp: number,
   partition: Record<string, unknown> = {},
   version?: number,
-  topicOf: (m: Memory) => string = topic,
+  getTopic: (m: RunState) => string = topic,
 ): Step {
   return {
     name: `list offsets: ${name}`,
@@ -122,7 +122,7 @@ export function listOffsets(
     ...(version === undefined ? {} : { version }),
     fields: (m) => ({
       replicaId: -1,
-      topics: [{ name: topicOf(m), partitions: [{ partitionIndex: 0, timestamp, ...partition }] }],
+      topics: [{ name: getTopic(m), partitions: [{ partitionIndex: 0, timestamp, ...partition }] }],
     }),
   };
 }
@@ -130,13 +130,13 @@ export function listOffsets(
 export function alter(
   name: string,
   configs: Record<string, unknown>[],
-  resource: (m: Memory) => Record<string, unknown> = (m) => ({ resourceType: TOPIC, resourceName: topic(m) }),
+  resource: (m: RunState) => Record<string, unknown> = (m) => ({ resourceType: TOPIC, resourceName: topic(m) }),
   validateOnly = false,
 ): Step {
   return {
     name: `alter configs: ${name}`,
     api: 'IncrementalAlterConfigs',
-    settleMs: 300,
+    waitMs: 300,
     fields: (m) => ({ validateOnly, resources: [{ ...resource(m), configs }] }),
   };
 }
@@ -144,8 +144,8 @@ export function alter(
 export function join(
   name: string,
   fields: Record<string, unknown>,
-  memberId: (m: Memory) => string = (m) => m.memberId,
-  keep = false,
+  memberId: (m: RunState) => string = (m) => m.memberId,
+  saveIds = false,
 ): Step {
   return {
     name: `join: ${name}`,
@@ -159,10 +159,10 @@ export function join(
       protocols: [{ name: 'range', metadata: Buffer.from([0, 1, 0, 0, 0, 0, 0xff, 0xff, 0xff, 0xff]) }],
       ...fields,
     }),
-    keep: (answer, m) => {
-      if (!keep) return;
-      m.memberId = answer['memberId'] as string;
-      m.generationId = answer['generationId'] as number;
+    save: (response, m) => {
+      if (!saveIds) return;
+      m.memberId = response['memberId'] as string;
+      m.generationId = response['generationId'] as number;
     },
   };
 }
@@ -170,7 +170,7 @@ export function join(
 export function member(
   name: string,
   api: string,
-  fields: (m: Memory) => Record<string, unknown>,
+  fields: (m: RunState) => Record<string, unknown>,
   version?: number,
 ): Step {
   return {
@@ -183,9 +183,9 @@ export function member(
 
 export function commit(
   name: string,
-  fields: (m: Memory) => Record<string, unknown>,
+  fields: (m: RunState) => Record<string, unknown>,
   partition: Record<string, unknown> = {},
-  topicOf: (m: Memory) => string = topic,
+  getTopic: (m: RunState) => string = topic,
 ): Step {
   return member(
     `commit: ${name}`,
@@ -195,7 +195,7 @@ export function commit(
       memberId: m.memberId,
       topics: [
         {
-          name: topicOf(m),
+          name: getTopic(m),
           partitions: [{ partitionIndex: 0, committedOffset: 2, committedMetadata: 'note', ...partition }],
         },
       ],

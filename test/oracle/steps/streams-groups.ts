@@ -1,20 +1,20 @@
 // Valid and invalid requests of the streams group protocol (KIP-1071). The coordinator's own tests cover
 // complete scenarios.
-import type { Memory, Step } from '../step.ts';
+import type { RunState, Step } from '../step.ts';
 import { alter, GROUP, group, topic } from './requests.ts';
 
-const program = (memory: Memory): string => `${group(memory)}-streams`;
-const changelog = (memory: Memory): string => `${program(memory)}-changelog`;
+const applicationId = (state: RunState): string => `${group(state)}-streams`;
+const changelog = (state: RunState): string => `${applicationId(state)}-changelog`;
 
-const beat = (name: string, fields: (memory: Memory) => Record<string, unknown>, settleMs = 0): Step => ({
+const heartbeat = (name: string, fields: (state: RunState) => Record<string, unknown>, waitMs = 0): Step => ({
   name: `streams heartbeat: ${name}`,
   api: 'StreamsGroupHeartbeat',
-  settleMs,
-  fields: (memory) => ({ groupId: program(memory), memberId: 'one', memberEpoch: 0, ...fields(memory) }),
+  waitMs,
+  fields: (state) => ({ groupId: applicationId(state), memberId: 'one', memberEpoch: 0, ...fields(state) }),
 });
 
-const joining = (
-  memory: Memory,
+const joinFields = (
+  state: RunState,
   subtopology: Record<string, unknown> = {},
   fields: Record<string, unknown> = {},
 ): Record<string, unknown> => ({
@@ -26,124 +26,124 @@ const joining = (
   clientTags: [{ key: 'zone', value: 'a' }],
   topology: {
     epoch: 0,
-    subtopologies: [{ subtopologyId: '0', sourceTopics: [topic(memory)], ...subtopology }],
+    subtopologies: [{ subtopologyId: '0', sourceTopics: [topic(state)], ...subtopology }],
   },
   ...fields,
 });
 
-const changed = (name: string, subtopology: (memory: Memory) => Record<string, unknown>): Step =>
-  beat(name, (memory) => joining(memory, subtopology(memory)));
+const joinWithSubtopology = (name: string, subtopology: (state: RunState) => Record<string, unknown>): Step =>
+  heartbeat(name, (state) => joinFields(state, subtopology(state)));
 
-const without = (name: string, fields: Record<string, unknown>): Step =>
-  beat(name, (memory) => joining(memory, {}, fields));
+const joinWith = (name: string, fields: Record<string, unknown>): Step =>
+  heartbeat(name, (state) => joinFields(state, {}, fields));
 
-const describe = (name: string, groupIds: (memory: Memory) => string[]): Step => ({
+const describe = (name: string, groupIds: (state: RunState) => string[]): Step => ({
   name: `streams describe: ${name}`,
   api: 'StreamsGroupDescribe',
-  fields: (memory) => ({
-    groupIds: groupIds(memory),
+  fields: (state) => ({
+    groupIds: groupIds(state),
     includeAuthorizedOperations: true,
     includeTopologyDescription: true,
   }),
 });
 
-const setting = (name: string, value: string): Step =>
-  alter(`streams group, ${name}`, [{ name, configOperation: 0, value }], (memory) => ({
+const setConfig = (name: string, value: string): Step =>
+  alter(`streams group, ${name}`, [{ name, configOperation: 0, value }], (state) => ({
     resourceType: GROUP,
-    resourceName: program(memory),
+    resourceName: applicationId(state),
   }));
 
-const about = (name: string, api: string, fields: (memory: Memory) => Record<string, unknown>): Step => ({
+const groupRequest = (name: string, api: string, fields: (state: RunState) => Record<string, unknown>): Step => ({
   name: `streams group: ${name}`,
   api,
   fields,
 });
 
 export const streamsGroups: Step[] = [
-  describe('no group', (memory) => [program(memory)]),
-  describe('a classic group', (memory) => [group(memory)]),
-  beat('no group', () => ({ memberEpoch: 1 })),
-  beat('leave no group', () => ({ memberEpoch: -1 })),
-  without('no member id', { memberId: '' }),
-  without('no group id', { groupId: '' }),
-  without('blank rack', { rackId: ' ' }),
-  without('a blank instance id', { instanceId: ' ' }),
-  without('no rebalance timeout', { rebalanceTimeoutMs: -1 }),
-  without('no topology', { topology: null }),
-  without('no active tasks', { activeTasks: null }),
-  without('standby tasks', { standbyTasks: [{ subtopologyId: '0', partitions: [0] }] }),
-  beat('invalid epoch', () => ({ memberEpoch: -3 })),
-  beat('static leave', () => ({ memberEpoch: -2 })),
-  changed('a regular expression', () => ({ sourceTopicRegex: ['a.*'] })),
-  changed('an internal topic as source', () => ({ sourceTopics: ['__consumer_offsets'] })),
-  changed('an invalid topic name', () => ({ sourceTopics: ['no/name'] })),
-  changed('a changelog with partitions', (memory) => ({
-    stateChangelogTopics: [{ name: changelog(memory), partitions: 2 }],
+  describe('no group', (state) => [applicationId(state)]),
+  describe('a classic group', (state) => [group(state)]),
+  heartbeat('no group', () => ({ memberEpoch: 1 })),
+  heartbeat('leave no group', () => ({ memberEpoch: -1 })),
+  joinWith('no member id', { memberId: '' }),
+  joinWith('no group id', { groupId: '' }),
+  joinWith('blank rack', { rackId: ' ' }),
+  joinWith('a blank instance id', { instanceId: ' ' }),
+  joinWith('no rebalance timeout', { rebalanceTimeoutMs: -1 }),
+  joinWith('no topology', { topology: null }),
+  joinWith('no active tasks', { activeTasks: null }),
+  joinWith('standby tasks', { standbyTasks: [{ subtopologyId: '0', partitions: [0] }] }),
+  heartbeat('invalid epoch', () => ({ memberEpoch: -3 })),
+  heartbeat('static leave', () => ({ memberEpoch: -2 })),
+  joinWithSubtopology('a regular expression', () => ({ sourceTopicRegex: ['a.*'] })),
+  joinWithSubtopology('an internal topic as source', () => ({ sourceTopics: ['__consumer_offsets'] })),
+  joinWithSubtopology('an invalid topic name', () => ({ sourceTopics: ['no/name'] })),
+  joinWithSubtopology('a changelog with partitions', (state) => ({
+    stateChangelogTopics: [{ name: changelog(state), partitions: 2 }],
   })),
-  changed('no sources', (memory) => ({
+  joinWithSubtopology('no sources', (state) => ({
     sourceTopics: [],
-    stateChangelogTopics: [{ name: changelog(memory) }],
+    stateChangelogTopics: [{ name: changelog(state) }],
   })),
-  changed('a repartition topic without a writer', (memory) => ({
-    repartitionSourceTopics: [{ name: `${program(memory)}-repartition` }],
+  joinWithSubtopology('a repartition topic without a writer', (state) => ({
+    repartitionSourceTopics: [{ name: `${applicationId(state)}-repartition` }],
   })),
-  setting('streams.initial.rebalance.delay.ms', '0'),
-  setting('streams.assignment.interval.ms', '0'),
-  setting('streams.num.standby.replicas', '1'),
-  setting('streams.num.standby.replicas', '3'),
-  beat(
+  setConfig('streams.initial.rebalance.delay.ms', '0'),
+  setConfig('streams.assignment.interval.ms', '0'),
+  setConfig('streams.num.standby.replicas', '1'),
+  setConfig('streams.num.standby.replicas', '3'),
+  heartbeat(
     'join',
-    (memory) =>
-      joining(memory, {
+    (state) =>
+      joinFields(state, {
         stateChangelogTopics: [
-          { name: changelog(memory), topicConfigs: [{ key: 'cleanup.policy', value: 'compact' }] },
+          { name: changelog(state), topicConfigs: [{ key: 'cleanup.policy', value: 'compact' }] },
         ],
       }),
     1_000,
   ),
-  describe('while internal topics are created', (memory) => [program(memory)]),
-  beat('after internal topics are created', () => ({ memberEpoch: 2 })),
-  beat('stay', () => ({ memberEpoch: 3 })),
-  beat('stay, with a future epoch', () => ({ memberEpoch: 9 })),
-  beat('stay, with an old epoch', () => ({ memberEpoch: 1 })),
-  beat('unknown member', () => ({ memberEpoch: 3, memberId: 'nobody' })),
-  beat('a topology without joining', (memory) => ({ ...joining(memory), memberEpoch: 3 })),
-  beat('unknown tasks', () => ({
+  describe('while internal topics are created', (state) => [applicationId(state)]),
+  heartbeat('after internal topics are created', () => ({ memberEpoch: 2 })),
+  heartbeat('stay', () => ({ memberEpoch: 3 })),
+  heartbeat('stay, with a future epoch', () => ({ memberEpoch: 9 })),
+  heartbeat('stay, with an old epoch', () => ({ memberEpoch: 1 })),
+  heartbeat('unknown member', () => ({ memberEpoch: 3, memberId: 'nobody' })),
+  heartbeat('a topology without joining', (state) => ({ ...joinFields(state), memberEpoch: 3 })),
+  heartbeat('unknown tasks', () => ({
     memberEpoch: 3,
     activeTasks: [{ subtopologyId: '0', partitions: [99] }],
     standbyTasks: [],
     warmupTasks: [],
   })),
-  beat('another topology', (memory) => ({ ...joining(memory), memberId: 'two' })),
-  beat('an endpoint', () => ({ memberEpoch: 3, userEndpoint: { host: 'here', port: 80 } })),
-  describe('a group', (memory) => [program(memory)]),
-  about('as a classic one', 'DescribeGroups', (memory) => ({ groups: [program(memory)] })),
-  about('as a consumer group', 'ConsumerGroupDescribe', (memory) => ({ groupIds: [program(memory)] })),
-  about('list', 'ListGroups', () => ({ statesFilter: [], typesFilter: ['streams'] })),
-  about('delete with members', 'DeleteGroups', (memory) => ({ groupsNames: [program(memory)] })),
-  about('a member of another protocol', 'ConsumerGroupHeartbeat', (memory) => ({
-    groupId: program(memory),
+  heartbeat('another topology', (state) => ({ ...joinFields(state), memberId: 'two' })),
+  heartbeat('an endpoint', () => ({ memberEpoch: 3, userEndpoint: { host: 'here', port: 80 } })),
+  describe('a group', (state) => [applicationId(state)]),
+  groupRequest('as a classic one', 'DescribeGroups', (state) => ({ groups: [applicationId(state)] })),
+  groupRequest('as a consumer group', 'ConsumerGroupDescribe', (state) => ({ groupIds: [applicationId(state)] })),
+  groupRequest('list', 'ListGroups', () => ({ statesFilter: [], typesFilter: ['streams'] })),
+  groupRequest('delete with members', 'DeleteGroups', (state) => ({ groupsNames: [applicationId(state)] })),
+  groupRequest('a member of another protocol', 'ConsumerGroupHeartbeat', (state) => ({
+    groupId: applicationId(state),
     memberId: 'one',
     memberEpoch: 0,
     rebalanceTimeoutMs: 10_000,
-    subscribedTopicNames: [topic(memory)],
+    subscribedTopicNames: [topic(state)],
     topicPartitions: [],
   })),
-  about('delete offsets', 'OffsetDelete', (memory) => ({
-    groupId: program(memory),
-    topics: [{ name: topic(memory), partitions: [{ partitionIndex: 0 }] }],
+  groupRequest('delete offsets', 'OffsetDelete', (state) => ({
+    groupId: applicationId(state),
+    topics: [{ name: topic(state), partitions: [{ partitionIndex: 0 }] }],
   })),
-  setting('streams.rack.aware.assignment.tags', 'zone,rack'),
-  setting('streams.task.offset.interval.ms', '20000'),
-  beat('a missing client tag', () => ({ memberEpoch: 4 })),
-  beat('request application shutdown', () => ({ memberEpoch: 5, shutdownApplication: true })),
-  beat('leave', () => ({ memberEpoch: -1 })),
-  describe('an empty group', (memory) => [program(memory)]),
-  about('delete', 'DeleteGroups', (memory) => ({ groupsNames: [program(memory)] })),
+  setConfig('streams.rack.aware.assignment.tags', 'zone,rack'),
+  setConfig('streams.task.offset.interval.ms', '20000'),
+  heartbeat('a missing client tag', () => ({ memberEpoch: 4 })),
+  heartbeat('request application shutdown', () => ({ memberEpoch: 5, shutdownApplication: true })),
+  heartbeat('leave', () => ({ memberEpoch: -1 })),
+  describe('an empty group', (state) => [applicationId(state)]),
+  groupRequest('delete', 'DeleteGroups', (state) => ({ groupsNames: [applicationId(state)] })),
   {
     name: 'streams group: delete its topic',
     api: 'DeleteTopics',
-    settleMs: 300,
-    fields: (memory) => ({ topics: [{ name: changelog(memory) }], timeoutMs: 5000 }),
+    waitMs: 300,
+    fields: (state) => ({ topics: [{ name: changelog(state) }], timeoutMs: 5000 }),
   },
 ];

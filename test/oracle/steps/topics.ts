@@ -1,17 +1,17 @@
 // Steps that create and describe topics and add partitions.
 import type { Step } from '../step.ts';
-import { NOBODY, topic, compacted, list, create } from './requests.ts';
+import { UNKNOWN_TOPIC_ID, topic, compacted, list, create } from './requests.ts';
 
 export const topics: Step[] = [
   {
     name: 'cluster: brokers',
     api: 'DescribeCluster',
     fields: () => ({}),
-    keep: (answer, m) => (m.brokerId = list(answer['brokers'])[0]!['brokerId'] as number),
+    save: (response, m) => (m.brokerId = list(response['brokers'])[0]!['brokerId'] as number),
   },
   {
     ...create('three partitions', (m) => ({ name: topic(m), numPartitions: 3 })),
-    keep: (answer, m) => (m.topicId = list(answer['topics'])[0]!['topicId'] as Uint8Array),
+    save: (response, m) => (m.topicId = list(response['topics'])[0]!['topicId'] as Uint8Array),
   },
   create('compacted', (m) => ({
     name: compacted(m),
@@ -123,7 +123,7 @@ export const topics: Step[] = [
   ].map(([name, count]): Step => ({
     name: `partitions: ${name}`,
     api: 'CreatePartitions',
-    settleMs: 400,
+    waitMs: 400,
     fields: (m) => ({ timeoutMs: 5000, topics: [{ name: topic(m), count, assignments: null }] }),
   })),
   {
@@ -143,7 +143,7 @@ export const topics: Step[] = [
   ).map(([name, assigned, count]): Step => ({
     name: `partitions: ${name}`,
     api: 'CreatePartitions',
-    settleMs: 400,
+    waitMs: 400,
     fields: (m) => ({
       timeoutMs: 5000,
       topics: [
@@ -201,7 +201,7 @@ export const topics: Step[] = [
   {
     name: 'metadata: unknown id',
     api: 'Metadata',
-    fields: () => ({ topics: [{ name: null, topicId: NOBODY }], allowAutoTopicCreation: false }),
+    fields: () => ({ topics: [{ name: null, topicId: UNKNOWN_TOPIC_ID }], allowAutoTopicCreation: false }),
   },
   {
     name: 'topic partitions',

@@ -2,14 +2,14 @@
 // WriteTxnMarkers, and what read_committed consumers see.
 import type { StructValue } from '../../../packages/protocol/gen/interpreter.ts';
 import { buildBatch } from '@moldau/protocol/records/record-writer.ts';
-import type { Memory, Step } from '../step.ts';
+import type { RunState, Step } from '../step.ts';
 
 /**
  * Produce 11 is the last version in which the client adds partitions to the transaction. From 12, the broker
  * does.
  */
-const VERIFIED = 11;
-const ADDED = 12;
+const VERIFYING_VERSION = 11;
+const IMPLICIT_ADD_VERSION = 12;
 const BEFORE_ABORTABLE = 10;
 const FETCH_BY_NAME = 12;
 const READ_COMMITTED = 1;
@@ -17,44 +17,44 @@ const NOW = Date.now();
 
 type ProducerName = 'one' | 'two' | 'manual';
 
-const topicName = (m: Memory): string => `oracle-transactions-${m.run}`;
-const idOf = (m: Memory, producer: ProducerName): string => `oracle-${producer}-${m.run}`;
+const topicName = (m: RunState): string => `oracle-transactions-${m.run}`;
+const transactionalIdFor = (m: RunState, producer: ProducerName): string => `oracle-${producer}-${m.run}`;
 
-function known(m: Memory, producer: ProducerName): { producerId: number; producerEpoch: number } {
+function producerIdentity(m: RunState, producer: ProducerName): { producerId: number; producerEpoch: number } {
   return m.producers.get(producer) ?? { producerId: 0, producerEpoch: 0 };
 }
 
-function remember(producer: ProducerName) {
-  return (answer: StructValue, m: Memory): void => {
-    const { producerId, producerEpoch } = answer as { producerId: number; producerEpoch: number };
+function saveProducer(producer: ProducerName) {
+  return (response: StructValue, m: RunState): void => {
+    const { producerId, producerEpoch } = response as { producerId: number; producerEpoch: number };
     if (producerId >= 0) m.producers.set(producer, { producerId, producerEpoch });
   };
 }
 
-function named(name: string, api: string, fields: Step['fields'], more: Partial<Step> = {}): Step {
-  return { name: `transactions in partitions: ${name}`, api, fields, ...more };
+function step(name: string, api: string, fields: Step['fields'], overrides: Partial<Step> = {}): Step {
+  return { name: `transactions in partitions: ${name}`, api, fields, ...overrides };
 }
 
 function init(producer: ProducerName): Step {
-  const fields = (m: Memory) => ({
-    transactionalId: idOf(m, producer),
+  const fields = (m: RunState) => ({
+    transactionalId: transactionalIdFor(m, producer),
     transactionTimeoutMs: 60_000,
     producerId: -1,
     producerEpoch: -1,
   });
-  return named(`init ${producer}`, 'InitProducerId', fields, { version: 5, keep: remember(producer) });
+  return step(`init ${producer}`, 'InitProducerId', fields, { version: 5, save: saveProducer(producer) });
 }
 
 function find(producer: ProducerName): Step {
-  const fields = (m: Memory) => ({ keyType: 1, coordinatorKeys: [idOf(m, producer)] });
+  const fields = (m: RunState) => ({ keyType: 1, coordinatorKeys: [transactionalIdFor(m, producer)] });
   // The first lookup creates `__transaction_state`.
-  return named(`coordinator of ${producer}`, 'FindCoordinator', fields, {
-    settleMs: 3000,
+  return step(`coordinator of ${producer}`, 'FindCoordinator', fields, {
+    waitMs: 3000,
     compared: () => null,
   });
 }
 
-interface Sent {
+interface ProduceOptions {
   readonly version?: number;
   readonly transactional?: boolean;
   readonly transactionalId?: string | null;
@@ -62,74 +62,74 @@ interface Sent {
   readonly epoch?: number;
 }
 
-function batch(m: Memory, producer: ProducerName, baseSequence: number, sent: Sent): Uint8Array {
-  const { producerId, producerEpoch } = known(m, producer);
+function batch(m: RunState, producer: ProducerName, baseSequence: number, options: ProduceOptions): Uint8Array {
+  const { producerId, producerEpoch } = producerIdentity(m, producer);
   return buildBatch({
     producerId,
-    producerEpoch: producerEpoch + (sent.epoch ?? 0),
+    producerEpoch: producerEpoch + (options.epoch ?? 0),
     baseSequence,
-    transactional: sent.transactional ?? true,
+    transactional: options.transactional ?? true,
     records: [{ timestamp: NOW, key: null, value: Buffer.from(`${producer} ${baseSequence}`) }],
   });
 }
 
-function produce(name: string, producer: ProducerName, sequence: number, sent: Sent = {}): Step {
-  const fields = (m: Memory) => ({
+function produce(name: string, producer: ProducerName, sequence: number, options: ProduceOptions = {}): Step {
+  const fields = (m: RunState) => ({
     acks: -1,
     timeoutMs: 5000,
-    transactionalId: sent.transactionalId === undefined ? idOf(m, producer) : sent.transactionalId,
+    transactionalId: options.transactionalId === undefined ? transactionalIdFor(m, producer) : options.transactionalId,
     topicData: [
-      { name: topicName(m), partitionData: [{ index: 0, records: batch(m, producer, sequence, sent) }] },
+      { name: topicName(m), partitionData: [{ index: 0, records: batch(m, producer, sequence, options) }] },
     ],
   });
-  return named(`produce: ${name}`, 'Produce', fields, { version: sent.version ?? VERIFIED });
+  return step(`produce: ${name}`, 'Produce', fields, { version: options.version ?? VERIFYING_VERSION });
 }
 
 function addPartition(producer: ProducerName): Step {
-  const fields = (m: Memory) => ({
-    v3AndBelowTransactionalId: idOf(m, producer),
-    v3AndBelowProducerId: known(m, producer).producerId,
-    v3AndBelowProducerEpoch: known(m, producer).producerEpoch,
+  const fields = (m: RunState) => ({
+    v3AndBelowTransactionalId: transactionalIdFor(m, producer),
+    v3AndBelowProducerId: producerIdentity(m, producer).producerId,
+    v3AndBelowProducerEpoch: producerIdentity(m, producer).producerEpoch,
     v3AndBelowTopics: [{ name: topicName(m), partitions: [0] }],
   });
-  return named(`add the partition for ${producer}`, 'AddPartitionsToTxn', fields, { version: 3 });
+  return step(`add the partition for ${producer}`, 'AddPartitionsToTxn', fields, { version: 3 });
 }
 
 function end(producer: ProducerName, committed: boolean, version: number): Step {
-  const fields = (m: Memory) => ({ transactionalId: idOf(m, producer), ...known(m, producer), committed });
-  const keep = version >= 5 ? { keep: remember(producer) } : {};
-  const what = committed ? 'commit' : 'abort';
-  return named(`${what} of ${producer}, version ${version}`, 'EndTxn', fields, {
+  const fields = (m: RunState) => ({ transactionalId: transactionalIdFor(m, producer), ...producerIdentity(m, producer), committed });
+  const keep = version >= 5 ? { save: saveProducer(producer) } : {};
+  const outcome = committed ? 'commit' : 'abort';
+  return step(`${outcome} of ${producer}, version ${version}`, 'EndTxn', fields, {
     version,
-    settleMs: 500,
+    waitMs: 500,
     ...keep,
   });
 }
 
-function look(after: string): Step[] {
+function inspect(after: string): Step[] {
   return [
-    named(`fetch ${after}`, 'Fetch', fetchFields(READ_COMMITTED), { version: FETCH_BY_NAME }),
-    named(`latest ${after}`, 'ListOffsets', (m) => ({
+    step(`fetch ${after}`, 'Fetch', fetchFields(READ_COMMITTED), { version: FETCH_BY_NAME }),
+    step(`latest ${after}`, 'ListOffsets', (m) => ({
       replicaId: -1,
       isolationLevel: READ_COMMITTED,
       topics: [
         { name: topicName(m), partitions: [{ partitionIndex: 0, timestamp: -1, currentLeaderEpoch: -1 }] },
       ],
     })),
-    named(
+    step(
       `producers ${after}`,
       'DescribeProducers',
       (m) => ({
         topics: [{ name: topicName(m), partitionIndexes: [0] }],
       }),
-      { compared: producersOf },
+      { compared: comparableProducers },
     ),
   ];
 }
 
 /** Sorts the producers by ID and drops the values that differ between servers. */
-function producersOf(answer: StructValue): unknown {
-  const topics = answer['topics'] as {
+function comparableProducers(response: StructValue): unknown {
+  const topics = response['topics'] as {
     partitions: { errorCode: number; activeProducers: Record<string, number>[] }[];
   }[];
   const [partition] = topics[0]!.partitions;
@@ -170,12 +170,12 @@ interface Marker {
   readonly partition?: number;
 }
 
-function mark(name: string, producer: ProducerName, marker: Marker): Step {
-  const fields = (m: Memory) => ({
+function writeMarker(name: string, producer: ProducerName, marker: Marker): Step {
+  const fields = (m: RunState) => ({
     markers: [
       {
-        producerId: known(m, producer).producerId,
-        producerEpoch: known(m, producer).producerEpoch + (marker.epoch ?? 0),
+        producerId: producerIdentity(m, producer).producerId,
+        producerEpoch: producerIdentity(m, producer).producerEpoch + (marker.epoch ?? 0),
         transactionResult: marker.committed,
         coordinatorEpoch: marker.coordinatorEpoch ?? 10,
         transactionVersion: marker.transactionVersion ?? 1,
@@ -183,11 +183,11 @@ function mark(name: string, producer: ProducerName, marker: Marker): Step {
       },
     ],
   });
-  return named(`marker: ${name}`, 'WriteTxnMarkers', fields);
+  return step(`marker: ${name}`, 'WriteTxnMarkers', fields);
 }
 
 /** An idempotent producer that is unknown to the coordinator. The manual markers use its ID. */
-const byHand = named(
+const initManualProducer = step(
   'a producer id',
   'InitProducerId',
   () => ({
@@ -196,23 +196,23 @@ const byHand = named(
     producerId: -1,
     producerEpoch: -1,
   }),
-  { keep: remember('manual'), version: 5 },
+  { save: saveProducer('manual'), version: 5 },
 );
 
 export const transactionsInPartitions: readonly Step[] = [
-  named(
+  step(
     'create',
     'CreateTopics',
     (m) => ({
       timeoutMs: 5000,
       topics: [{ name: topicName(m), numPartitions: 2, replicationFactor: 1, assignments: [], configs: [] }],
     }),
-    { version: 7, settleMs: 300 },
+    { version: 7, waitMs: 300 },
   ),
   find('one'),
   init('one'),
   init('two'),
-  byHand,
+  initManualProducer,
 
   // Transaction version 1: the client adds partitions and the broker verifies them.
   produce('not part of the transaction, version 10', 'one', 0, { version: BEFORE_ABORTABLE }),
@@ -224,49 +224,49 @@ export const transactionsInPartitions: readonly Step[] = [
   produce('the second again', 'one', 1),
   produce('a sequence gap', 'one', 3),
   produce('non-transactional, while a transaction is open', 'one', 2, { transactional: false, transactionalId: null }),
-  ...look('while one is open'),
+  ...inspect('while one is open'),
   produce('a plain batch after it', 'manual', 0, { transactional: false, transactionalId: null }),
   end('one', false, 3),
-  ...look('after the abort'),
+  ...inspect('after the abort'),
   produce('not part of the next transaction', 'one', 2),
   addPartition('one'),
   produce('continues in the next transaction', 'one', 2),
   end('one', true, 3),
-  ...look('after the commit'),
+  ...inspect('after the commit'),
 
   // Transaction version 2: the broker adds partitions.
-  produce('not from sequence 0, version 12', 'two', 5, { version: ADDED }),
-  produce('the first, version 12', 'two', 0, { version: ADDED }),
-  produce('the second, version 12', 'two', 1, { version: ADDED }),
-  ...look('while a transaction of version 2 is open'),
+  produce('not from sequence 0, version 12', 'two', 5, { version: IMPLICIT_ADD_VERSION }),
+  produce('the first, version 12', 'two', 0, { version: IMPLICIT_ADD_VERSION }),
+  produce('the second, version 12', 'two', 1, { version: IMPLICIT_ADD_VERSION }),
+  ...inspect('while a transaction of version 2 is open'),
   end('two', true, 5),
-  produce('after its marker', 'two', 2, { version: ADDED, epoch: -1 }),
-  produce('the next epoch, not from 0', 'two', 2, { version: ADDED }),
-  produce('the next epoch', 'two', 0, { version: ADDED }),
-  ...look('after a commit of version 2'),
+  produce('after its marker', 'two', 2, { version: IMPLICIT_ADD_VERSION, epoch: -1 }),
+  produce('the next epoch, not from 0', 'two', 2, { version: IMPLICIT_ADD_VERSION }),
+  produce('the next epoch', 'two', 0, { version: IMPLICIT_ADD_VERSION }),
+  ...inspect('after a commit of version 2'),
   end('two', false, 5),
-  ...look('after an abort of version 2'),
+  ...inspect('after an abort of version 2'),
 
   // Manual markers.
-  mark('without a transaction', 'manual', { committed: true, epoch: 1 }),
-  mark('without a transaction, again', 'manual', { committed: false, epoch: 1 }),
-  mark('an older epoch', 'manual', { committed: true }),
-  mark('an older coordinator', 'manual', { committed: true, epoch: 1, coordinatorEpoch: 9 }),
-  mark('without a transaction, version 2, the same epoch', 'manual', {
+  writeMarker('without a transaction', 'manual', { committed: true, epoch: 1 }),
+  writeMarker('without a transaction, again', 'manual', { committed: false, epoch: 1 }),
+  writeMarker('an older epoch', 'manual', { committed: true }),
+  writeMarker('an older coordinator', 'manual', { committed: true, epoch: 1, coordinatorEpoch: 9 }),
+  writeMarker('without a transaction, version 2, the same epoch', 'manual', {
     committed: true,
     transactionVersion: 2,
     epoch: 1,
   }),
-  mark('without a transaction, version 2, the next epoch', 'manual', {
+  writeMarker('without a transaction, version 2, the next epoch', 'manual', {
     committed: true,
     transactionVersion: 2,
     epoch: 2,
   }),
-  mark('unknown partition', 'manual', { committed: true, epoch: 2, partition: 9 }),
-  mark('unknown topic', 'manual', { committed: true, epoch: 2, topic: 'oracle-none' }),
+  writeMarker('unknown partition', 'manual', { committed: true, epoch: 2, partition: 9 }),
+  writeMarker('unknown topic', 'manual', { committed: true, epoch: 2, topic: 'oracle-none' }),
   produce('plain, of an epoch that a marker has fenced', 'manual', 1, { ...PLAIN, epoch: 1 }),
   produce('plain, the new epoch not from 0', 'manual', 1, { ...PLAIN, epoch: 2 }),
-  ...look('after manual markers'),
+  ...inspect('after manual markers'),
 
   // DeleteRecords during an open transaction.
   addPartition('one'),
@@ -275,7 +275,7 @@ export const transactionsInPartitions: readonly Step[] = [
     ...PLAIN,
     epoch: 2,
   }),
-  named(
+  step(
     'delete the open transaction\'s records',
     'DeleteRecords',
     (m) => ({
@@ -283,13 +283,13 @@ export const transactionsInPartitions: readonly Step[] = [
       topics: [{ name: topicName(m), partitions: [{ partitionIndex: 0, offset: -1 }] }],
     }),
     {
-      keep: (answer, m) => {
-        const topics = answer['topics'] as { partitions: { lowWatermark: number }[] }[];
+      save: (response, m) => {
+        const topics = response['topics'] as { partitions: { lowWatermark: number }[] }[];
         m.logStart = topics[0]!.partitions[0]!.lowWatermark;
       },
     },
   ),
-  ...look('after the deletion'),
+  ...inspect('after the deletion'),
   end('one', true, 3),
-  ...look('after committing the deleted transaction'),
+  ...inspect('after committing the deleted transaction'),
 ];

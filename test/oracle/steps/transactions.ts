@@ -1,94 +1,94 @@
 // Steps for the transaction coordinator: epoch assignment, fencing, rejections, and describing and listing
 // transactions.
 import type { StructValue } from '../../../packages/protocol/gen/interpreter.ts';
-import type { Memory, Step } from '../step.ts';
+import type { RunState, Step } from '../step.ts';
 
-const ID = 'oracle-coordinated';
+const ID_PREFIX = 'oracle-coordinated';
 /** Time to create and load `__transaction_state`. */
-const TOPIC_MS = 3000;
+const LOAD_MS = 3000;
 /** Time to write the markers. */
 const MARKERS_MS = 500;
 
-const idOf = (m: Memory): string => `${ID}-${m.run}`;
-const topicName = (m: Memory): string => `oracle-coordinated-${m.run}`;
-const known = (m: Memory, name: string): { producerId: number; producerEpoch: number } =>
+const transactionalIdFor = (m: RunState): string => `${ID_PREFIX}-${m.run}`;
+const topicName = (m: RunState): string => `oracle-coordinated-${m.run}`;
+const producerIdentity = (m: RunState, name: string): { producerId: number; producerEpoch: number } =>
   m.producers.get(name) ?? { producerId: 0, producerEpoch: 0 };
 
-function step(name: string, api: string, fields: Step['fields'], more: Partial<Step> = {}): Step {
-  return { name: `transactions: ${name}`, api, fields, ...more };
+function step(name: string, api: string, fields: Step['fields'], overrides: Partial<Step> = {}): Step {
+  return { name: `transactions: ${name}`, api, fields, ...overrides };
 }
 
-const remember =
+const saveProducer =
   (name: string) =>
-  (answer: StructValue, m: Memory): void => {
-    const { errorCode, producerId, producerEpoch } = answer as Record<string, number>;
+  (response: StructValue, m: RunState): void => {
+    const { errorCode, producerId, producerEpoch } = response as Record<string, number>;
     if (errorCode === 0) m.producers.set(name, { producerId: producerId!, producerEpoch: producerEpoch! });
   };
 
-function init(name: string, as: string, fields: Record<string, unknown> = {}, version = 5): Step {
-  const all = (m: Memory) => ({
-    transactionalId: idOf(m),
+function init(name: string, producer: string, fields: Record<string, unknown> = {}, version = 5): Step {
+  const all = (m: RunState) => ({
+    transactionalId: transactionalIdFor(m),
     transactionTimeoutMs: 60_000,
     ...(version >= 3 ? { producerId: -1, producerEpoch: -1 } : {}),
     ...fields,
   });
-  return step(name, 'InitProducerId', all, { version, keep: remember(as), settleMs: MARKERS_MS });
+  return step(name, 'InitProducerId', all, { version, save: saveProducer(producer), waitMs: MARKERS_MS });
 }
 
-function goOn(name: string, as: string): Step {
-  const fields = (m: Memory) => ({
-    transactionalId: idOf(m),
+function reinit(name: string, producer: string): Step {
+  const fields = (m: RunState) => ({
+    transactionalId: transactionalIdFor(m),
     transactionTimeoutMs: 60_000,
-    ...known(m, as),
+    ...producerIdentity(m, producer),
   });
-  return step(name, 'InitProducerId', fields, { version: 5, keep: remember(as), settleMs: MARKERS_MS });
+  return step(name, 'InitProducerId', fields, { version: 5, save: saveProducer(producer), waitMs: MARKERS_MS });
 }
 
 function add(
   name: string,
-  as: string,
+  producer: string,
   version: number,
   partitions: readonly number[],
   topic = topicName,
 ): Step {
-  const fields = (m: Memory) => {
-    const { producerId, producerEpoch } = known(m, as);
+  const fields = (m: RunState) => {
+    const { producerId, producerEpoch } = producerIdentity(m, producer);
     const topics = [{ name: topic(m), partitions }];
     return version < 4
       ? {
-          v3AndBelowTransactionalId: idOf(m),
+          v3AndBelowTransactionalId: transactionalIdFor(m),
           v3AndBelowProducerId: producerId,
           v3AndBelowProducerEpoch: producerEpoch,
           v3AndBelowTopics: topics,
         }
       : {
-          transactions: [{ transactionalId: idOf(m), producerId, producerEpoch, verifyOnly: false, topics }],
+          transactions: [{ transactionalId: transactionalIdFor(m), producerId, producerEpoch, verifyOnly: false, topics }],
         };
   };
   return step(name, 'AddPartitionsToTxn', fields, { version });
 }
 
-function end(name: string, as: string, committed: boolean, version: number): Step {
-  const fields = (m: Memory) => ({ transactionalId: idOf(m), ...known(m, as), committed });
-  const keep = version >= 5 ? { keep: remember(as) } : {};
-  return step(name, 'EndTxn', fields, { version, settleMs: MARKERS_MS, ...keep });
+function end(name: string, producer: string, committed: boolean, version: number): Step {
+  const fields = (m: RunState) => ({ transactionalId: transactionalIdFor(m), ...producerIdentity(m, producer), committed });
+  const keep = version >= 5 ? { save: saveProducer(producer) } : {};
+  return step(name, 'EndTxn', fields, { version, waitMs: MARKERS_MS, ...keep });
 }
 
-const offsets = (name: string, as: string, version: number): Step =>
+const offsets = (name: string, producer: string, version: number): Step =>
   step(
     name,
     'AddOffsetsToTxn',
-    (m) => ({ transactionalId: idOf(m), ...known(m, as), groupId: `oracle-group-${m.run}` }),
+    (m) => ({ transactionalId: transactionalIdFor(m), ...producerIdentity(m, producer), groupId: `oracle-group-${m.run}` }),
     { version },
   );
 
 const describe = (when: string): Step =>
-  step(`describe ${when}`, 'DescribeTransactions', (m) => ({ transactionalIds: [idOf(m)] }), {
+  step(`describe ${when}`, 'DescribeTransactions', (m) => ({ transactionalIds: [transactionalIdFor(m)] }), {
     // The start time differs, and the group's offsets partition depends on the partition count.
-    compared: (answer) =>
-      (answer['transactionStates'] as StructValue[]).map(({ transactionStartTimeMs, topics, ...state }) => ({
+    compared: (response) =>
+      (response['transactionStates'] as StructValue[]).map(({ transactionStartTimeMs, topics, ...state }) => ({
         ...state,
-        begun: Math.sign(transactionStartTimeMs as number),
+        started: Math.sign(transactionStartTimeMs as number),
         topics: (topics as { topic: string; partitions: number[] }[])
           .map(({ topic, partitions }) =>
             topic.startsWith('__') ? topic : `${topic} ${partitions.toSorted((a, b) => a - b).join()}`,
@@ -101,27 +101,27 @@ const describe = (when: string): Step =>
 const list = (name: string, fields: Step['fields'], version = 2): Step =>
   step(`list ${name}`, 'ListTransactions', fields, {
     version,
-    compared: (answer) => ({
-      ...answer,
-      transactionStates: (answer['transactionStates'] as StructValue[])
-        .filter(({ transactionalId }) => (transactionalId as string).startsWith(ID))
+    compared: (response) => ({
+      ...response,
+      transactionStates: (response['transactionStates'] as StructValue[])
+        .filter(({ transactionalId }) => (transactionalId as string).startsWith(ID_PREFIX))
         .map(({ transactionState }) => transactionState)
         .slice(-1),
     }),
   });
 
-const own = (m: Memory) => ({ transactionalIdPattern: idOf(m) });
+const thisRunFilter = (m: RunState) => ({ transactionalIdPattern: transactionalIdFor(m) });
 
 export const transactions: readonly Step[] = [
   step(
     'a topic',
     'CreateTopics',
     (m) => ({ topics: [{ name: topicName(m), numPartitions: 2, replicationFactor: 1 }], timeoutMs: 5000 }),
-    { compared: () => null, settleMs: MARKERS_MS },
+    { compared: () => null, waitMs: MARKERS_MS },
   ),
-  step('the coordinator', 'FindCoordinator', (m) => ({ keyType: 1, coordinatorKeys: [idOf(m), 'x'] }), {
+  step('the coordinator', 'FindCoordinator', (m) => ({ keyType: 1, coordinatorKeys: [transactionalIdFor(m), 'x'] }), {
     compared: () => null,
-    settleMs: TOPIC_MS,
+    waitMs: LOAD_MS,
   }),
   describe('an unknown id'),
   step('describe nothing', 'DescribeTransactions', () => ({ transactionalIds: [''] })),
@@ -138,9 +138,9 @@ export const transactions: readonly Step[] = [
   add('an unknown topic', 'a', 3, [0], () => 'oracle-nowhere'),
   offsets('offsets', 'a', 4),
   describe('during a transaction'),
-  list('by state', (m) => ({ ...own(m), stateFilters: ['Ongoing'] })),
-  list('by an unknown state', (m) => ({ ...own(m), stateFilters: ['Nonsense'] })),
-  list('by duration', (m) => ({ ...own(m), durationFilter: 3_600_000 })),
+  list('by state', (m) => ({ ...thisRunFilter(m), stateFilters: ['Ongoing'] })),
+  list('by an unknown state', (m) => ({ ...thisRunFilter(m), stateFilters: ['Nonsense'] })),
+  list('by duration', (m) => ({ ...thisRunFilter(m), durationFilter: 3_600_000 })),
   list('by an invalid pattern', () => ({ transactionalIdPattern: '[' })),
   end('commit', 'a', true, 4),
   end('commit again', 'a', true, 4),
@@ -153,8 +153,8 @@ export const transactions: readonly Step[] = [
   offsets('offsets from the fenced producer, older version', 'a', 1),
   end('commit by the fenced producer', 'a', true, 3),
   end('commit by the fenced producer, older version', 'a', true, 1),
-  goOn('the fenced producer reinitializes', 'a'),
-  goOn('the current producer reinitializes', 'b'),
+  reinit('the fenced producer reinitializes', 'a'),
+  reinit('the current producer reinitializes', 'b'),
   add('partitions by a broker', 'b', 5, [0, 1]),
   end('abort, with epoch bump', 'b', false, 5),
   describe('when it is aborted'),

@@ -1,9 +1,9 @@
 // `node tools/run.mjs test/oracle/tokens/main.ts`: runs the delegation token scenario against a real Kafka
 // and records its responses in kafka-responses.txt.
-import { askLockedKafka } from '../ask-locked-kafka.ts';
-import { writeAnswers } from '../kept-answers.ts';
-import { peopleAt } from './people.ts';
-import { tell } from './story.ts';
+import { withSecuredKafka } from '../ask-locked-kafka.ts';
+import { writeResponses } from '../kept-answers.ts';
+import { connectPrincipals } from './people.ts';
+import { runScenario } from './story.ts';
 
-const answers = await askLockedKafka((doors) => tell(peopleAt(doors)));
-writeAnswers(new URL('kafka-answers.txt', import.meta.url), answers);
+const responses = await withSecuredKafka((server) => runScenario(connectPrincipals(server)));
+writeResponses(new URL('kafka-responses.txt', import.meta.url), responses);

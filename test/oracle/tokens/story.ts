@@ -4,14 +4,14 @@
 //
 // The request, token and principal names are keys in kafka-responses.txt.
 import type { StructValue } from '../../../packages/protocol/gen/interpreter.ts';
-import { fieldsOf } from '../compare.ts';
-import type { Answers } from '../kept-answers.ts';
+import { normalizedFields } from '../compare.ts';
+import type { RecordedResponses } from '../kept-answers.ts';
 
 /**
  * `nobody` is unauthenticated, `al by token` authenticates with the first token, and `cy` is a super user.
  */
-export const PEOPLE = ['al', 'bo', 'cy', 'di', 'al by token', 'nobody'] as const;
-export type Person = (typeof PEOPLE)[number];
+export const PRINCIPALS = ['al', 'bo', 'cy', 'di', 'al by token', 'nobody'] as const;
+export type Principal = (typeof PRINCIPALS)[number];
 
 /** Timestamps are rounded to this unit, because a run against a real Kafka takes minutes. */
 const STEP_MS = 600_000;
@@ -26,8 +26,8 @@ export interface Token {
 
 export interface Server {
   /** @param token returns the token that `al by token` authenticates with */
-  ask(
-    who: Person,
+  send(
+    principal: Principal,
     api: string,
     version: number | undefined,
     fields: StructValue,
@@ -37,43 +37,43 @@ export interface Server {
   now(): number;
 }
 
-interface Asked {
-  readonly what: string;
-  readonly who: Person;
+interface TokenRequest {
+  readonly name: string;
+  readonly principal: Principal;
   readonly api: string;
   readonly version?: number;
   /** The name by which later requests refer to the created token. */
-  readonly makes?: string;
-  readonly fields: (secretOf: (token: string) => Uint8Array) => StructValue;
+  readonly tokenName?: string;
+  readonly fields: (getSecret: (token: string) => Uint8Array) => StructValue;
 }
 
 const named = (principalName: string, principalType = USER) => ({ principalType, principalName });
 
-function create(makes: string, who: Person, fields: StructValue = {}, version?: number): Asked {
-  const of = version === undefined ? {} : { version };
-  return { what: `create ${makes}`, who, api: 'CreateDelegationToken', makes, fields: () => fields, ...of };
+function create(tokenName: string, principal: Principal, fields: StructValue = {}, version?: number): TokenRequest {
+  const versionField = version === undefined ? {} : { version };
+  return { name: `create ${tokenName}`, principal, api: 'CreateDelegationToken', tokenName, fields: () => fields, ...versionField };
 }
-const renew = (token: string, who: Person, renewPeriodMs: number): Asked => ({
-  what: `renew ${token} for ${renewPeriodMs}`,
-  who,
+const renew = (token: string, principal: Principal, renewPeriodMs: number): TokenRequest => ({
+  name: `renew ${token} for ${renewPeriodMs}`,
+  principal,
   api: 'RenewDelegationToken',
-  fields: (secretOf) => ({ hmac: secretOf(token), renewPeriodMs }),
+  fields: (getSecret) => ({ hmac: getSecret(token), renewPeriodMs }),
 });
-const expire = (token: string, who: Person, expiryTimePeriodMs: number): Asked => ({
-  what: `expire ${token} in ${expiryTimePeriodMs}`,
-  who,
+const expire = (token: string, principal: Principal, expiryTimePeriodMs: number): TokenRequest => ({
+  name: `expire ${token} in ${expiryTimePeriodMs}`,
+  principal,
   api: 'ExpireDelegationToken',
-  fields: (secretOf) => ({ hmac: secretOf(token), expiryTimePeriodMs }),
+  fields: (getSecret) => ({ hmac: getSecret(token), expiryTimePeriodMs }),
 });
-const describe = (what: string, who: Person, owners: readonly StructValue[] | null): Asked => ({
-  what: `describe ${what}`,
-  who,
+const describe = (name: string, principal: Principal, owners: readonly StructValue[] | null): TokenRequest => ({
+  name: `describe ${name}`,
+  principal,
   api: 'DescribeDelegationToken',
   fields: () => ({ owners }),
 });
 const forBo = { ownerPrincipalType: USER, ownerPrincipalName: 'bo' };
 
-const STORY: readonly Asked[] = [
+const REQUESTS: readonly TokenRequest[] = [
   create(FIRST, 'al'),
   create('of version 1', 'al', {}, 1),
   create('of version 2', 'al', {}, 2),
@@ -89,10 +89,10 @@ const STORY: readonly Asked[] = [
   create('for himself, without a name', 'al', { ...forBo, ownerPrincipalName: '' }),
   create('for others', 'al', forBo),
   create('of bo', 'cy', forBo),
-  ...PEOPLE.flatMap((who) => [
-    describe('all', who, null),
-    describe('none', who, []),
-    describe("al's", who, [named('al')]),
+  ...PRINCIPALS.flatMap((principal) => [
+    describe('all', principal, null),
+    describe('none', principal, []),
+    describe("al's", principal, [named('al')]),
   ]),
   describe("bo's", 'cy', [named('bo')]),
   describe("a group's", 'al', [named('al', 'Group')]),
@@ -100,17 +100,17 @@ const STORY: readonly Asked[] = [
     renew('shared', 'al', period),
     renew('short', 'al', period),
   ]),
-  ...PEOPLE.flatMap((who) => [
-    renew('shared', who, 7 * STEP_MS),
-    renew('of bo', who, 8 * STEP_MS),
-    renew('nothing', who, -1),
+  ...PRINCIPALS.flatMap((principal) => [
+    renew('shared', principal, 7 * STEP_MS),
+    renew('of bo', principal, 8 * STEP_MS),
+    renew('nothing', principal, -1),
   ]),
   renew('not a secret', 'al', -1),
   create('by a token', 'al by token'),
   create('by nobody', 'nobody'),
   create('by nobody for others', 'nobody', forBo),
   expire('nothing', 'al', -1),
-  ...PEOPLE.map((who) => expire('shared', who, 6 * STEP_MS)),
+  ...PRINCIPALS.map((principal) => expire('shared', principal, 6 * STEP_MS)),
   expire('short', 'al', FAR_MS),
   expire('of bo', 'cy', -1),
   expire('of bo', 'bo', -7),
@@ -127,21 +127,21 @@ const STORY: readonly Asked[] = [
 ];
 
 /** Runs the scenario. Returns the responses by request and principal. */
-export async function tell(server: Server): Promise<Answers> {
+export async function runScenario(server: Server): Promise<RecordedResponses> {
   const tokens = new Map<string, Token>();
-  const secretOf = (name: string): Uint8Array =>
+  const getSecret = (name: string): Uint8Array =>
     tokens.get(name)?.secret ?? new Uint8Array(name === 'nothing' ? 64 : 3);
-  const answers: Answers = new Map();
-  for (const { what, who, api, version, makes, fields } of STORY) {
-    const askedMs = server.now();
-    const answer = await server.ask(who, api, version, fields(secretOf), () => tokens.get(FIRST) as Token);
-    const { tokenId, hmac } = answer;
-    if (makes !== undefined && typeof tokenId === 'string' && tokenId !== '')
-      tokens.set(makes, { id: tokenId, secret: hmac as Uint8Array });
-    const byPerson = answers.get(what) ?? new Map<string, ReadonlyMap<string, string>>();
-    answers.set(what, byPerson.set(who, fieldsOf(comparable(answer, tokens, askedMs))));
+  const responses: RecordedResponses = new Map();
+  for (const { name, principal, api, version, tokenName, fields } of REQUESTS) {
+    const requestedAt = server.now();
+    const response = await server.send(principal, api, version, fields(getSecret), () => tokens.get(FIRST) as Token);
+    const { tokenId, hmac } = response;
+    if (tokenName !== undefined && typeof tokenId === 'string' && tokenId !== '')
+      tokens.set(tokenName, { id: tokenId, secret: hmac as Uint8Array });
+    const byPrincipal = responses.get(name) ?? new Map<string, ReadonlyMap<string, string>>();
+    responses.set(name, byPrincipal.set(principal, normalizedFields(comparable(response, tokens, requestedAt))));
   }
-  return answers;
+  return responses;
 }
 
 /**
@@ -151,16 +151,16 @@ export async function tell(server: Server): Promise<Answers> {
 function comparable(value: unknown, tokens: ReadonlyMap<string, Token>, nowMs: number): unknown {
   if (Array.isArray(value)) return value.map((item) => comparable(item, tokens, nowMs));
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return value;
-  const nameOf = (isIt: (token: Token) => boolean): string =>
-    [...tokens].find(([, token]) => isIt(token))?.[0] ?? 'none';
+  const findName = (matches: (token: Token) => boolean): string =>
+    [...tokens].find(([, token]) => matches(token))?.[0] ?? 'none';
   const { issueTimestamp = nowMs } = value as { readonly issueTimestamp?: number };
-  const shown = (field: string, item: unknown): [string, unknown] => {
-    if (field === 'tokenId') return ['name', nameOf(({ id }) => id === item)];
+  const normalize = (field: string, item: unknown): [string, unknown] => {
+    if (field === 'tokenId') return ['name', findName(({ id }) => id === item)];
     if (field === 'hmac')
-      return [field, nameOf(({ secret }) => Buffer.compare(secret, item as Uint8Array) === 0)];
+      return [field, findName(({ secret }) => Buffer.compare(secret, item as Uint8Array) === 0)];
     if (/Timestamp(Ms)?$/.test(field) && Number(item) > 0)
       return [field, `in ${Math.round((Number(item) - issueTimestamp) / STEP_MS)} steps`];
     return [field, comparable(item, tokens, nowMs)];
   };
-  return Object.fromEntries(Object.entries(value).map(([field, item]) => shown(field, item)));
+  return Object.fromEntries(Object.entries(value).map(([field, item]) => normalize(field, item)));
 }

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { simulate } from '@moldau/broker/testing/simulated-cluster.ts';
-import { lockedSettings } from '../doors.ts';
-import { differences, readAnswers } from '../kept-answers.ts';
-import { peopleAt } from './people.ts';
-import { tell } from './story.ts';
+import { securedConfigs } from '../doors.ts';
+import { differences, readResponses } from '../kept-answers.ts';
+import { connectPrincipals } from './people.ts';
+import { runScenario } from './story.ts';
 
 /** Moldau rejects a token whose owner is not a user, because such a principal could never authenticate. */
 const INTENDED = 'create of a group';
@@ -18,16 +18,16 @@ const ADMINISTRATOR_EXPIRES = new Map([
 ]);
 
 test('delegation token responses match Kafka\'s for owners, renewers and unrelated users', () =>
-  simulate({ settings: lockedSettings('broker:9093', 'broker:9092') }, async (cluster) => {
-    const server = peopleAt({
-      open: (isLocked) => cluster.connect(isLocked ? 0 : 1),
+  simulate({ config: securedConfigs('broker:9093', 'broker:9092') }, async (cluster) => {
+    const server = connectPrincipals({
+      open: (useSasl) => cluster.connect(useSasl ? 0 : 1),
       now: () => cluster.now(),
-      settle: () => Promise.resolve(),
+      awaitPropagation: () => Promise.resolve(),
     });
-    const ours = await tell(server);
+    const ours = await runScenario(server);
     ours.delete(INTENDED);
-    const kafkas = readAnswers(new URL('kafka-answers.txt', import.meta.url));
-    const different = [...differences(kafkas, ours)]
+    const recorded = readResponses(new URL('kafka-responses.txt', import.meta.url));
+    const different = [...differences(recorded, ours)]
       .filter(
         ({ path, request, round }) =>
           path === 'errorCode' || !ADMINISTRATOR_EXPIRES.has(`${round}: ${request}`),

@@ -14,10 +14,10 @@
 // - The source is never modified.
 // - All written files and directory entries are synced before the promise resolves.
 import type { Disk } from '@moldau/runtime';
-import { readWhole } from '@moldau/runtime/small-files.ts';
-import { failureText } from '../log/batch-scan.ts';
+import { readFileIfExists } from '@moldau/runtime/small-files.ts';
+import { describeBatchFailure } from '../log/batch-scan.ts';
 import type { PartitionCheckpoint } from '../log/local/checkpoint-file.ts';
-import { LeaderEpochs, type EpochEntry } from '../log/leader-epochs.ts';
+import { LeaderEpochCache, type EpochEntry } from '../log/leader-epochs.ts';
 import {
   EPOCHS_FILE,
   METADATA_FILE,
@@ -36,7 +36,7 @@ const KEPT_SNAPSHOTS = 2;
 
 export interface PartitionToAdopt {
   readonly id: PartitionId;
-  readonly folder: string;
+  readonly directory: string;
   /** From `log-start-offset-checkpoint`. Defaults to the base offset of the first segment. */
   readonly startOffset: number | undefined;
   /**
@@ -56,10 +56,10 @@ export interface PartitionToAdopt {
   readonly indexIntervalBytes: number;
 }
 
-export interface AdoptOnto {
+export interface AdoptTarget {
   readonly disk: Disk;
   /** The target directory, or undefined for a dry run. */
-  readonly folder: string | undefined;
+  readonly directory: string | undefined;
   readonly link: boolean;
   readonly progress: (bytes: number) => void;
 }
@@ -72,14 +72,14 @@ export interface AdoptedPartition {
 }
 
 /** @throws DiskError, or AdoptError `DAMAGED`, `UNSUPPORTED` or `TARGET` */
-export async function adoptPartition(source: PartitionToAdopt, onto: AdoptOnto): Promise<AdoptedPartition> {
-  const { disk } = onto;
-  const names = (await disk.list(source.folder)).map((entry) => entry.name);
+export async function adoptPartition(source: PartitionToAdopt, target: AdoptTarget): Promise<AdoptedPartition> {
+  const { disk } = target;
+  const names = (await disk.list(source.directory)).map((entry) => entry.name);
   const unfinished = names.find((name) => name.endsWith('.swap'));
   if (unfinished !== undefined) {
     throw new AdoptError(
       'DAMAGED',
-      `${source.folder}/${unfinished}: Kafka crashed while installing a compacted segment. Start ` + 'Kafka once to finish that, then shut it down cleanly.',
+      `${source.directory}/${unfinished}: Kafka crashed while installing a compacted segment. Start ` + 'Kafka once to finish that, then shut it down cleanly.',
     );
   }
   const bases = names
@@ -87,26 +87,26 @@ export async function adoptPartition(source: PartitionToAdopt, onto: AdoptOnto):
     .filter((parsed) => parsed?.suffix === 'log')
     .map((parsed) => parsed!.offset)
     .sort((a, b) => a - b);
-  if (onto.folder !== undefined && bases.length > 0) await disk.makeDirectory(onto.folder);
-  const walk = new PartitionWalk(source, onto, bases);
-  await walk.segments();
-  const snapshots = await adoptSnapshots(source, onto, names, walk);
-  const checkpoint = await walk.finish(snapshots);
-  return { checkpoint, maxProducerId: walk.scan.maxProducerId, notices: walk.notices };
+  if (target.directory !== undefined && bases.length > 0) await disk.makeDirectory(target.directory);
+  const importer = new PartitionImporter(source, target, bases);
+  await importer.importSegments();
+  const snapshots = await adoptSnapshots(source, target, names, importer);
+  const checkpoint = await importer.finish(snapshots);
+  return { checkpoint, maxProducerId: importer.scan.maxProducerId, notices: importer.notices };
 }
 
-class PartitionWalk {
+class PartitionImporter {
   readonly notices: string[] = [];
   readonly scan: PartitionScan;
   readonly #source: PartitionToAdopt;
-  readonly #onto: AdoptOnto;
+  readonly #target: AdoptTarget;
   readonly #bases: readonly number[];
   #size = 0;
   #startOffset: number;
 
-  constructor(source: PartitionToAdopt, onto: AdoptOnto, bases: readonly number[]) {
+  constructor(source: PartitionToAdopt, target: AdoptTarget, bases: readonly number[]) {
     this.#source = source;
-    this.#onto = onto;
+    this.#target = target;
     this.#bases = bases;
     const first = bases[0] ?? 0;
     this.#startOffset = Math.max(first, source.startOffset ?? first);
@@ -115,7 +115,7 @@ class PartitionWalk {
       gaps: false,
       maxProducerId: -1,
       batches: 0,
-      epochs: new LeaderEpochs(),
+      epochs: new LeaderEpochCache(),
       transactions: new TransactionScan(),
     };
   }
@@ -124,39 +124,39 @@ class PartitionWalk {
     return this.#startOffset;
   }
 
-  async segments(): Promise<void> {
-    const { clean, recoveryPoint = 0, folder, startOffset } = this.#source;
+  async importSegments(): Promise<void> {
+    const { clean, recoveryPoint = 0, directory, startOffset } = this.#source;
     for (const [i, base] of this.#bases.entries()) {
       this.#checkFollows(base);
       const last = i === this.#bases.length - 1;
       const segment = await adoptSegment(
         {
-          disk: this.#onto.disk,
-          folder,
+          disk: this.#target.disk,
+          directory,
           baseOffset: base,
           indexIntervalBytes: this.#source.indexIntervalBytes,
-          progress: this.#onto.progress,
+          progress: this.#target.progress,
         },
         this.scan,
-        this.#onto.folder,
+        this.#target.directory,
         // Never link the active segment, because Kafka would append to it if restarted.
-        this.#onto.link && !last ? 'link' : 'copy',
+        this.#target.link && !last ? 'link' : 'copy',
       );
       this.#size += segment.size;
       if (segment.size === 0) await this.#removeEmpty(base);
       if (segment.problem !== undefined) {
-        await this.#cut(base, segment, i);
+        await this.#truncateAt(base, segment, i);
         break;
       }
     }
     const end = this.scan.nextOffset;
     if (clean && this.#source.recoveryPoint !== undefined && end < recoveryPoint) {
-      throw this.#damaged(
-        `${folder} ends at offset ${end}, but Kafka recorded ${recoveryPoint} at shutdown, so a ` + 'segment is missing',
+      throw this.#corruptionError(
+        `${directory} ends at offset ${end}, but Kafka recorded ${recoveryPoint} at shutdown, so a ` + 'segment is missing',
       );
     }
     if ((startOffset ?? 0) > end) {
-      throw this.#damaged(`${folder} ends at offset ${end}, but Kafka recorded the start offset ${startOffset}`);
+      throw this.#corruptionError(`${directory} ends at offset ${end}, but Kafka recorded the start offset ${startOffset}`);
     }
   }
 
@@ -164,39 +164,39 @@ class PartitionWalk {
    * Handles an invalid batch in segment `index`. It is acceptable only after an unclean shutdown and above
    * the recovery point.
    */
-  async #cut(base: number, segment: AdoptedSegment, index: number): Promise<void> {
-    const { clean, recoveryPoint, folder } = this.#source;
-    const path = `${folder}/${offsetName(base)}.log`;
-    const what = `${path} is corrupt at byte ${segment.size}: ${failureText(segment.problem!)}`;
+  async #truncateAt(base: number, segment: AdoptedSegment, index: number): Promise<void> {
+    const { clean, recoveryPoint, directory } = this.#source;
+    const path = `${directory}/${offsetName(base)}.log`;
+    const problem = `${path} is corrupt at byte ${segment.size}: ${describeBatchFailure(segment.problem!)}`;
     const end = this.scan.nextOffset;
-    if (clean) throw this.#damaged(`${what}, although Kafka shut down cleanly`);
+    if (clean) throw this.#corruptionError(`${problem}, although Kafka shut down cleanly`);
     if (end < (recoveryPoint ?? 0)) {
-      throw this.#damaged(
-        `${what}. This is at offset ${end}, below the recovery point ${recoveryPoint}`,
+      throw this.#corruptionError(
+        `${problem}. This is at offset ${end}, below the recovery point ${recoveryPoint}`,
       );
     }
     const later = this.#bases.length - 1 - index;
-    const more = later > 0 ? ` and ${later} later segments` : '';
+    const laterSegments = later > 0 ? ` and ${later} later segments` : '';
     this.notices.push(
-      `${path}: truncated at byte ${segment.size} of ${segment.fileSize}${more} (offset ${end}): ` + `${failureText(segment.problem!)}. Kafka did not shut down cleanly, and its own recovery would ` + 'do the same.',
+      `${path}: truncated at byte ${segment.size} of ${segment.fileSize}${laterSegments} (offset ${end}): ` + `${describeBatchFailure(segment.problem!)}. Kafka did not shut down cleanly, and its own recovery would ` + 'do the same.',
     );
   }
 
   /** Moldau creates a segment's files with its first batch, so empty segments are not kept. */
   async #removeEmpty(base: number): Promise<void> {
-    const { disk, folder } = this.#onto;
-    if (folder === undefined) return;
+    const { disk, directory } = this.#target;
+    if (directory === undefined) return;
     for (const suffix of ['.log', '.index', '.timeindex', '.txnindex']) {
-      await disk.remove(`${folder}/${offsetName(base)}${suffix}`);
+      await disk.remove(`${directory}/${offsetName(base)}${suffix}`);
     }
   }
 
   #checkFollows(base: number): void {
-    const { folder, mayHaveGaps } = this.#source;
+    const { directory, mayHaveGaps } = this.#source;
     const end = this.scan.nextOffset;
-    const path = `${folder}/${offsetName(base)}.log`;
+    const path = `${directory}/${offsetName(base)}.log`;
     if (base < end) {
-      throw this.#damaged(
+      throw this.#corruptionError(
         `${path} starts at offset ${base}, but the previous segment ends at ${end}`,
       );
     }
@@ -211,24 +211,24 @@ class PartitionWalk {
     this.scan.nextOffset = base;
   }
 
-  #damaged(what: string): AdoptError {
+  #corruptionError(problem: string): AdoptError {
     return new AdoptError(
       'DAMAGED',
-      `${what}. Nothing was adopted. Restore the partition directory from a backup or another ` + 'replica, or select other topics with --topic.',
+      `${problem}. Nothing was adopted. Restore the partition directory from a backup or another ` + 'replica, or select other topics with --topic.',
     );
   }
 
   async finish(snapshot: PartitionCheckpoint['snapshot']): Promise<PartitionCheckpoint> {
     const { id, cleanedTo } = this.#source;
-    const { disk, folder } = this.#onto;
+    const { disk, directory } = this.#target;
     const endOffset = this.scan.nextOffset;
-    const epochs = new LeaderEpochs(await this.#epochs(endOffset));
+    const epochs = new LeaderEpochCache(await this.#epochs(endOffset));
     epochs.truncateFromEnd(endOffset);
     epochs.truncateFromStart(this.#startOffset);
-    if (folder !== undefined && this.#bases.length > 0) {
-      await writeSynced(disk, `${folder}/${METADATA_FILE}`, encodePartitionMetadata(id));
-      await writeSynced(disk, `${folder}/${EPOCHS_FILE}`, epochs.encode());
-      await disk.syncDirectory(folder);
+    if (directory !== undefined && this.#bases.length > 0) {
+      await writeSynced(disk, `${directory}/${METADATA_FILE}`, encodePartitionMetadata(id));
+      await writeSynced(disk, `${directory}/${EPOCHS_FILE}`, epochs.encode());
+      await disk.syncDirectory(directory);
     }
     for (const [producerId, offset] of this.scan.transactions.open) {
       this.notices.push(
@@ -257,7 +257,7 @@ class PartitionWalk {
   /** Uses Kafka's epoch file if it agrees with the batches. Otherwise derives the epochs from the batches. */
   async #epochs(endOffset: number): Promise<readonly EpochEntry[]> {
     const seen = this.scan.epochs.entries;
-    const content = await readWhole(this.#onto.disk, `${this.#source.folder}/${EPOCHS_FILE}`);
+    const content = await readFileIfExists(this.#target.disk, `${this.#source.directory}/${EPOCHS_FILE}`);
     const stored = content === undefined ? undefined : parseEpochsFile(content);
     const kept = stored?.filter((entry) => entry.startOffset < endOffset);
     const agrees = seen.at(-1) === undefined || (kept?.at(-1)?.epoch ?? -1) >= seen.at(-1)!.epoch;
@@ -268,32 +268,32 @@ class PartitionWalk {
 /** Copies the newest producer snapshots and returns the newest one for the checkpoint. */
 async function adoptSnapshots(
   source: PartitionToAdopt,
-  onto: AdoptOnto,
+  target: AdoptTarget,
   names: readonly string[],
-  walk: PartitionWalk,
+  importer: PartitionImporter,
 ): Promise<PartitionCheckpoint['snapshot']> {
   const offsets = names
     .map(parseOffsetName)
-    .filter((parsed) => parsed?.suffix === 'snapshot' && parsed.offset <= walk.scan.nextOffset)
+    .filter((parsed) => parsed?.suffix === 'snapshot' && parsed.offset <= importer.scan.nextOffset)
     .map((parsed) => parsed!.offset)
     .sort((a, b) => b - a);
   let newest: PartitionCheckpoint['snapshot'];
   let kept = 0;
   for (const offset of offsets) {
-    if (kept === KEPT_SNAPSHOTS || offset < walk.startOffset) break;
+    if (kept === KEPT_SNAPSHOTS || offset < importer.startOffset) break;
     const name = `${offsetName(offset)}.snapshot`;
-    const content = await readWhole(onto.disk, `${source.folder}/${name}`);
+    const content = await readFileIfExists(target.disk, `${source.directory}/${name}`);
     const producers = content === undefined ? undefined : decodeProducerSnapshot(content);
     if (content === undefined || producers === undefined) {
-      walk.notices.push(
-        `${source.folder}/${name} is unreadable. The producer state will be rebuilt from the log.`,
+      importer.notices.push(
+        `${source.directory}/${name} is unreadable. The producer state will be rebuilt from the log.`,
       );
       continue;
     }
     for (const producerId of producers.keys()) {
-      walk.scan.maxProducerId = Math.max(walk.scan.maxProducerId, producerId);
+      importer.scan.maxProducerId = Math.max(importer.scan.maxProducerId, producerId);
     }
-    if (onto.folder !== undefined) await writeSynced(onto.disk, `${onto.folder}/${name}`, content);
+    if (target.directory !== undefined) await writeSynced(target.disk, `${target.directory}/${name}`, content);
     newest ??= { offset, stored: true };
     kept += 1;
   }

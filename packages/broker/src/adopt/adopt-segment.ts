@@ -5,7 +5,7 @@
 // - Every batch in the target was valid when it was read.
 // - The source is never modified.
 import type { Disk, DiskFile } from '@moldau/runtime';
-import { readWhole } from '@moldau/runtime/small-files.ts';
+import { readFileIfExists } from '@moldau/runtime/small-files.ts';
 import {
   batchBaseOffset,
   batchLastOffset,
@@ -15,7 +15,7 @@ import {
 } from '@moldau/protocol/records/batch-header.ts';
 import type { BatchFailure } from '@moldau/protocol/records/check-batch.ts';
 import { scanBatches } from '../log/batch-scan.ts';
-import type { LeaderEpochs } from '../log/leader-epochs.ts';
+import type { LeaderEpochCache } from '../log/leader-epochs.ts';
 import { OffsetIndex } from '../log/local/segment/offset-index.ts';
 import { offsetName } from '../log/local/partition/partition-files.ts';
 import { SegmentProgress } from '../log/local/segment/segment-progress.ts';
@@ -32,13 +32,13 @@ export interface PartitionScan {
   gaps: boolean;
   maxProducerId: number;
   batches: number;
-  readonly epochs: LeaderEpochs;
+  readonly epochs: LeaderEpochCache;
   readonly transactions: TransactionScan;
 }
 
 export interface SegmentSource {
   readonly disk: Disk;
-  readonly folder: string;
+  readonly directory: string;
   readonly baseOffset: number;
   readonly indexIntervalBytes: number;
   /** Called with the number of bytes read. */
@@ -60,21 +60,21 @@ export async function adoptSegment(
   source: SegmentSource,
   scan: PartitionScan,
   to: string | undefined,
-  how: 'copy' | 'link',
+  mode: 'copy' | 'link',
 ): Promise<AdoptedSegment> {
-  const { disk, folder, baseOffset } = source;
+  const { disk, directory, baseOffset } = source;
   const name = offsetName(baseOffset);
-  const path = `${folder}/${name}.log`;
+  const path = `${directory}/${name}.log`;
   const file = await disk.open(path, { mode: 'read' });
   const copy =
-    to !== undefined && how === 'copy' ? await disk.open(`${to}/${name}.log`, { mode: 'create' }) : undefined;
-  const writer = copy === undefined ? undefined : new GatheringWriter(copy);
+    to !== undefined && mode === 'copy' ? await disk.open(`${to}/${name}.log`, { mode: 'create' }) : undefined;
+  const writer = copy === undefined ? undefined : new BufferedWriter(copy);
   try {
     const fileSize = await file.size();
-    const indexes = new Indexes(baseOffset, source.indexIntervalBytes);
+    const indexes = new IndexBuilder(baseOffset, source.indexIntervalBytes);
     const { position: size, problem } = await scanBatches(file, async (bytes, at, position, length) => {
       checkOrder(scan, batchBaseOffset(bytes, at), path, position);
-      take(scan, bytes, at);
+      updateScan(scan, bytes, at);
       indexes.batch(bytes, at, position, length);
       await writer?.add(bytes.subarray(at, at + length));
       source.progress(length);
@@ -87,14 +87,14 @@ export async function adoptSegment(
       );
     }
     await copy?.sync();
-    if (to !== undefined && how === 'link') {
+    if (to !== undefined && mode === 'link') {
       // Only the active segment can have an invalid tail, and it is never linked.
       if (problem === undefined) await link(disk, path, `${to}/${name}.log`);
     }
     if (to !== undefined) {
       await indexes.write(disk, `${to}/${name}`);
-      const stored = await readWhole(disk, `${folder}/${name}.txnindex`);
-      const aborted = scan.transactions.take(
+      const stored = await readFileIfExists(disk, `${directory}/${name}.txnindex`);
+      const aborted = scan.transactions.drainAborted(
         decodeTransactionIndex(stored ?? new Uint8Array(0), baseOffset),
         scan.nextOffset,
       );
@@ -135,7 +135,7 @@ function checkOrder(scan: PartitionScan, offset: number, path: string, position:
   if (offset > scan.nextOffset) scan.gaps = true;
 }
 
-function take(scan: PartitionScan, bytes: Uint8Array, at: number): void {
+function updateScan(scan: PartitionScan, bytes: Uint8Array, at: number): void {
   scan.nextOffset = batchLastOffset(bytes, at) + 1;
   scan.batches += 1;
   scan.epochs.assign(batchLeaderEpoch(bytes, at), batchBaseOffset(bytes, at));
@@ -157,13 +157,13 @@ export async function writeSynced(disk: Disk, path: string, content: Uint8Array)
   }
 }
 
-const GATHERED_BYTES = 1024 * 1024;
+const WRITE_BUFFER_BYTES = 1024 * 1024;
 
 /** Buffers sequential writes, so that small batches do not cost one system call each. */
-class GatheringWriter {
+class BufferedWriter {
   readonly #file: DiskFile;
-  readonly #buffer = new Uint8Array(GATHERED_BYTES);
-  #gathered = 0;
+  readonly #buffer = new Uint8Array(WRITE_BUFFER_BYTES);
+  #buffered = 0;
   #position = 0;
 
   constructor(file: DiskFile) {
@@ -171,30 +171,30 @@ class GatheringWriter {
   }
 
   /** The caller may reuse `chunk` once this resolves. */
-  async add(piece: Uint8Array): Promise<void> {
-    if (this.#gathered + piece.length > GATHERED_BYTES) await this.flush();
-    if (piece.length > GATHERED_BYTES) {
-      await this.#write(piece);
+  async add(chunk: Uint8Array): Promise<void> {
+    if (this.#buffered + chunk.length > WRITE_BUFFER_BYTES) await this.flush();
+    if (chunk.length > WRITE_BUFFER_BYTES) {
+      await this.#write(chunk);
     } else {
-      this.#buffer.set(piece, this.#gathered);
-      this.#gathered += piece.length;
+      this.#buffer.set(chunk, this.#buffered);
+      this.#buffered += chunk.length;
     }
   }
 
   async flush(): Promise<void> {
-    const gathered = this.#buffer.subarray(0, this.#gathered);
-    this.#gathered = 0;
-    if (gathered.length > 0) await this.#write(gathered);
+    const buffered = this.#buffer.subarray(0, this.#buffered);
+    this.#buffered = 0;
+    if (buffered.length > 0) await this.#write(buffered);
   }
 
-  async #write(piece: Uint8Array): Promise<void> {
-    await this.#file.write([piece], this.#position);
-    this.#position += piece.length;
+  async #write(chunk: Uint8Array): Promise<void> {
+    await this.#file.write([chunk], this.#position);
+    this.#position += chunk.length;
   }
 }
 
 /** Builds a segment's offset and time indexes as the broker would. */
-class Indexes {
+class IndexBuilder {
   readonly #baseOffset: number;
   readonly #interval: number;
   readonly #progress = new SegmentProgress();

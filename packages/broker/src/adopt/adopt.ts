@@ -15,26 +15,26 @@
 // - After a crash at any point, the target has either all of the topics or none.
 // - Existing topics in the target are unchanged.
 import type { Clock, Disk, Random } from '@moldau/runtime';
-import { openDataFolder, type DataFolder } from '../data-folder.ts';
+import { openDataDirectory, type DataDirectory } from '../data-folder.ts';
 import { writeCheckpoint, type PartitionCheckpoint } from '../log/local/checkpoint-file.ts';
-import { partitionFolderName } from '../log/local/partition/partition-files.ts';
-import { DEFAULT_LOCAL_LOG_SETTINGS } from '../log/local/settings.ts';
+import { partitionDirectoryName } from '../log/local/partition/partition-files.ts';
+import { DEFAULT_LOCAL_LOG_CONFIG } from '../log/local/settings.ts';
 import { recoverStore } from '../log/local/store-recovery.ts';
 import type { MetadataChange } from '../image/change.ts';
 import type { MetadataImage } from '../image/image.ts';
 import { GROUP_METADATA_TOPIC, INTERNAL_TOPICS } from '../settings/internal-topics.ts';
 import { openLocalMetadataStore } from '../metadata/local/local-metadata-store.ts';
 import { newClusterId, newTopicId } from '../metadata/new-id.ts';
-import { PRODUCER_ID_BLOCK } from '../metadata/producer-ids.ts';
-import { collidingTopic } from '../image/topic-rules.ts';
+import { PRODUCER_ID_BLOCK_SIZE } from '../metadata/producer-ids.ts';
+import { findCollidingTopic } from '../image/topic-rules.ts';
 import { AdoptError } from './adopt-error.ts';
 import { adoptPartition } from './adopt-partition.ts';
-import { planAdoption, type AdoptionChoice, type AdoptionPlan, type PlannedTopic } from './adoption-plan.ts';
+import { planAdoption, type AdoptionSelection, type AdoptionPlan, type PlannedTopic } from './adoption-plan.ts';
 import { readClusterMetadata, type ClusterMetadata } from './cluster-metadata.ts';
 import { CommittedGroups } from './committed-groups.ts';
-import { holdKafkaLogDir, readKafkaLogDir, type KafkaLogDir } from './kafka-log-dir.ts';
+import { lockKafkaLogDir, readKafkaLogDir, type KafkaLogDir } from './kafka-log-dir.ts';
 
-export interface AdoptOptions extends AdoptionChoice {
+export interface AdoptOptions extends AdoptionSelection {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly random: Random;
@@ -80,26 +80,26 @@ const SPACE_RESERVE_BYTES = 64 * 1024 * 1024;
 const DEFAULT_INDEX_INTERVAL_BYTES = 4096;
 
 /**
- * @throws AdoptError, DataFolderError, MetadataError, LogError or DiskError. The target is then unchanged.
+ * @throws AdoptError, DataDirectoryError, MetadataError, LogError or DiskError. The target is then unchanged.
  */
 export async function adopt(options: AdoptOptions): Promise<AdoptReport> {
   const { disk, from, data } = options;
-  checkPlaces(from, data);
+  checkPaths(from, data);
   const locks = [];
   try {
-    for (const path of from) locks.push(await holdKafkaLogDir(disk, path));
+    for (const path of from) locks.push(await lockKafkaLogDir(disk, path));
     const dirs: KafkaLogDir[] = [];
     for (const path of from) dirs.push(await readKafkaLogDir(disk, path));
     const plan = planAdoption(dirs, await newestMetadata(disk, dirs), options);
     return options.dryRun
-      ? await new Adoption(options, plan, undefined).look()
+      ? await new Adoption(options, plan, undefined).dryRun()
       : await adoptInto(options, plan);
   } finally {
     for (const lock of locks) await lock.release();
   }
 }
 
-function checkPlaces(from: readonly string[], data: string): void {
+function checkPaths(from: readonly string[], data: string): void {
   if (from.length === 0) throw new AdoptError('SOURCE', 'No Kafka log directory was given.');
   for (const [i, path] of from.entries()) {
     if (from.indexOf(path) !== i) throw new AdoptError('SOURCE', `${path} was given twice.`);
@@ -118,9 +118,9 @@ async function newestMetadata(
   dirs: readonly KafkaLogDir[],
 ): Promise<ClusterMetadata | undefined> {
   let newest: ClusterMetadata | undefined;
-  for (const { metadataFolder } of dirs) {
-    if (metadataFolder === undefined) continue;
-    const metadata = await readClusterMetadata(disk, metadataFolder);
+  for (const { metadataDirectory } of dirs) {
+    if (metadataDirectory === undefined) continue;
+    const metadata = await readClusterMetadata(disk, metadataDirectory);
     if (newest === undefined || metadata.endOffset > newest.endOffset) newest = metadata;
   }
   const kraft = dirs.find((dir) => !dir.zooKeeper);
@@ -134,18 +134,18 @@ async function newestMetadata(
 }
 
 async function adoptInto(options: AdoptOptions, plan: AdoptionPlan): Promise<AdoptReport> {
-  const folder = await openDataFolder(options.disk, options.data);
+  const directory = await openDataDirectory(options.disk, options.data);
   try {
-    return await new Adoption(options, plan, folder).run();
+    return await new Adoption(options, plan, directory).run();
   } finally {
-    await folder.release();
+    await directory.release();
   }
 }
 
 class Adoption {
   readonly #options: AdoptOptions;
   readonly #plan: AdoptionPlan;
-  readonly #target: DataFolder | undefined;
+  readonly #target: DataDirectory | undefined;
   readonly #notices: string[];
   /** Topic IDs by name. Generated for topics that have none in Kafka. */
   readonly #ids = new Map<string, string>();
@@ -156,7 +156,7 @@ class Adoption {
   #bytes = 0;
   #totalBytes = 0;
 
-  constructor(options: AdoptOptions, plan: AdoptionPlan, target: DataFolder | undefined) {
+  constructor(options: AdoptOptions, plan: AdoptionPlan, target: DataDirectory | undefined) {
     this.#options = options;
     this.#plan = plan;
     this.#target = target;
@@ -165,14 +165,14 @@ class Adoption {
   }
 
   /** Reads and verifies everything without writing. */
-  async look(): Promise<AdoptReport> {
+  async dryRun(): Promise<AdoptReport> {
     this.#totalBytes = await this.#sourceBytes();
     await this.#partitions(undefined);
     const groups = new CommittedGroups();
     for (const topic of this.#plan.topics) {
       if (topic.name !== GROUP_METADATA_TOPIC) continue;
       for (const { source } of topic.partitions)
-        if (source !== undefined) await groups.read(this.#options.disk, source.folder.path);
+        if (source !== undefined) await groups.read(this.#options.disk, source.directory.path);
     }
     return this.#report(groups.count);
   }
@@ -180,7 +180,7 @@ class Adoption {
   async run(): Promise<AdoptReport> {
     const { disk, data, clock } = this.#options;
     const target = this.#target!;
-    const metadata = await openLocalMetadataStore({ disk, folder: target.metadata });
+    const metadata = await openLocalMetadataStore({ disk, directory: target.metadata });
     const staging = `${data}/${STAGING}`;
     try {
       const { image } = metadata;
@@ -189,8 +189,8 @@ class Adoption {
       const recovered = await recoverStore({
         disk,
         clock,
-        folder: target.logs,
-        settings: DEFAULT_LOCAL_LOG_SETTINGS,
+        directory: target.logs,
+        config: DEFAULT_LOCAL_LOG_CONFIG,
       });
       await disk.makeDirectory(staging);
       await this.#partitions(staging);
@@ -198,10 +198,10 @@ class Adoption {
       const groups = new CommittedGroups();
       for (const { id } of this.#checkpoints) {
         if (id.topic === GROUP_METADATA_TOPIC)
-          await groups.read(disk, `${staging}/${partitionFolderName(id)}`);
+          await groups.read(disk, `${staging}/${partitionDirectoryName(id)}`);
       }
       await this.#commit(staging, recovered, image);
-      await metadata.propose((now) => ({ changes: this.#metadataChanges(now), answer: undefined }));
+      await metadata.propose((now) => ({ changes: this.#metadataChanges(now), response: undefined }));
       await disk.removeTree(staging);
       return this.#report(groups.count);
     } catch (error) {
@@ -220,7 +220,7 @@ class Adoption {
     const { data } = this.#options;
     for (const { name } of this.#plan.topics) {
       const id = this.#ids.get(name)!;
-      const other = image.topics.has(name) ? name : collidingTopic(name, image.topics.keys());
+      const other = image.topics.has(name) ? name : findCollidingTopic(name, image.topics.keys());
       if (other !== undefined) {
         const hint = INTERNAL_TOPICS.has(name)
           ? 'It already stores group offsets. Adopt into an empty directory, or use --without-groups.'
@@ -266,9 +266,9 @@ class Adoption {
     for (const { partitions } of this.#plan.topics) {
       for (const { source } of partitions) {
         if (source === undefined) continue;
-        for (const { name } of await disk.list(source.folder.path)) {
+        for (const { name } of await disk.list(source.directory.path)) {
           if (!name.endsWith('.log')) continue;
-          const file = await disk.open(`${source.folder.path}/${name}`, { mode: 'read' });
+          const file = await disk.open(`${source.directory.path}/${name}`, { mode: 'read' });
           sum += await file.size();
           await file.close();
         }
@@ -290,13 +290,13 @@ class Adoption {
     for (const { index, source, leaderEpoch } of topic.partitions) {
       epochs.push(leaderEpoch);
       if (source === undefined) continue;
-      const { dir, folder } = source;
+      const { dir, directory } = source;
       const id = { topic: name, topicId: this.#ids.get(name)!, partition: index };
-      const key = partitionFolderName(id);
+      const key = partitionDirectoryName(id);
       const { checkpoint, maxProducerId, notices } = await adoptPartition(
         {
           id,
-          folder: folder.path,
+          directory: directory.path,
           startOffset: dir.startOffsets.get(key),
           recoveryPoint: dir.recoveryPoints.get(key),
           cleanedTo: dir.cleanedTo.get(key),
@@ -307,7 +307,7 @@ class Adoption {
         {
           disk,
           link,
-          folder: staging === undefined ? undefined : `${staging}/${key}`,
+          directory: staging === undefined ? undefined : `${staging}/${key}`,
           progress: (read) => this.#progress(key, read),
         },
       );
@@ -347,9 +347,9 @@ class Adoption {
     const kept = [...recovered.partitions.values()].filter(
       ({ id }) => image.topicNamesById.get(id.topicId) === id.topic,
     );
-    const names = new Set(kept.map(({ id }) => partitionFolderName(id)));
+    const names = new Set(kept.map(({ id }) => partitionDirectoryName(id)));
     for (const { id } of recovered.partitions.values()) {
-      const name = partitionFolderName(id);
+      const name = partitionDirectoryName(id);
       if (!names.has(name)) await disk.removeTree(`${logs}/${name}`);
     }
     await disk.makeDirectory(logs);
@@ -360,7 +360,7 @@ class Adoption {
       removed: [],
     });
     for (const { id } of this.#checkpoints) {
-      const name = partitionFolderName(id);
+      const name = partitionDirectoryName(id);
       await disk.removeTree(`${logs}/${name}`);
       if (await disk.exists(`${staging}/${name}`)) await disk.rename(`${staging}/${name}`, `${logs}/${name}`);
     }
@@ -375,7 +375,7 @@ class Adoption {
       changes.push({ kind: 'cluster-created', clusterId });
     }
     const used = Math.max(this.#plan.nextProducerId, this.#maxProducerId + 1);
-    const next = Math.ceil(used / PRODUCER_ID_BLOCK) * PRODUCER_ID_BLOCK;
+    const next = Math.ceil(used / PRODUCER_ID_BLOCK_SIZE) * PRODUCER_ID_BLOCK_SIZE;
     if (next > image.nextProducerId) changes.push({ kind: 'producer-ids-allocated', next });
     return [...changes, ...this.#changes];
   }

@@ -8,14 +8,14 @@
 //
 // A ZooKeeper-mode node has no metadata log. Its topics are derived from the directories, and their configs
 // are unknown.
-import { BROKER_SETTINGS } from '../settings/all-settings.ts';
-import { topicConfigProblems } from '../settings/validate-topic-configs.ts';
+import { BROKER_CONFIG_DEFS } from '../settings/all-settings.ts';
+import { validateTopicConfigs } from '../settings/validate-topic-configs.ts';
 import { GROUP_METADATA_TOPIC } from '../settings/internal-topics.ts';
 import { AdoptError } from './adopt-error.ts';
 import type { ClusterMetadata, KafkaTopic } from './cluster-metadata.ts';
-import type { KafkaLogDir, KafkaPartitionFolder } from './kafka-log-dir.ts';
+import type { KafkaLogDir, KafkaPartitionDirectory } from './kafka-log-dir.ts';
 
-export interface AdoptionChoice {
+export interface AdoptionSelection {
   /** Topic name patterns, in which `*` matches any text. Undefined selects all topics. */
   readonly topics: readonly string[] | undefined;
   /** Skip `__consumer_offsets` and `__transaction_state`. */
@@ -29,7 +29,7 @@ export interface AdoptionChoice {
 export interface PlannedPartition {
   readonly index: number;
   /** Undefined if the partition starts empty. */
-  readonly source: { readonly dir: KafkaLogDir; readonly folder: KafkaPartitionFolder } | undefined;
+  readonly source: { readonly dir: KafkaLogDir; readonly directory: KafkaPartitionDirectory } | undefined;
   readonly leaderEpoch: number;
 }
 
@@ -52,13 +52,13 @@ export interface AdoptionPlan {
 
 export const TRANSACTION_TOPIC = '__transaction_state';
 const SHARE_TOPIC = '__share_group_state';
-const MAX_NAMED = 5;
+const MAX_LISTED = 5;
 
 /** @throws AdoptError `SOURCE`, `INCOMPLETE` or `UNSUPPORTED` */
 export function planAdoption(
   dirs: readonly KafkaLogDir[],
   metadata: ClusterMetadata | undefined,
-  choice: AdoptionChoice,
+  selection: AdoptionSelection,
 ): AdoptionPlan {
   const clusterIds = new Set(dirs.map((dir) => dir.clusterId).filter((id) => id !== undefined));
   if (clusterIds.size > 1) {
@@ -67,7 +67,7 @@ export function planAdoption(
       `The directories belong to different clusters (${[...clusterIds].join(', ')}). Adopt each ` + 'cluster into its own data directory.',
     );
   }
-  const planner = new Planner(dirs, metadata, choice);
+  const planner = new Planner(dirs, metadata, selection);
   const topics = planner.topics();
   return {
     clusterId: [...clusterIds][0],
@@ -81,30 +81,30 @@ class Planner {
   readonly notices: string[] = [];
   readonly #dirs: readonly KafkaLogDir[];
   readonly #metadata: ClusterMetadata | undefined;
-  readonly #choice: AdoptionChoice;
+  readonly #selection: AdoptionSelection;
   /** Keyed by `topic-partition`. */
-  readonly #folders = new Map<string, { dir: KafkaLogDir; folder: KafkaPartitionFolder }[]>();
+  readonly #directories = new Map<string, { dir: KafkaLogDir; directory: KafkaPartitionDirectory }[]>();
 
-  constructor(dirs: readonly KafkaLogDir[], metadata: ClusterMetadata | undefined, choice: AdoptionChoice) {
+  constructor(dirs: readonly KafkaLogDir[], metadata: ClusterMetadata | undefined, selection: AdoptionSelection) {
     this.#dirs = dirs;
     this.#metadata = metadata;
-    this.#choice = choice;
+    this.#selection = selection;
     for (const dir of dirs) {
       this.notices.push(...dir.notices);
-      for (const folder of dir.partitions) {
-        const key = `${folder.topic}-${folder.partition}`;
-        this.#folders.set(key, [...(this.#folders.get(key) ?? []), { dir, folder }]);
+      for (const directory of dir.partitions) {
+        const key = `${directory.topic}-${directory.partition}`;
+        this.#directories.set(key, [...(this.#directories.get(key) ?? []), { dir, directory }]);
       }
     }
   }
 
   topics(): PlannedTopic[] {
-    const known = this.#metadata?.topics ?? this.#topicsOfFolders();
-    this.#tellStrays(known);
-    this.#tellMetadata();
+    const known = this.#metadata?.topics ?? this.#topicsFromDirectories();
+    this.#reportStrays(known);
+    this.#reportSkippedMetadata();
     const topics: PlannedTopic[] = [];
     for (const topic of [...known.values()].sort((a, b) => (a.name < b.name ? -1 : 1))) {
-      if (this.#chosen(topic.name)) topics.push(this.#topic(topic));
+      if (this.#isSelected(topic.name)) topics.push(this.#topic(topic));
     }
     if (topics.length === 0) {
       const where = this.#dirs.map((dir) => dir.path).join(', ');
@@ -113,8 +113,8 @@ class Planner {
     return topics;
   }
 
-  #chosen(name: string): boolean {
-    const { topics, withoutGroups } = this.#choice;
+  #isSelected(name: string): boolean {
+    const { topics, withoutGroups } = this.#selection;
     if (name === SHARE_TOPIC) {
       this.notices.push(
         `${SHARE_TOPIC} is skipped: share groups start without state, at share.auto.offset.reset.`,
@@ -135,53 +135,53 @@ class Planner {
       if (source === undefined) missing.push(index);
       partitions.push({ index, source, leaderEpoch: topic.partitions.get(index)?.leaderEpoch ?? -1 });
     }
-    if (missing.length > 0) this.#tellMissing(topic, missing, count);
+    if (missing.length > 0) this.#reportMissing(topic, missing, count);
     const replicas = Math.max(1, topic.partitions.get(0)?.replicas.length ?? 1);
     return { name: topic.name, id: topic.id === '' ? undefined : topic.id, partitions, replicas, configs };
   }
 
-  #tellMissing(topic: KafkaTopic, missing: readonly number[], count: number): void {
+  #reportMissing(topic: KafkaTopic, missing: readonly number[], count: number): void {
     const nodes = new Set(missing.flatMap((index) => topic.partitions.get(index)?.replicas ?? []));
-    const named = missing.slice(0, MAX_NAMED).join(', ') + (missing.length > MAX_NAMED ? ', ...' : '');
-    const what = `${missing.length} of the ${count} partitions of ${topic.name} (${named}) are in none of the directories`;
+    const listed = missing.slice(0, MAX_LISTED).join(', ') + (missing.length > MAX_LISTED ? ', ...' : '');
+    const problem = `${missing.length} of the ${count} partitions of ${topic.name} (${listed}) are in none of the directories`;
     const where = nodes.size > 0 ? ` (they are on nodes ${[...nodes].sort((a, b) => a - b).join(', ')})` : '';
-    if (this.#choice.allowMissing) {
-      this.notices.push(`${what}${where}. They start empty.`);
+    if (this.#selection.allowMissing) {
+      this.notices.push(`${problem}${where}. They start empty.`);
       return;
     }
     throw new AdoptError(
       'INCOMPLETE',
-      `${what}${where}. Stop those nodes and add their log directories with --from, use ` + '--allow-missing to start the partitions empty, or skip the topic with --topic or ' + '--without-groups.',
+      `${problem}${where}. Stop those nodes and add their log directories with --from, use ` + '--allow-missing to start the partitions empty, or skip the topic with --topic or ' + '--without-groups.',
     );
   }
 
   /** Chooses the directory to import the partition from. */
   #source(topic: KafkaTopic, index: number): PlannedPartition['source'] {
-    const found = (this.#folders.get(`${topic.name}-${index}`) ?? []).filter(
-      ({ folder }) => topic.id === '' || folder.topicId === undefined || folder.topicId === topic.id,
+    const found = (this.#directories.get(`${topic.name}-${index}`) ?? []).filter(
+      ({ directory }) => topic.id === '' || directory.topicId === undefined || directory.topicId === topic.id,
     );
     const byNode = new Map<number, (typeof found)[number]>();
-    for (const each of found) {
-      const other = byNode.get(each.dir.nodeId);
+    for (const candidate of found) {
+      const other = byNode.get(candidate.dir.nodeId);
       if (other !== undefined) {
         throw new AdoptError(
           'SOURCE',
-          `${topic.name}-${index} is in both ${other.folder.path} and ${each.folder.path}, which belong ` + `to node ${each.dir.nodeId}. Give each directory only once. Kafka would not start on these ` + 'directories either.',
+          `${topic.name}-${index} is in both ${other.directory.path} and ${candidate.directory.path}, which belong ` + `to node ${candidate.dir.nodeId}. Give each directory only once. Kafka would not start on these ` + 'directories either.',
         );
       }
-      byNode.set(each.dir.nodeId, each);
+      byNode.set(candidate.dir.nodeId, candidate);
     }
     if (found.length <= 1) return found[0];
     const state = topic.partitions.get(index);
     const order = [state?.leader ?? -1, ...(state?.isr ?? [])];
-    const chosen = order.map((node) => byNode.get(node)).find((each) => each !== undefined);
-    if (chosen === undefined) {
+    const preferred = order.map((node) => byNode.get(node)).find((candidate) => candidate !== undefined);
+    if (preferred === undefined) {
       throw new AdoptError(
         'SOURCE',
-        `${topic.name}-${index} is in ${found.map((each) => each.folder.path).join(', ')}, and it is ` + 'unknown which replica was in sync. Give the directory of only one of these nodes.',
+        `${topic.name}-${index} is in ${found.map((candidate) => candidate.directory.path).join(', ')}, and it is ` + 'unknown which replica was in sync. Give the directory of only one of these nodes.',
       );
     }
-    return chosen;
+    return preferred;
   }
 
   /** Returns the topic's configs, without those that Moldau cannot keep. */
@@ -194,7 +194,7 @@ class Planner {
       );
     }
     for (const [key, value] of configs) {
-      const [problem] = topicConfigProblems(new Map([[key, value]]), []);
+      const [problem] = validateTopicConfigs(new Map([[key, value]]), []);
       if (problem === undefined) continue;
       configs.delete(key);
       this.notices.push(`${name}: config ${key}=${value} is skipped (${problem}).`);
@@ -219,7 +219,7 @@ class Planner {
       : [];
   }
 
-  #topicsOfFolders(): Map<string, KafkaTopic> {
+  #topicsFromDirectories(): Map<string, KafkaTopic> {
     const topics = new Map<string, KafkaTopic>();
     for (const dir of this.#dirs) {
       for (const { topic, partition, topicId } of dir.partitions) {
@@ -236,20 +236,20 @@ class Planner {
     return topics;
   }
 
-  #tellStrays(known: ReadonlyMap<string, KafkaTopic>): void {
-    for (const { dir, folder } of [...this.#folders.values()].flat()) {
-      const topic = known.get(folder.topic);
+  #reportStrays(known: ReadonlyMap<string, KafkaTopic>): void {
+    for (const { dir, directory } of [...this.#directories.values()].flat()) {
+      const topic = known.get(directory.topic);
       if (topic === undefined) {
-        this.notices.push(`${folder.path} is skipped: the cluster has no topic ${folder.topic}.`);
-      } else if (topic.id !== '' && folder.topicId !== undefined && folder.topicId !== topic.id) {
+        this.notices.push(`${directory.path} is skipped: the cluster has no topic ${directory.topic}.`);
+      } else if (topic.id !== '' && directory.topicId !== undefined && directory.topicId !== topic.id) {
         this.notices.push(
-          `${folder.path} is skipped: it belongs to an earlier topic of that name (ID ${folder.topicId}, ` + `node ${dir.nodeId}).`,
+          `${directory.path} is skipped: it belongs to an earlier topic of that name (ID ${directory.topicId}, ` + `node ${dir.nodeId}).`,
         );
       }
     }
   }
 
-  #tellMetadata(): void {
+  #reportSkippedMetadata(): void {
     const metadata = this.#metadata;
     if (metadata === undefined) {
       this.notices.push(
@@ -259,21 +259,21 @@ class Planner {
     }
     // Kafka sets some dynamic configs to their default values, which need no notice.
     const changed = [...metadata.brokerConfigs].filter(
-      ([name, value]) => BROKER_SETTINGS.get(name)?.default !== value,
+      ([name, value]) => BROKER_CONFIG_DEFS.get(name)?.default !== value,
     );
     if (changed.length > 0) {
-      const settings = changed.map(([name, value]) => `${name}=${value}`).join(', ');
+      const config = changed.map(([name, value]) => `${name}=${value}`).join(', ');
       this.notices.push(
-        `Dynamic broker configs are not adopted. Set them again if needed: ${settings}.`,
+        `Dynamic broker configs are not adopted. Set them again if needed: ${config}.`,
       );
     }
-    for (const [kind, count] of metadata.others) {
-      this.notices.push(`Not adopted: ${count} x ${WHAT_OTHERS_ARE[kind] ?? kind}.`);
+    for (const [kind, count] of metadata.skippedRecords) {
+      this.notices.push(`Not adopted: ${count} x ${RECORD_DESCRIPTIONS[kind] ?? kind}.`);
     }
   }
 }
 
-const WHAT_OTHERS_ARE: Readonly<Record<string, string>> = {
+const RECORD_DESCRIPTIONS: Readonly<Record<string, string>> = {
   AccessControlEntryRecord: 'ACL',
   ClientQuotaRecord: 'client quota',
   UserScramCredentialRecord: 'SCRAM credential',

@@ -15,7 +15,7 @@ import { batchBaseOffset, batchIsControl, batchLastOffset } from '@moldau/protoc
 import { readMetadataRecord, type MetadataRecord } from '@moldau/protocol/records/metadata-record.ts';
 import { RecordError } from '@moldau/protocol/records/record-error.ts';
 import { openBatch } from '@moldau/protocol/records/record-reader.ts';
-import { failureText, scanBatches } from '../log/batch-scan.ts';
+import { describeBatchFailure, scanBatches } from '../log/batch-scan.ts';
 import { uuidToString } from '@moldau/protocol';
 import { AdoptError } from './adopt-error.ts';
 
@@ -47,7 +47,7 @@ export interface ClusterMetadata {
   readonly nextProducerId: number;
   readonly endOffset: number;
   /** The number of records of each type that is not adopted. */
-  readonly others: ReadonlyMap<string, number>;
+  readonly skippedRecords: ReadonlyMap<string, number>;
 }
 
 const TOPIC_RESOURCE = 2;
@@ -55,7 +55,7 @@ const BROKER_RESOURCE = 4;
 const SNAPSHOT_NAME = /^(\d{20})-(\d{10})\.checkpoint$/;
 const SEGMENT_NAME = /^(\d{20})\.log$/;
 /** Record types that are dropped without a notice, because they do not concern data. */
-const PASSING: ReadonlySet<string> = new Set([
+const IGNORED_RECORDS: ReadonlySet<string> = new Set([
   'RegisterBrokerRecord',
   'UnregisterBrokerRecord',
   'FenceBrokerRecord',
@@ -68,12 +68,12 @@ const PASSING: ReadonlySet<string> = new Set([
 ]);
 
 /** @throws DiskError, or AdoptError `DAMAGED` */
-export async function readClusterMetadata(disk: Disk, folder: string): Promise<ClusterMetadata> {
-  const names = (await disk.list(folder)).map((entry) => entry.name).sort();
+export async function readClusterMetadata(disk: Disk, directory: string): Promise<ClusterMetadata> {
+  const names = (await disk.list(directory)).map((entry) => entry.name).sort();
   const snapshot = names.filter((name) => SNAPSHOT_NAME.test(name)).at(-1);
   const metadata = new MetadataReplay();
   if (snapshot !== undefined) {
-    await replayFile(disk, `${folder}/${snapshot}`, metadata, 0, true);
+    await replayFile(disk, `${directory}/${snapshot}`, metadata, 0, true);
     metadata.endOffset = Number(SNAPSHOT_NAME.exec(snapshot)![1]);
   }
   const segments = names.filter((name) => SEGMENT_NAME.test(name));
@@ -83,11 +83,11 @@ export async function readClusterMetadata(disk: Disk, folder: string): Promise<C
     if (Number(name.slice(0, 20)) > metadata.endOffset) {
       throw new AdoptError(
         'DAMAGED',
-        `The metadata log in ${folder} has a gap: ${name} follows offset ${metadata.endOffset}. Use ` + 'the log directory of another node with a complete copy.',
+        `The metadata log in ${directory} has a gap: ${name} follows offset ${metadata.endOffset}. Use ` + 'the log directory of another node with a complete copy.',
       );
     }
     // The last segment may end with a torn write.
-    await replayFile(disk, `${folder}/${name}`, metadata, metadata.endOffset, next !== undefined);
+    await replayFile(disk, `${directory}/${name}`, metadata, metadata.endOffset, next !== undefined);
   }
   return metadata;
 }
@@ -97,7 +97,7 @@ async function replayFile(
   path: string,
   metadata: MetadataReplay,
   from: number,
-  whole: boolean,
+  mustBeIntact: boolean,
 ): Promise<void> {
   const file = await disk.open(path, { mode: 'read' });
   try {
@@ -106,10 +106,10 @@ async function replayFile(
       if (!batchIsControl(bytes, at)) replayBatch(bytes, at, metadata, from, `${path}, byte ${position}`);
       metadata.endOffset = batchLastOffset(bytes, at) + 1;
     });
-    if (end.problem !== undefined && whole) {
+    if (end.problem !== undefined && mustBeIntact) {
       throw new AdoptError(
         'DAMAGED',
-        `${path} is corrupt at byte ${end.position}: ${failureText(end.problem)}. Every node has a ` + 'copy, so list the log directory of another node first.',
+        `${path} is corrupt at byte ${end.position}: ${describeBatchFailure(end.problem)}. Every node has a ` + 'copy, so list the log directory of another node first.',
       );
     }
   } finally {
@@ -122,19 +122,19 @@ function replayBatch(
   at: number,
   metadata: MetadataReplay,
   from: number,
-  where: string,
+  location: string,
 ): void {
   try {
     for (const cursor = openBatch(bytes, at); cursor.next();) {
       if (cursor.offset >= from) metadata.record(readMetadataRecord(cursor.value));
     }
   } catch (error) {
-    const known =
+    const isDecodeError =
       error instanceof RecordError || error instanceof CompressionError || error instanceof DecodeError;
-    if (!known) throw error;
+    if (!isDecodeError) throw error;
     throw new AdoptError(
       'DAMAGED',
-      `Cannot read a record of the metadata log (${where}, batch at offset ` + `${batchBaseOffset(bytes, at)}): ${error.message}.`,
+      `Cannot read a record of the metadata log (${location}, batch at offset ` + `${batchBaseOffset(bytes, at)}): ${error.message}.`,
       { cause: error },
     );
   }
@@ -145,7 +145,7 @@ export class MetadataReplay implements ClusterMetadata {
   readonly topics = new Map<string, KafkaTopic>();
   readonly topicConfigs = new Map<string, Map<string, string>>();
   readonly brokerConfigs = new Map<string, string>();
-  readonly others = new Map<string, number>();
+  readonly skippedRecords = new Map<string, number>();
   nextProducerId = 0;
   endOffset = 0;
   readonly #names = new Map<string, string>();
@@ -163,7 +163,7 @@ export class MetadataReplay implements ClusterMetadata {
       case 'EndTransactionRecord': {
         const records = this.#open ?? [];
         this.#open = undefined;
-        for (const each of records) this.#apply(each);
+        for (const buffered of records) this.#apply(buffered);
         return;
       }
       default:
@@ -174,7 +174,7 @@ export class MetadataReplay implements ClusterMetadata {
 
   #apply(record: MetadataRecord): void {
     if (record.message === undefined) {
-      if (!PASSING.has(record.name)) this.others.set(record.name, (this.others.get(record.name) ?? 0) + 1);
+      if (!IGNORED_RECORDS.has(record.name)) this.skippedRecords.set(record.name, (this.skippedRecords.get(record.name) ?? 0) + 1);
       return;
     }
     switch (record.name) {
@@ -236,7 +236,7 @@ export class MetadataReplay implements ClusterMetadata {
       if (value === null) this.brokerConfigs.delete(key);
       else this.brokerConfigs.set(key, value);
     } else {
-      this.others.set('ConfigRecord', (this.others.get('ConfigRecord') ?? 0) + 1);
+      this.skippedRecords.set('ConfigRecord', (this.skippedRecords.get('ConfigRecord') ?? 0) + 1);
     }
   }
 

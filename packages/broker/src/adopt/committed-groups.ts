@@ -10,7 +10,7 @@ import { scanBatches } from '../log/batch-scan.ts';
 import { parseOffsetName } from '../log/local/partition/partition-files.ts';
 
 /** Key types 0 and 1 are offset commits. Higher types are group metadata. */
-const LAST_OFFSET_KIND = 1;
+const MAX_OFFSET_KEY_TYPE = 1;
 
 export class CommittedGroups {
   /** By group: the partitions that have a committed offset. */
@@ -21,16 +21,16 @@ export class CommittedGroups {
   }
 
   /** Reads the segments of one partition in offset order. Undecodable records are skipped. */
-  async read(disk: Disk, folder: string): Promise<void> {
-    if (!(await disk.exists(folder))) return;
-    const bases = (await disk.list(folder))
+  async read(disk: Disk, directory: string): Promise<void> {
+    if (!(await disk.exists(directory))) return;
+    const bases = (await disk.list(directory))
       .filter(({ name }) => parseOffsetName(name)?.suffix === 'log')
       .map(({ name }) => name)
       .sort();
     for (const name of bases) {
-      const file = await disk.open(`${folder}/${name}`, { mode: 'read' });
+      const file = await disk.open(`${directory}/${name}`, { mode: 'read' });
       try {
-        await scanBatches(file, (bytes, at) => this.take(bytes, at));
+        await scanBatches(file, (bytes, at) => this.addBatch(bytes, at));
       } finally {
         await file.close();
       }
@@ -38,21 +38,21 @@ export class CommittedGroups {
   }
 
   /** Processes the next batch of a partition. */
-  take(bytes: Uint8Array, at: number): void {
+  addBatch(bytes: Uint8Array, at: number): void {
     if (batchIsControl(bytes, at)) return;
     try {
       for (const cursor = openBatch(bytes, at); cursor.next();) this.#record(cursor.key, cursor.value);
     } catch (error) {
-      const known =
+      const isDecodeError =
         error instanceof RecordError || error instanceof CompressionError || error instanceof DecodeError;
-      if (!known) throw error;
+      if (!isDecodeError) throw error;
     }
   }
 
   #record(key: Uint8Array | null, value: Uint8Array | null): void {
     if (key === null) return;
     const reader = new Reader(key);
-    if (reader.int16('kind') > LAST_OFFSET_KIND) return;
+    if (reader.int16('kind') > MAX_OFFSET_KEY_TYPE) return;
     const { group, topic, partition } = offsetCommitKey.decode(reader, 0);
     const commits = this.#commits.get(group) ?? new Set();
     if (value === null) commits.delete(`${topic}-${partition}`);

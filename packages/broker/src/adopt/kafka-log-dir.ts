@@ -8,11 +8,11 @@
 //   <topic>-<partition>/       a partition; -delete, -future and -stray directories are skipped
 //   __cluster_metadata-0/      the KRaft metadata log
 import { DiskError, type Disk, type DiskLock } from '@moldau/runtime';
-import { readWhole } from '@moldau/runtime/small-files.ts';
+import { readFileIfExists } from '@moldau/runtime/small-files.ts';
 import {
   METADATA_FILE,
   decodePartitionMetadata,
-  parseFolderName,
+  parseDirectoryName,
 } from '../log/local/partition/partition-files.ts';
 import { parseProperties } from '@moldau/primitives/properties.ts';
 import { AdoptError } from './adopt-error.ts';
@@ -22,7 +22,7 @@ export const METADATA_TOPIC = '__cluster_metadata';
 const NOT_A_PARTITION = /\.[0-9a-f]{32}-(delete|future|stray)$/;
 const CLEAN_SHUTDOWN_FILES = ['.kafka_cleanshutdown'];
 
-export interface KafkaPartitionFolder {
+export interface KafkaPartitionDirectory {
   readonly path: string;
   readonly topic: string;
   readonly partition: number;
@@ -39,8 +39,8 @@ export interface KafkaLogDir {
   readonly zooKeeper: boolean;
   /** True after a clean shutdown. */
   readonly clean: boolean;
-  readonly partitions: readonly KafkaPartitionFolder[];
-  readonly metadataFolder: string | undefined;
+  readonly partitions: readonly KafkaPartitionDirectory[];
+  readonly metadataDirectory: string | undefined;
   /** Keyed by `topic-partition`, like the following maps. */
   readonly startOffsets: ReadonlyMap<string, number>;
   /** The offset up to which each log was durable. After a clean shutdown, this is the log end offset. */
@@ -57,21 +57,21 @@ export async function readKafkaLogDir(disk: Disk, path: string): Promise<KafkaLo
   const names = new Set(entries.map((entry) => entry.name));
   const meta = await readMetaProperties(disk, path, names);
   const notices: string[] = [];
-  const partitions: KafkaPartitionFolder[] = [];
+  const partitions: KafkaPartitionDirectory[] = [];
   for (const { name, kind } of entries.sort((a, b) => (a.name < b.name ? -1 : 1))) {
     if (kind !== 'directory') continue;
     const state = NOT_A_PARTITION.exec(name)?.[1];
     if (state !== undefined) {
-      notices.push(`${path}/${name} is skipped: ${STATES[state]}.`);
+      notices.push(`${path}/${name} is skipped: ${SKIP_REASONS[state]}.`);
       continue;
     }
-    const parsed = parseFolderName(name);
+    const parsed = parseDirectoryName(name);
     if (parsed === undefined) continue;
-    const folder = `${path}/${name}`;
-    partitions.push({ ...parsed, path: folder, topicId: await topicIdIn(disk, folder) });
+    const directory = `${path}/${name}`;
+    partitions.push({ ...parsed, path: directory, topicId: await readTopicId(disk, directory) });
   }
   const offsets = async (name: string): Promise<ReadonlyMap<string, number>> => {
-    const content = await readWhole(disk, `${path}/${name}`);
+    const content = await readFileIfExists(disk, `${path}/${name}`);
     // Kafka creates the file empty and fills it later.
     if (content === undefined || content.length === 0) return new Map();
     const parsed = parseOffsetsFile(content);
@@ -87,7 +87,7 @@ export async function readKafkaLogDir(disk: Disk, path: string): Promise<KafkaLo
     ...meta,
     clean: CLEAN_SHUTDOWN_FILES.some((name) => names.has(name)),
     partitions: partitions.filter((partition) => partition.topic !== METADATA_TOPIC),
-    metadataFolder: partitions.find((partition) => partition.topic === METADATA_TOPIC)?.path,
+    metadataDirectory: partitions.find((partition) => partition.topic === METADATA_TOPIC)?.path,
     startOffsets: await offsets('log-start-offset-checkpoint'),
     recoveryPoints: await offsets('recovery-point-offset-checkpoint'),
     cleanedTo: await offsets('cleaner-offset-checkpoint'),
@@ -95,7 +95,7 @@ export async function readKafkaLogDir(disk: Disk, path: string): Promise<KafkaLo
   };
 }
 
-const STATES: Readonly<Record<string, string>> = {
+const SKIP_REASONS: Readonly<Record<string, string>> = {
   delete: 'its topic was deleted',
   future: 'it is an incomplete move to this directory, and the partition is still in its original directory',
   stray: 'Kafka found that it belongs to no topic of the node',
@@ -105,7 +105,7 @@ const STATES: Readonly<Record<string, string>> = {
  * Takes a shared lock that keeps Kafka from starting, without writing to the directory.
  * @throws DiskError, or AdoptError `RUNNING` if Kafka is running
  */
-export async function holdKafkaLogDir(disk: Disk, path: string): Promise<DiskLock> {
+export async function lockKafkaLogDir(disk: Disk, path: string): Promise<DiskLock> {
   const lock = `${path}/.lock`;
   // Kafka deletes the file at a clean shutdown.
   if (!(await disk.exists(lock))) return { release: () => Promise.resolve() };
@@ -126,12 +126,12 @@ async function readMetaProperties(
   path: string,
   names: ReadonlySet<string>,
 ): Promise<Pick<KafkaLogDir, 'nodeId' | 'clusterId' | 'zooKeeper'>> {
-  const content = names.has('meta.properties') ? await readWhole(disk, `${path}/meta.properties`) : undefined;
+  const content = names.has('meta.properties') ? await readFileIfExists(disk, `${path}/meta.properties`) : undefined;
   if (content === undefined) {
-    const what = names.has('moldau.json')
+    const reason = names.has('moldau.json')
       ? 'it is a Moldau data directory'
       : 'it has no meta.properties. Use a directory from the node\'s log.dirs';
-    throw new AdoptError('SOURCE', `${path} is not the log directory of a Kafka node: ${what}.`);
+    throw new AdoptError('SOURCE', `${path} is not the log directory of a Kafka node: ${reason}.`);
   }
   const { entries } = parseProperties(Buffer.from(content).toString('utf8'));
   const values = new Map(entries.map(({ key, value }) => [key, value]));
@@ -150,9 +150,9 @@ async function readMetaProperties(
   };
 }
 
-async function topicIdIn(disk: Disk, folder: string): Promise<string | undefined> {
-  const path = `${folder}/${METADATA_FILE}`;
-  const content = await readWhole(disk, path);
+async function readTopicId(disk: Disk, directory: string): Promise<string | undefined> {
+  const path = `${directory}/${METADATA_FILE}`;
+  const content = await readFileIfExists(disk, path);
   if (content === undefined) return undefined;
   const id = decodePartitionMetadata(content);
   if (id === undefined)

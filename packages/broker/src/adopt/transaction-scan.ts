@@ -12,7 +12,7 @@ import {
 } from '@moldau/protocol/records/batch-header.ts';
 import type { AbortedTransaction } from '../log/aborted-transaction.ts';
 import { ABORTED_ENTRY_BYTES, decodeAborted } from '../log/local/segment/transaction-index.ts';
-import { loggedMarker } from '../log/logged-marker.ts';
+import { readMarker } from '../log/logged-marker.ts';
 
 export class TransactionScan {
   /** The first offset of each producer's open transaction. */
@@ -32,7 +32,7 @@ export class TransactionScan {
       if (!this.#open.has(producerId)) this.#open.set(producerId, offset);
       return;
     }
-    const marker = loggedMarker(bytes, at);
+    const marker = readMarker(bytes, at);
     const firstOffset = this.#open.get(producerId);
     if (marker === undefined) return;
     this.#open.delete(producerId);
@@ -46,7 +46,7 @@ export class TransactionScan {
    * Returns the aborted transactions found since the last call, merged with the `stored` entries, with
    * markers below `endOffset`.
    */
-  take(stored: readonly AbortedTransaction[], endOffset: number): AbortedTransaction[] {
+  drainAborted(stored: readonly AbortedTransaction[], endOffset: number): AbortedTransaction[] {
     const byMarker = new Map(stored.map((entry) => [entry.lastOffset, entry]));
     for (const entry of this.#aborted) {
       const known = byMarker.get(entry.lastOffset);

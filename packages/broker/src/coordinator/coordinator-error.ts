@@ -39,7 +39,7 @@ export class CoordinatorAppendError extends Error {
 }
 
 /** Returns the partition's error code if `error` was caused by a failed append, else undefined. */
-export const appendErrorOf = (error: unknown): ErrorCode | undefined =>
+export const findAppendErrorCode = (error: unknown): ErrorCode | undefined =>
   error instanceof CoordinatorError && error.cause instanceof CoordinatorAppendError
     ? error.cause.code
     : undefined;

@@ -55,14 +55,14 @@ export interface CoordinatorLog {
   append(
     records: readonly CoordinatorRecord[],
     timestampMs: number,
-    settled: (error?: Error) => void,
+    onComplete: (error?: Error) => void,
     producer?: TransactionalProducer,
   ): number;
   /**
    * Appends a transaction marker. Completes like `append`.
    * @throws Error if the log is not writable, or if the marker's producer or coordinator is fenced
    */
-  appendMarker(marker: TransactionMarker, timestampMs: number, settled: (error?: Error) => void): number;
+  appendMarker(marker: TransactionMarker, timestampMs: number, onComplete: (error?: Error) => void): number;
   /** Reads the whole log. Rejects if any part cannot be read. */
   load(visitor: LogVisitor): Promise<void>;
   /** Deletes the records before `offset`. If not implemented, the log retains or compacts all records. */

@@ -22,8 +22,8 @@ import type { Clock, Random } from '@moldau/runtime';
 import { CoordinatorError } from './coordinator-error.ts';
 import type { TransactionMarker } from '../partition/transaction-marker.ts';
 import type { CoordinatorLog, CoordinatorRecord, TransactionalProducer } from './coordinator-log.ts';
-import { batchesOf } from './decision-batches.ts';
-import { EarlyRequests } from './early-requests.ts';
+import { splitIntoBatches } from './decision-batches.ts';
+import { DeferredRequests } from './early-requests.ts';
 import { EarliestTimer } from './earliest-timer.ts';
 import { UndoLog } from './undo-log.ts';
 
@@ -32,7 +32,7 @@ export type ReplyId = number;
 
 export interface Reply {
   readonly to: ReplyId;
-  readonly answer: unknown;
+  readonly response: unknown;
 }
 
 /** The inputs of a decision other than the state. */
@@ -85,9 +85,9 @@ export interface CoordinatorState<Change> {
   applyMarker?(producerId: number, committed: boolean): void;
   applyChange(change: Change): void;
   /** Called when the whole log has been applied and the shard becomes active. */
-  loaded(context: DecisionContext): Decision<Change>;
+  onLoaded(context: DecisionContext): Decision<Change>;
   /** Called after a rollback. The state must recompute derived data, such as deadlines. */
-  rolledBack(monotonicMs: number): void;
+  onRollback(monotonicMs: number): void;
   /** Returns the earliest monotonic time at which `expire` has work to do. */
   nextDeadline(): number | undefined;
   /** Handles the earliest deadline that is due. */
@@ -96,10 +96,10 @@ export interface CoordinatorState<Change> {
    * Postpones the earliest deadline after a non-retriable failure, so that it does not block the others.
    * Returns false if it cannot be postponed.
    */
-  putOff?(context: DecisionContext): boolean;
+  postponeDeadline?(context: DecisionContext): boolean;
 }
 
-export interface CoordinatorShardOptions {
+export interface CoordinatorRuntimeOptions {
   readonly log: CoordinatorLog;
   readonly clock: Clock;
   readonly random: Random;
@@ -108,7 +108,7 @@ export interface CoordinatorShardOptions {
   /** Delay before retrying a deadline whose records could not be written. */
   readonly retryDelayMs: number;
   /** How long requests wait for loading to finish before they fail with LOADING. Default 0. */
-  readonly loadPatienceMs?: number;
+  readonly loadWaitMs?: number;
   /** Called for failures that belong to no request, such as a failed write for a timeout. */
   readonly onError: (error: unknown) => void;
   /** Runs a side effect once its decision is durable. Must not throw. May submit new requests. */
@@ -117,19 +117,19 @@ export interface CoordinatorShardOptions {
 
 export type ShardStatus = 'loading' | 'active' | 'failed' | 'unloaded';
 
-const REFUSALS: Record<Exclude<ShardStatus, 'active'>, ConstructorParameters<typeof CoordinatorError>> = {
+const STATUS_ERRORS: Record<Exclude<ShardStatus, 'active'>, ConstructorParameters<typeof CoordinatorError>> = {
   loading: ['LOADING', 'the coordinator is loading its state'],
   failed: ['NOT_COORDINATOR', 'the coordinator failed to load its state'],
   unloaded: ['NOT_COORDINATOR', 'this broker is no longer the coordinator for the partition'],
 };
 
 interface Waiter {
-  readonly resolve: (answer: unknown) => void;
+  readonly resolve: (response: unknown) => void;
   readonly reject: (error: Error) => void;
 }
 
 /** A batch that has been appended but is not yet durable. */
-interface OpenAppend {
+interface PendingAppend {
   /** The UndoLog's position before the batch was applied. */
   readonly position: number;
   /** Requests with this ID or a later one may depend on the batch. */
@@ -139,22 +139,22 @@ interface OpenAppend {
   readonly effects: unknown[];
 }
 
-export class CoordinatorShard<Change, State extends CoordinatorState<Change>> {
-  readonly #options: CoordinatorShardOptions;
+export class CoordinatorRuntime<Change, State extends CoordinatorState<Change>> {
+  readonly #options: CoordinatorRuntimeOptions;
   readonly #undo = new UndoLog();
   readonly #state: State;
   readonly #waiting = new Map<ReplyId, Waiter>();
   /** Oldest first. */
-  #open: OpenAppend[] = [];
+  #pendingAppends: PendingAppend[] = [];
   #lastReply: ReplyId = 0;
   #status: ShardStatus = 'loading';
   readonly #timer: EarliestTimer;
   #notBefore = -Infinity;
-  readonly #early: EarlyRequests;
+  readonly #deferred: DeferredRequests;
 
-  constructor(options: CoordinatorShardOptions, createState: (undo: UndoLog) => State) {
+  constructor(options: CoordinatorRuntimeOptions, createState: (undo: UndoLog) => State) {
     this.#options = options;
-    this.#early = new EarlyRequests(options.maxPendingRequests);
+    this.#deferred = new DeferredRequests(options.maxPendingRequests);
     this.#timer = new EarliestTimer(options.clock, () => this.#expire());
     this.#state = createState(this.#undo);
   }
@@ -174,8 +174,8 @@ export class CoordinatorShard<Change, State extends CoordinatorState<Change>> {
 
   /** @throws CoordinatorError if the shard cannot accept requests now */
   assertActive(): void {
-    const refusal = this.#refusal();
-    if (refusal !== undefined) throw refusal;
+    const admissionError = this.#admissionError();
+    if (admissionError !== undefined) throw admissionError;
   }
 
   /**
@@ -184,23 +184,23 @@ export class CoordinatorShard<Change, State extends CoordinatorState<Change>> {
    */
   async load(): Promise<void> {
     assert(this.#status === 'loading', 'a shard can be loaded only once');
-    const { clock, loadPatienceMs = 0 } = this.#options;
-    this.#early.begin(clock, loadPatienceMs);
+    const { clock, loadWaitMs = 0 } = this.#options;
+    this.#deferred.begin(clock, loadWaitMs);
     try {
-      await this.#read();
+      await this.#replayLog();
     } finally {
-      this.#early.end();
+      this.#deferred.end();
     }
   }
 
-  async #read(): Promise<void> {
+  async #replayLog(): Promise<void> {
     let applied = 0;
     try {
       await this.#options.log.load({
         record: (record, offset, _timestampMs, producer) => {
           if (this.#status !== 'loading') return;
           this.#state.apply(record, offset, producer);
-          if (++applied % 1024 === 0) this.#undo.forgetBefore(this.#undo.position);
+          if (++applied % 1024 === 0) this.#undo.truncateBefore(this.#undo.position);
         },
         marker: (producerId, committed) => {
           if (this.#status === 'loading') this.#state.applyMarker?.(producerId, committed);
@@ -211,10 +211,10 @@ export class CoordinatorShard<Change, State extends CoordinatorState<Change>> {
       throw error;
     }
     if (this.#status !== 'loading') return;
-    this.#undo.forgetBefore(this.#undo.position);
+    this.#undo.truncateBefore(this.#undo.position);
     this.#status = 'active';
-    this.#decideByItself((context) => this.#state.loaded(context));
-    this.#arm();
+    this.#runInternalDecision((context) => this.#state.onLoaded(context));
+    this.#scheduleTimer();
   }
 
   /**
@@ -222,21 +222,21 @@ export class CoordinatorShard<Change, State extends CoordinatorState<Change>> {
    * @returns the response, once the state it depends on is durable
    * @throws CoordinatorError (as a rejection), in which case the request has had no effect
    */
-  request<Answer>(decide: (state: State, context: DecisionContext) => Decision<Change>): Promise<Answer> {
-    const early = this.#early.hold(() => this.request<Answer>(decide));
-    if (early !== undefined) return early;
-    const refusal = this.#refusal();
-    if (refusal !== undefined) return Promise.reject(refusal);
+  request<Response>(decide: (state: State, context: DecisionContext) => Decision<Change>): Promise<Response> {
+    const deferred = this.#deferred.hold(() => this.request<Response>(decide));
+    if (deferred !== undefined) return deferred;
+    const admissionError = this.#admissionError();
+    if (admissionError !== undefined) return Promise.reject(admissionError);
     const id = ++this.#lastReply;
-    return new Promise<Answer>((resolve, reject) => {
-      this.#waiting.set(id, { resolve: resolve as (answer: unknown) => void, reject });
+    return new Promise<Response>((resolve, reject) => {
+      this.#waiting.set(id, { resolve: resolve as (response: unknown) => void, reject });
       try {
-        this.#enact(decide(this.#state, this.#context(id)), id);
+        this.#execute(decide(this.#state, this.#context(id)), id);
       } catch (error) {
         this.#waiting.delete(id);
         reject(error);
       }
-      this.#arm();
+      this.#scheduleTimer();
     });
   }
 
@@ -245,16 +245,16 @@ export class CoordinatorShard<Change, State extends CoordinatorState<Change>> {
     if (this.#status === 'unloaded') return;
     this.#status = 'unloaded';
     this.#timer.cancel();
-    this.#early.end();
-    this.#open = [];
+    this.#deferred.end();
+    this.#pendingAppends = [];
     const waiting = [...this.#waiting.values()];
     this.#waiting.clear();
-    for (const waiter of waiting) waiter.reject(new CoordinatorError(...REFUSALS.unloaded));
+    for (const waiter of waiting) waiter.reject(new CoordinatorError(...STATUS_ERRORS.unloaded));
   }
 
   /** Returns the error for new requests, or undefined if they can be accepted. */
-  #refusal(): CoordinatorError | undefined {
-    if (this.#status !== 'active') return new CoordinatorError(...REFUSALS[this.#status]);
+  #admissionError(): CoordinatorError | undefined {
+    if (this.#status !== 'active') return new CoordinatorError(...STATUS_ERRORS[this.#status]);
     const { size } = this.#waiting;
     if (size < this.#options.maxPendingRequests) return undefined;
     return new CoordinatorError('UNAVAILABLE', `the coordinator already has ${size} pending requests`);
@@ -271,31 +271,31 @@ export class CoordinatorShard<Change, State extends CoordinatorState<Change>> {
     };
   }
 
-  #enact(decision: Decision<Change>, cause: ReplyId): void {
+  #execute(decision: Decision<Change>, cause: ReplyId): void {
     const { marker, producer, parts } = decision;
-    if (parts !== undefined) this.#enactEach(parts, cause);
-    for (const batch of batchesOf(decision, this.#options.log.maxBatchBytes))
+    if (parts !== undefined) this.#executeParts(parts, cause);
+    for (const batch of splitIntoBatches(decision, this.#options.log.maxBatchBytes))
       this.#appendRecords(batch, producer, cause);
     if (marker !== undefined) this.#appendMarker(marker, cause);
     for (const change of decision.changes) this.#state.applyChange(change);
-    const last = this.#open.at(-1);
+    const last = this.#pendingAppends.at(-1);
     if (last !== undefined) {
       // Avoid `push(...)`, because the array may exceed the limit on call arguments.
       for (const reply of decision.replies) last.replies.push(reply);
       for (const effect of decision.effects ?? []) last.effects.push(effect);
       return;
     }
-    this.#undo.forgetBefore(this.#undo.position);
+    this.#undo.truncateBefore(this.#undo.position);
     this.#send(decision.replies);
-    this.#carryOut(decision.effects ?? []);
+    this.#runEffects(decision.effects ?? []);
   }
 
   /** Executes every part, then throws the first failure, if any. */
-  #enactEach(parts: readonly Decision<Change>[], cause: ReplyId): void {
+  #executeParts(parts: readonly Decision<Change>[], cause: ReplyId): void {
     const failures: unknown[] = [];
     for (const part of parts) {
       try {
-        this.#enact(part, cause);
+        this.#execute(part, cause);
       } catch (error) {
         failures.push(error);
       }
@@ -309,20 +309,20 @@ export class CoordinatorShard<Change, State extends CoordinatorState<Change>> {
     cause: ReplyId,
   ): void {
     const { log, clock } = this.#options;
-    let offset = this.#append(cause, (settled) => log.append(records, clock.now(), settled, producer));
+    let offset = this.#append(cause, (onAppendComplete) => log.append(records, clock.now(), onAppendComplete, producer));
     for (const record of records) this.#state.apply(record, offset++, producer);
   }
 
   #appendMarker(marker: TransactionMarker, cause: ReplyId): void {
     const { log, clock } = this.#options;
     assert(this.#state.applyMarker !== undefined, 'the state does not support transaction markers');
-    this.#append(cause, (settled) => log.appendMarker(marker, clock.now(), settled));
+    this.#append(cause, (onAppendComplete) => log.appendMarker(marker, clock.now(), onAppendComplete));
     this.#state.applyMarker(marker.producerId, marker.committed);
   }
 
   /** Runs `append`, tracks the batch as pending and returns its offset. */
-  #append(cause: ReplyId, append: (settled: (error?: Error) => void) => number): number {
-    const open: OpenAppend = {
+  #append(cause: ReplyId, append: (onAppendComplete: (error?: Error) => void) => number): number {
+    const pendingAppends: PendingAppend = {
       position: this.#undo.position,
       firstDependent: cause,
       replies: [],
@@ -330,7 +330,7 @@ export class CoordinatorShard<Change, State extends CoordinatorState<Change>> {
     };
     let offset: number;
     try {
-      offset = append((error) => this.#settled(open, error));
+      offset = append((error) => this.#onAppendComplete(pendingAppends, error));
     } catch (error) {
       throw new CoordinatorError(
         'UNAVAILABLE',
@@ -338,12 +338,12 @@ export class CoordinatorShard<Change, State extends CoordinatorState<Change>> {
         { cause: error },
       );
     }
-    this.#open.push(open);
+    this.#pendingAppends.push(pendingAppends);
     return offset;
   }
 
-  #settled(append: OpenAppend, error: Error | undefined): void {
-    const index = this.#open.indexOf(append);
+  #onAppendComplete(append: PendingAppend, error: Error | undefined): void {
+    const index = this.#pendingAppends.indexOf(append);
     // The shard was closed, or this append was rolled back together with an earlier one.
     if (index === -1) return;
     if (error !== undefined) {
@@ -351,26 +351,26 @@ export class CoordinatorShard<Change, State extends CoordinatorState<Change>> {
       return;
     }
     assert(index === 0, 'appends must complete in order');
-    this.#open.shift();
-    this.#undo.forgetBefore(this.#open[0]?.position ?? this.#undo.position);
+    this.#pendingAppends.shift();
+    this.#undo.truncateBefore(this.#pendingAppends[0]?.position ?? this.#undo.position);
     this.#send(append.replies);
-    this.#carryOut(append.effects);
+    this.#runEffects(append.effects);
   }
 
-  #carryOut(effects: readonly unknown[]): void {
+  #runEffects(effects: readonly unknown[]): void {
     for (const effect of effects) {
       if (this.#status !== 'active') return;
       this.#options.onEffect?.(effect);
     }
   }
 
-  #rollBack(append: OpenAppend, index: number, cause: Error): void {
-    this.#open.length = index;
+  #rollBack(append: PendingAppend, index: number, cause: Error): void {
+    this.#pendingAppends.length = index;
     this.#undo.rollBackTo(append.position);
     const { clock, retryDelayMs } = this.#options;
     this.#notBefore = clock.monotonic() + retryDelayMs;
-    this.#state.rolledBack(clock.monotonic());
-    this.#arm();
+    this.#state.onRollback(clock.monotonic());
+    this.#scheduleTimer();
     const failure = new CoordinatorError(
       'UNAVAILABLE',
       `failed to persist the coordinator records: ${cause.message}`,
@@ -384,11 +384,11 @@ export class CoordinatorShard<Change, State extends CoordinatorState<Change>> {
   }
 
   #send(replies: readonly Reply[]): void {
-    for (const { to, answer } of replies) {
+    for (const { to, response } of replies) {
       const waiter = this.#waiting.get(to);
       assert(waiter !== undefined, 'a request must receive exactly one reply');
       this.#waiting.delete(to);
-      waiter.resolve(answer);
+      waiter.resolve(response);
     }
   }
 
@@ -396,22 +396,22 @@ export class CoordinatorShard<Change, State extends CoordinatorState<Change>> {
    * Executes a decision that no request triggered. Returns false if the caller must back off before writing
    * again.
    */
-  #decideByItself(decide: (context: DecisionContext) => Decision<Change>): boolean {
+  #runInternalDecision(decide: (context: DecisionContext) => Decision<Change>): boolean {
     const id = ++this.#lastReply;
     try {
-      this.#enact(decide(this.#context(id)), id);
+      this.#execute(decide(this.#context(id)), id);
       return true;
     } catch (error) {
       this.#options.onError(error);
-      const isOfLog = error instanceof CoordinatorError && error.code !== 'TOO_LARGE';
-      if (!isOfLog && this.#state.putOff?.(this.#context(id)) === true) return true;
+      const isLogFailure = error instanceof CoordinatorError && error.code !== 'TOO_LARGE';
+      if (!isLogFailure && this.#state.postponeDeadline?.(this.#context(id)) === true) return true;
       this.#notBefore = this.#options.clock.monotonic() + this.#options.retryDelayMs;
       return false;
     }
   }
 
   /** Sets the timer to the state's earliest deadline. */
-  #arm(): void {
+  #scheduleTimer(): void {
     if (this.#status !== 'active') return;
     const deadline = this.#state.nextDeadline();
     this.#timer.setTo(deadline === undefined ? Infinity : Math.max(deadline, this.#notBefore));
@@ -423,8 +423,8 @@ export class CoordinatorShard<Change, State extends CoordinatorState<Change>> {
       const now = this.#options.clock.monotonic();
       const deadline = this.#state.nextDeadline();
       if (deadline === undefined || deadline > now || this.#notBefore > now) break;
-      if (!this.#decideByItself((context) => this.#state.expire(context))) break;
+      if (!this.#runInternalDecision((context) => this.#state.expire(context))) break;
     }
-    this.#arm();
+    this.#scheduleTimer();
   }
 }

@@ -45,36 +45,36 @@ export class DeadlineQueue<Key> {
 
   #push(entry: Entry<Key>): void {
     const heap = this.#heap;
-    let at = heap.length;
+    let index = heap.length;
     heap.push(entry);
-    while (at > 0) {
-      const parentAt = (at - 1) >> 1;
-      const parent = heap[parentAt] as Entry<Key>;
+    while (index > 0) {
+      const parentIndex = (index - 1) >> 1;
+      const parent = heap[parentIndex] as Entry<Key>;
       if (parent.atMs <= entry.atMs) break;
-      heap[at] = parent;
-      at = parentAt;
+      heap[index] = parent;
+      index = parentIndex;
     }
-    heap[at] = entry;
+    heap[index] = entry;
   }
 
   #pop(): void {
     const heap = this.#heap;
     const last = heap.pop();
     if (last === undefined || heap.length === 0) return;
-    let at = 0;
+    let index = 0;
     for (;;) {
-      let childAt = 2 * at + 1;
-      if (childAt >= heap.length) break;
+      let childIndex = 2 * index + 1;
+      if (childIndex >= heap.length) break;
       if (
-        childAt + 1 < heap.length &&
-        (heap[childAt + 1] as Entry<Key>).atMs < (heap[childAt] as Entry<Key>).atMs
+        childIndex + 1 < heap.length &&
+        (heap[childIndex + 1] as Entry<Key>).atMs < (heap[childIndex] as Entry<Key>).atMs
       )
-        childAt++;
-      const child = heap[childAt] as Entry<Key>;
+        childIndex++;
+      const child = heap[childIndex] as Entry<Key>;
       if (child.atMs >= last.atMs) break;
-      heap[at] = child;
-      at = childAt;
+      heap[index] = child;
+      index = childIndex;
     }
-    heap[at] = last;
+    heap[index] = last;
   }
 }

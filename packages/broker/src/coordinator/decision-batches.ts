@@ -7,7 +7,7 @@ import type { Decision } from './coordinator-shard.ts';
  * Groups a decision's records into batches. Only a `splittable` decision can produce more than one.
  * @throws CoordinatorError TOO_LARGE if records that must be atomic do not fit in one batch
  */
-export function batchesOf(
+export function splitIntoBatches(
   { records, splittable, effects = [] }: Pick<Decision<never>, 'records' | 'splittable' | 'effects'>,
   maxBatchBytes: number,
 ): readonly (readonly CoordinatorRecord[])[] {
@@ -22,15 +22,15 @@ export function batchesOf(
   if (splittable !== true) throw tooLarge();
   assert(effects.length === 0, 'a splittable decision must put its effects in parts');
   const batches: CoordinatorRecord[][] = [];
-  let room = 0;
+  let remainingBytes = 0;
   for (const record of records) {
-    if (recordSizeBound(record) > room) {
+    if (recordSizeBound(record) > remainingBytes) {
       batches.push([]);
-      room = maxBatchBytes - batchSizeBound([]);
-      if (recordSizeBound(record) > room) throw tooLarge();
+      remainingBytes = maxBatchBytes - batchSizeBound([]);
+      if (recordSizeBound(record) > remainingBytes) throw tooLarge();
     }
     batches.at(-1)?.push(record);
-    room -= recordSizeBound(record);
+    remainingBytes -= recordSizeBound(record);
   }
   return batches;
 }

@@ -6,13 +6,13 @@ import type { Clock, Timer } from '@moldau/runtime';
 
 export class EarliestTimer {
   readonly #clock: Clock;
-  readonly #onTime: () => void;
+  readonly #onFire: () => void;
   #timer: Timer | undefined;
   #atMs = Infinity;
 
-  constructor(clock: Clock, onTime: () => void) {
+  constructor(clock: Clock, onFire: () => void) {
     this.#clock = clock;
-    this.#onTime = onTime;
+    this.#onFire = onFire;
   }
 
   /**
@@ -26,7 +26,7 @@ export class EarliestTimer {
     this.#atMs = atMs;
     this.#timer = this.#clock.setTimer(Math.max(0, atMs - this.#clock.monotonic()), () => {
       this.#timer = undefined;
-      this.#onTime();
+      this.#onFire();
     });
   }
 

@@ -12,25 +12,25 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
 
 /** Registers one test per scenario. `run` returns the scenario's transcript. */
-export async function testStories(
+export async function testGoldenScenarios(
   golden: URL,
   names: readonly string[],
-  tell: (name: string) => Promise<string>,
+  run: (name: string) => Promise<string>,
 ): Promise<void> {
-  const told = async (name: string): Promise<string> => `## ${name}\n${await tell(name)}\n`;
+  const render = async (name: string): Promise<string> => `## ${name}\n${await run(name)}\n`;
   if (process.env['UPDATE_GOLDEN'] === '1') {
-    const stories: string[] = [];
-    for (const name of names) stories.push(await told(name));
-    writeFileSync(golden, stories.join('\n'));
+    const sections: string[] = [];
+    for (const name of names) sections.push(await render(name));
+    writeFileSync(golden, sections.join('\n'));
   }
   const expected = new Map(
     readFileSync(golden, 'utf8')
       .split(/^(?=## )/m)
-      .map((story) => [story.slice(3, story.indexOf('\n')), story.trimEnd()]),
+      .map((section) => [section.slice(3, section.indexOf('\n')), section.trimEnd()]),
   );
   for (const name of names) {
     void test(name, async () => {
-      assert.equal((await told(name)).trimEnd(), expected.get(name));
+      assert.equal((await render(name)).trimEnd(), expected.get(name));
     });
   }
 }

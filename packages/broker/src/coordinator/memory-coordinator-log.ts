@@ -17,35 +17,35 @@ export type StoredEntry =
     }
   | { readonly marker: TransactionMarker };
 
-interface OpenAppend {
+interface PendingAppend {
   readonly firstOffset: number;
-  readonly settled: (error?: Error) => void;
+  readonly onComplete: (error?: Error) => void;
 }
 
 export class MemoryCoordinatorLog implements CoordinatorLog {
   maxBatchBytes = 1_048_588;
   /** Thrown by `append` when set. */
-  refusal: Error | undefined;
+  appendError: Error | undefined;
   /** The number of records in each batch ever appended. */
   readonly batchSizes: number[] = [];
   readonly #entries: StoredEntry[] = [];
-  #open: OpenAppend[] = [];
+  #pending: PendingAppend[] = [];
 
   append(
     records: readonly CoordinatorRecord[],
     timestampMs: number,
-    settled: (error?: Error) => void,
+    onComplete: (error?: Error) => void,
     producer?: TransactionalProducer,
   ): number {
     assert(records.length > 0, 'cannot append an empty batch');
     return this.#append(
       records.map((record) => ({ record, timestampMs, producer })),
-      settled,
+      onComplete,
     );
   }
 
-  appendMarker(marker: TransactionMarker, _timestampMs: number, settled: (error?: Error) => void): number {
-    return this.#append([{ marker }], settled);
+  appendMarker(marker: TransactionMarker, _timestampMs: number, onComplete: (error?: Error) => void): number {
+    return this.#append([{ marker }], onComplete);
   }
 
   load(visitor: LogVisitor): Promise<void> {
@@ -57,8 +57,8 @@ export class MemoryCoordinatorLog implements CoordinatorLog {
   }
 
   /** The number of pending appends. */
-  get open(): number {
-    return this.#open.length;
+  get pending(): number {
+    return this.#pending.length;
   }
 
   get records(): readonly CoordinatorRecord[] {
@@ -70,33 +70,33 @@ export class MemoryCoordinatorLog implements CoordinatorLog {
   }
 
   /** Makes the oldest `count` pending appends durable. */
-  settle(count = this.#open.length): void {
-    for (const { settled } of this.#open.splice(0, count)) settled();
+  flush(count = this.#pending.length): void {
+    for (const { onComplete } of this.#pending.splice(0, count)) onComplete();
   }
 
   /** Discards all pending appends, as a failed group commit does. */
   discard(error = new Error('the disk is full')): void {
-    const discarded = this.#open;
-    this.#open = [];
+    const discarded = this.#pending;
+    this.#pending = [];
     const first = discarded[0];
     if (first === undefined) return;
     this.#entries.length = first.firstOffset;
-    for (const { settled } of discarded) settled(error);
+    for (const { onComplete } of discarded) onComplete(error);
   }
 
   /** Returns the log as a restart would find it, with only the durable records. */
   restarted(): MemoryCoordinatorLog {
     const log = new MemoryCoordinatorLog();
-    const durable = this.#open[0]?.firstOffset ?? this.#entries.length;
+    const durable = this.#pending[0]?.firstOffset ?? this.#entries.length;
     log.#entries.push(...this.#entries.slice(0, durable));
     return log;
   }
 
-  #append(entries: readonly StoredEntry[], settled: (error?: Error) => void): number {
-    if (this.refusal !== undefined) throw this.refusal;
+  #append(entries: readonly StoredEntry[], onComplete: (error?: Error) => void): number {
+    if (this.appendError !== undefined) throw this.appendError;
     const firstOffset = this.#entries.length;
     this.#entries.push(...entries);
-    this.#open.push({ firstOffset, settled });
+    this.#pending.push({ firstOffset, onComplete });
     this.batchSizes.push(entries.length);
     return firstOffset;
   }

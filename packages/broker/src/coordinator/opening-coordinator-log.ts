@@ -33,14 +33,14 @@ export class OpeningCoordinatorLog implements CoordinatorLog {
   append(
     records: readonly CoordinatorRecord[],
     timestampMs: number,
-    settled: (error?: Error) => void,
+    onComplete: (error?: Error) => void,
     producer?: TransactionalProducer,
   ): number {
-    return this.#loaded.append(records, timestampMs, settled, producer);
+    return this.#loaded.append(records, timestampMs, onComplete, producer);
   }
 
-  appendMarker(marker: TransactionMarker, timestampMs: number, settled: (error?: Error) => void): number {
-    return this.#loaded.appendMarker(marker, timestampMs, settled);
+  appendMarker(marker: TransactionMarker, timestampMs: number, onComplete: (error?: Error) => void): number {
+    return this.#loaded.appendMarker(marker, timestampMs, onComplete);
   }
 
   async deleteBefore(offset: number): Promise<void> {

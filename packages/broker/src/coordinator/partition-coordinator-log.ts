@@ -15,7 +15,7 @@ import { buildBatch } from '@moldau/protocol/records/record-writer.ts';
 import type { Clock } from '@moldau/runtime';
 import { isOutage } from '../log/is-outage.ts';
 import type { LogSlice, ReadLimits } from '../log/partition-log.ts';
-import type { AppendOutcome, Partition } from '../partition/partition.ts';
+import type { AppendResult, Partition } from '../partition/partition.ts';
 import type { TransactionMarker } from '../partition/transaction-marker.ts';
 import { CoordinatorAppendError } from './coordinator-error.ts';
 import type {
@@ -29,7 +29,7 @@ import type {
 const LOAD_CHUNK_BYTES = 1024 * 1024;
 
 /** Backoff between reads while PostgreSQL or object storage is unavailable. */
-const OUTAGE_PAUSE_MS = 500;
+const OUTAGE_BACKOFF_MS = 500;
 
 export class PartitionCoordinatorLog implements CoordinatorLog {
   readonly #partition: Partition;
@@ -49,25 +49,25 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
   append(
     records: readonly CoordinatorRecord[],
     timestampMs: number,
-    settled: (error?: Error) => void,
+    onComplete: (error?: Error) => void,
     producer?: TransactionalProducer,
   ): number {
     const batch = buildBatch({
       records: records.map(({ key, value }) => ({ timestamp: timestampMs, key, value })),
       ...(producer === undefined ? {} : { ...producer, transactional: true }),
     });
-    return this.#append(settled, (done) => this.#partition.appendOwn(batch, this.#leaderEpoch, done));
+    return this.#append(onComplete, (done) => this.#partition.appendFromCoordinator(batch, this.#leaderEpoch, done));
   }
 
-  appendMarker(marker: TransactionMarker, _timestampMs: number, settled: (error?: Error) => void): number {
-    return this.#append(settled, (done) => this.#partition.appendMarker(marker, this.#leaderEpoch, done));
+  appendMarker(marker: TransactionMarker, _timestampMs: number, onComplete: (error?: Error) => void): number {
+    return this.#append(onComplete, (done) => this.#partition.appendMarker(marker, this.#leaderEpoch, done));
   }
 
   async load(visitor: LogVisitor): Promise<void> {
     const partition = this.#partition;
     // Wait for the previous leader's in-flight appends. Otherwise they would commit after the end of what we
     // load.
-    await partition.settled();
+    await partition.drain();
     let offset = partition.logStartOffset;
     while (offset < partition.highWatermark) {
       const limits = {
@@ -93,7 +93,7 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
       } catch (error) {
         if (!isOutage(error)) throw error;
       }
-      await new Promise<void>((resolve) => this.#clock.setTimer(OUTAGE_PAUSE_MS, resolve));
+      await new Promise<void>((resolve) => this.#clock.setTimer(OUTAGE_BACKOFF_MS, resolve));
     }
   }
 
@@ -103,22 +103,22 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
 
   /** Appends one batch and returns its base offset, which is the log end offset before the append. */
   #append(
-    settled: (error?: Error) => void,
-    append: (done: (outcome: AppendOutcome) => void) => void,
+    onComplete: (error?: Error) => void,
+    append: (done: (outcome: AppendResult) => void) => void,
   ): number {
     const baseOffset = this.#partition.log.endOffset;
     let returned = false;
-    let refusal: CoordinatorAppendError | undefined;
+    let appendError: CoordinatorAppendError | undefined;
     append((outcome) => {
       const error =
         outcome.error === ErrorCode.NONE
           ? undefined
           : new CoordinatorAppendError(outcome.error, outcome.message);
-      if (returned) settled(error);
-      else refusal = error;
+      if (returned) onComplete(error);
+      else appendError = error;
     });
     returned = true;
-    if (refusal !== undefined) throw refusal;
+    if (appendError !== undefined) throw appendError;
     return baseOffset;
   }
 }
@@ -128,31 +128,31 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
  */
 function visitBatches(bytes: Uint8Array, offset: number, visitor: LogVisitor): number {
   let next = offset;
-  for (let at = 0; at < bytes.length; at += batchSizeInBytes(bytes, at)) {
-    if (batchIsControl(bytes, at)) visitMarker(bytes, at, next, visitor);
-    else visitRecords(bytes, at, next, visitor);
-    next = batchNextOffset(bytes, at);
+  for (let position = 0; position < bytes.length; position += batchSizeInBytes(bytes, position)) {
+    if (batchIsControl(bytes, position)) visitMarker(bytes, position, next, visitor);
+    else visitRecords(bytes, position, next, visitor);
+    next = batchNextOffset(bytes, position);
   }
   return next;
 }
 
-function visitRecords(bytes: Uint8Array, at: number, from: number, visitor: LogVisitor): void {
-  const producer = batchIsTransactional(bytes, at)
-    ? { producerId: batchProducerId(bytes, at), producerEpoch: batchProducerEpoch(bytes, at) }
+function visitRecords(bytes: Uint8Array, position: number, from: number, visitor: LogVisitor): void {
+  const producer = batchIsTransactional(bytes, position)
+    ? { producerId: batchProducerId(bytes, position), producerEpoch: batchProducerEpoch(bytes, position) }
     : undefined;
-  const cursor = openBatch(bytes, at);
+  const cursor = openBatch(bytes, position);
   while (cursor.next()) {
     if (cursor.offset < from || cursor.key === null) continue;
     visitor.record({ key: cursor.key, value: cursor.value }, cursor.offset, cursor.timestamp, producer);
   }
 }
 
-function visitMarker(bytes: Uint8Array, at: number, from: number, visitor: LogVisitor): void {
-  const cursor = openBatch(bytes, at);
+function visitMarker(bytes: Uint8Array, position: number, from: number, visitor: LogVisitor): void {
+  const cursor = openBatch(bytes, position);
   // The batch can be empty. Compaction removes a marker once no records of its transaction remain.
   while (cursor.next()) {
     const marker = readEndTransactionMarker(cursor.key, cursor.value);
     if (marker === undefined || cursor.offset < from) continue;
-    visitor.marker(batchProducerId(bytes, at), marker.type === 'commit', cursor.offset);
+    visitor.marker(batchProducerId(bytes, position), marker.type === 'commit', cursor.offset);
   }
 }

@@ -3,22 +3,22 @@
 import { connect } from 'node:net';
 import { responseHeaderVersion, type Codec } from '@moldau/protocol';
 import { Reader } from '@moldau/protocol/reader.ts';
-import { requestFrame } from '@moldau/protocol/request-frame.ts';
+import { encodeRequestFrame } from '@moldau/protocol/request-frame.ts';
 
 /** The API version and client ID of a request. */
-export interface StoryClient {
+export interface ScenarioClient {
   readonly apiVersion: number;
   readonly clientId?: string;
 }
 
 /** Returns a function that sends requests of one API. */
-export type Asks = <Request, Response>(
+export type SenderFactory = <Request, Response>(
   request: Codec<Request>,
   response: Codec<Response>,
-) => (message: Request, client: StoryClient) => Promise<Response>;
+) => (message: Request, client: ScenarioClient) => Promise<Response>;
 
 /** Creates senders for the broker at `address` (HOST:PORT). */
-export function asksOf(address: string): Asks {
+export function createSenderFactory(address: string): SenderFactory {
   const [host = '', port = ''] = address.split(':');
   return (request, response) =>
     (message, { apiVersion, clientId = 'scenarios' }) =>
@@ -37,6 +37,6 @@ export function asksOf(address: string): Asks {
           resolve(response.decode(reader, apiVersion));
           socket.destroy();
         });
-        socket.write(requestFrame(request, message, apiVersion, 1, clientId));
+        socket.write(encodeRequestFrame(request, message, apiVersion, 1, clientId));
       });
 }

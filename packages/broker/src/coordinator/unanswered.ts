@@ -1,7 +1,7 @@
 import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
 import { CoordinatorError, type CoordinatorErrorCode } from './coordinator-error.ts';
 
-const ERRORS: Readonly<Record<CoordinatorErrorCode, ErrorName>> = {
+const KAFKA_ERRORS: Readonly<Record<CoordinatorErrorCode, ErrorName>> = {
   LOADING: 'COORDINATOR_LOAD_IN_PROGRESS',
   NOT_COORDINATOR: 'NOT_COORDINATOR',
   UNAVAILABLE: 'COORDINATOR_NOT_AVAILABLE',
@@ -9,7 +9,7 @@ const ERRORS: Readonly<Record<CoordinatorErrorCode, ErrorName>> = {
 };
 
 /** Maps a CoordinatorError to a Kafka error. Any other error is a bug and is rethrown. */
-export function unanswered(error: unknown): ErrorName {
+export function toKafkaError(error: unknown): ErrorName {
   if (!(error instanceof CoordinatorError)) throw error;
-  return ERRORS[error.code];
+  return KAFKA_ERRORS[error.code];
 }

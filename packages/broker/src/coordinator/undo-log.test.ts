@@ -9,7 +9,7 @@ void test('a rollback restores the exact contents at the given position', () => 
     value: fc.option(fc.nat(), { nil: undefined }),
   });
   fc.assert(
-    fc.property(fc.array(change), fc.array(change), fc.array(change), (forgotten, kept, undone) => {
+    fc.property(fc.array(change), fc.array(change), fc.array(change), (truncated, retained, undone) => {
       const log = new UndoLog();
       const map = new UndoMap<number, number>(log);
       const run = (changes: readonly { key: number; value: number | undefined }[]): void => {
@@ -17,9 +17,9 @@ void test('a rollback restores the exact contents at the given position', () => 
           if (value === undefined) map.delete(key);
           else map.set(key, value);
       };
-      run(forgotten);
-      log.forgetBefore(log.position);
-      run(kept);
+      run(truncated);
+      log.truncateBefore(log.position);
+      run(retained);
       const { position } = log;
       const before = new Map(map);
       run(undone);
@@ -36,7 +36,7 @@ void test('truncated changes are released and cannot be undone', () => {
   map.set('a', 1);
   map.set('a', 2);
   map.set('a', 3);
-  log.forgetBefore(2);
+  log.truncateBefore(2);
   assert.equal(log.size, 1);
   assert.throws(() => log.rollBackTo(1), /truncated/);
   log.rollBackTo(2);

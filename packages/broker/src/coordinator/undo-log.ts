@@ -30,11 +30,11 @@ const ABSENT: unique symbol = Symbol('absent');
 
 export class UndoLog {
   #changes: Change[] = [];
-  #firstKept = 0;
+  #firstRetained = 0;
 
   /** The total number of changes. Pass it to `rollBackTo` later to return to the current state. */
   get position(): number {
-    return this.#firstKept + this.#changes.length;
+    return this.#firstRetained + this.#changes.length;
   }
 
   /** The number of retained changes. */
@@ -42,14 +42,14 @@ export class UndoLog {
     return this.#changes.length;
   }
 
-  note(map: Restorable, key: unknown, previous: unknown): void {
+  record(map: Restorable, key: unknown, previous: unknown): void {
     this.#changes.push({ map, key, previous });
   }
 
   /** Undoes every change from `position` on, newest first. */
   rollBackTo(position: number): void {
     assert(
-      position >= this.#firstKept && position <= this.position,
+      position >= this.#firstRetained && position <= this.position,
       'cannot roll back to a truncated or future position',
     );
     while (this.position > position) {
@@ -60,11 +60,11 @@ export class UndoLog {
   }
 
   /** Drops the changes before `position`. They can no longer be undone. */
-  forgetBefore(position: number): void {
+  truncateBefore(position: number): void {
     assert(position <= this.position, 'cannot truncate beyond the current position');
-    if (position <= this.#firstKept) return;
-    this.#changes = position === this.position ? [] : this.#changes.slice(position - this.#firstKept);
-    this.#firstKept = position;
+    if (position <= this.#firstRetained) return;
+    this.#changes = position === this.position ? [] : this.#changes.slice(position - this.#firstRetained);
+    this.#firstRetained = position;
   }
 }
 
@@ -72,15 +72,15 @@ export class UndoLog {
 export class UndoMap<Key, Value> {
   readonly #log: UndoLog;
   readonly #map = new Map<Key, Value>();
-  readonly #changed: ((before: Value | undefined, after: Value | undefined) => void) | undefined;
+  readonly #onChange: ((before: Value | undefined, after: Value | undefined) => void) | undefined;
 
   /**
    * @param onChange called before every change, including rollbacks. Use it to maintain totals over the
    *   values.
    */
-  constructor(log: UndoLog, changed?: (before: Value | undefined, after: Value | undefined) => void) {
+  constructor(log: UndoLog, onChange?: (before: Value | undefined, after: Value | undefined) => void) {
     this.#log = log;
-    this.#changed = changed;
+    this.#onChange = onChange;
   }
 
   get size(): number {
@@ -96,15 +96,15 @@ export class UndoMap<Key, Value> {
   }
 
   set(key: Key, value: Value): void {
-    this.#log.note(this, key, this.#map.has(key) ? this.#map.get(key) : ABSENT);
-    this.#changed?.(this.#map.get(key), value);
+    this.#log.record(this, key, this.#map.has(key) ? this.#map.get(key) : ABSENT);
+    this.#onChange?.(this.#map.get(key), value);
     this.#map.set(key, value);
   }
 
   delete(key: Key): boolean {
     if (!this.#map.has(key)) return false;
-    this.#log.note(this, key, this.#map.get(key));
-    this.#changed?.(this.#map.get(key), undefined);
+    this.#log.record(this, key, this.#map.get(key));
+    this.#onChange?.(this.#map.get(key), undefined);
     return this.#map.delete(key);
   }
 
@@ -122,7 +122,7 @@ export class UndoMap<Key, Value> {
 
   /** For the UndoLog only. */
   restore(key: unknown, previous: unknown): void {
-    this.#changed?.(this.#map.get(key as Key), previous === ABSENT ? undefined : (previous as Value));
+    this.#onChange?.(this.#map.get(key as Key), previous === ABSENT ? undefined : (previous as Value));
     if (previous === ABSENT) this.#map.delete(key as Key);
     else this.#map.set(key as Key, previous as Value);
   }

@@ -7,24 +7,24 @@ import type { Clock, Timer } from '@moldau/runtime';
 import type { Connect, Connection } from './connection.ts';
 
 const RETRY_MS = 500;
-const CHECK_MS = 10_000;
-const STILL_THERE = { name: 'still_there', text: 'select 1 as one', limitMs: 3000 };
+const PING_INTERVAL_MS = 10_000;
+const PING = { name: 'still_there', text: 'select 1 as one', limitMs: 3000 };
 
-export class Bell {
+export class NotificationListener {
   readonly #clock: Clock;
   readonly #connect: Connect;
   readonly #channel: string;
-  readonly #ring: () => void;
+  readonly #onNotification: () => void;
   #connection: Connection | undefined;
   #timer: Timer | undefined;
   #closed = false;
 
-  constructor(clock: Clock, connect: Connect, channel: string, ring: () => void) {
+  constructor(clock: Clock, connect: Connect, channel: string, onNotification: () => void) {
     this.#clock = clock;
     this.#connect = connect;
     this.#channel = channel;
-    this.#ring = ring;
-    void this.#begin();
+    this.#onNotification = onNotification;
+    void this.#connectAndListen();
   }
 
   close(): void {
@@ -34,36 +34,36 @@ export class Bell {
   }
 
   /** Never rejects. */
-  async #begin(): Promise<void> {
+  async #connectAndListen(): Promise<void> {
     try {
       const connection = await this.#connect(false);
       this.#connection = connection;
-      connection.onNotified(() => this.#ring());
-      connection.onEnded(() => this.#again());
+      connection.onNotification(() => this.#onNotification());
+      connection.onEnded(() => this.#scheduleReconnect());
       if (this.#closed) connection.close();
       else {
         await connection.query({ name: '', text: `listen "${this.#channel}"` });
-        this.#ring();
-        this.#checkLater(connection);
+        this.#onNotification();
+        this.#schedulePing(connection);
       }
     } catch {
       // Notifications only reduce latency. Other users of the database report the outage.
-      if (this.#connection === undefined) this.#again();
+      if (this.#connection === undefined) this.#scheduleReconnect();
       else this.#connection.close();
     }
   }
 
-  #again(): void {
+  #scheduleReconnect(): void {
     this.#connection = undefined;
     this.#timer?.cancel();
-    if (!this.#closed) this.#timer = this.#clock.setTimer(RETRY_MS, () => void this.#begin());
+    if (!this.#closed) this.#timer = this.#clock.setTimer(RETRY_MS, () => void this.#connectAndListen());
   }
 
-  #checkLater(connection: Connection): void {
+  #schedulePing(connection: Connection): void {
     if (connection.ended) return;
-    this.#timer = this.#clock.setTimer(CHECK_MS, () => {
-      connection.query(STILL_THERE).then(
-        () => this.#checkLater(connection),
+    this.#timer = this.#clock.setTimer(PING_INTERVAL_MS, () => {
+      connection.query(PING).then(
+        () => this.#schedulePing(connection),
         () => connection.close(),
       );
     });

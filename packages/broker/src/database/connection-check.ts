@@ -49,8 +49,8 @@ export async function checkConnections(database: string, connect: Connect): Prom
         `The connection limit of PostgreSQL ${database} is too low: ${limit.name} allows ${limit.value}, and each Moldau process needs up to ${CONNECTIONS_PER_PROCESS}. Raise the limit.`,
       );
     }
-    const more = Array.from({ length: CONNECTIONS_PER_PROCESS - 1 }, () => connect(false));
-    const results = await Promise.allSettled(more);
+    const attempts = Array.from({ length: CONNECTIONS_PER_PROCESS - 1 }, () => connect(false));
+    const results = await Promise.allSettled(attempts);
     for (const result of results) if (result.status === 'fulfilled') connections.push(result.value);
     const failed = results.find((result) => result.status === 'rejected');
     if (failed !== undefined) {

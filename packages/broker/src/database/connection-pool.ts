@@ -9,14 +9,14 @@ import type { Clock } from '@moldau/runtime';
 import type { Connect, Connection } from './connection.ts';
 import { DatabaseError } from './database.ts';
 
-const UNUSED_MS = 60_000;
+const IDLE_TIMEOUT_MS = 60_000;
 
-interface Idle {
+interface IdleConnection {
   readonly connection: Connection;
   readonly since: number;
 }
 
-export interface PoolSettings {
+export interface PoolConfig {
   readonly connections: number;
   /** How long to wait for a free connection. */
   readonly waitMs: number;
@@ -25,19 +25,19 @@ export interface PoolSettings {
 export class ConnectionPool {
   readonly #clock: Clock;
   readonly #connect: Connect;
-  readonly #settings: PoolSettings;
+  readonly #config: PoolConfig;
   /** Used as a stack, so that surplus connections age out. */
-  readonly #idle: Idle[] = [];
+  readonly #idle: IdleConnection[] = [];
   /** In FIFO order. Each waiter receives a connection, or undefined if it should open one in a freed slot. */
   readonly #waiting = new Set<(connection: Connection | undefined) => void>();
   /** Slots in use, including connections that are being opened. */
-  #places = 0;
+  #usedSlots = 0;
   #closed = false;
 
-  constructor(clock: Clock, connect: Connect, settings: PoolSettings) {
+  constructor(clock: Clock, connect: Connect, config: PoolConfig) {
     this.#clock = clock;
     this.#connect = connect;
-    this.#settings = settings;
+    this.#config = config;
   }
 
   /**
@@ -45,11 +45,11 @@ export class ConnectionPool {
    * @throws DatabaseError `UNAVAILABLE` if no connection is available, or the error from `work`
    */
   async use<Result>(work: (connection: Connection) => Promise<Result>): Promise<Result> {
-    const connection = await this.#take();
+    const connection = await this.#acquire();
     try {
       return await work(connection);
     } finally {
-      this.#giveBack(connection);
+      this.#release(connection);
     }
   }
 
@@ -58,69 +58,69 @@ export class ConnectionPool {
     this.#dropIdle();
   }
 
-  async #take(): Promise<Connection> {
+  async #acquire(): Promise<Connection> {
     for (let idle = this.#idle.pop(); idle !== undefined; idle = this.#idle.pop()) {
       if (!idle.connection.ended) return idle.connection;
-      this.#places -= 1;
+      this.#usedSlots -= 1;
     }
-    if (this.#places === this.#settings.connections) return (await this.#wait()) ?? this.#make();
-    this.#places += 1;
-    return this.#make();
+    if (this.#usedSlots === this.#config.connections) return (await this.#wait()) ?? this.#open();
+    this.#usedSlots += 1;
+    return this.#open();
   }
 
   /** Opens a connection in a slot that the caller holds. */
-  async #make(): Promise<Connection> {
+  async #open(): Promise<Connection> {
     try {
       if (this.#closed) throw new DatabaseError('UNAVAILABLE', 'The connection pool is closed.');
       return await this.#connect(false);
     } catch (error) {
-      this.#pass(undefined);
+      this.#handOver(undefined);
       throw error;
     }
   }
 
-  #giveBack(connection: Connection): void {
+  #release(connection: Connection): void {
     if (connection.ended || this.#closed) {
       connection.close();
       this.#dropIdle();
-      this.#pass(undefined);
-    } else this.#pass(connection);
+      this.#handOver(undefined);
+    } else this.#handOver(connection);
   }
 
-  #pass(connection: Connection | undefined): void {
+  #handOver(connection: Connection | undefined): void {
     const [next] = this.#waiting;
     if (next !== undefined) next(connection);
-    else if (connection !== undefined) this.#rest(connection);
-    else this.#places -= 1;
+    else if (connection !== undefined) this.#addIdle(connection);
+    else this.#usedSlots -= 1;
   }
 
-  #rest(connection: Connection): void {
+  #addIdle(connection: Connection): void {
     const now = this.#clock.monotonic();
     this.#idle.push({ connection, since: now });
     const [oldest] = this.#idle;
-    if (oldest === undefined || now - oldest.since < UNUSED_MS) return;
+    if (oldest === undefined || now - oldest.since < IDLE_TIMEOUT_MS) return;
     this.#idle.shift();
-    this.#places -= 1;
+    this.#usedSlots -= 1;
     oldest.connection.close();
   }
 
   #dropIdle(): void {
-    this.#places -= this.#idle.length;
+    this.#usedSlots -= this.#idle.length;
     for (const { connection } of this.#idle.splice(0)) connection.close();
   }
 
   #wait(): Promise<Connection | undefined> {
     return new Promise((resolve, reject) => {
-      const given = (connection: Connection | undefined): void => {
+      const waiter = (connection: Connection | undefined): void => {
         timer.cancel();
-        this.#waiting.delete(given);
+        this.#waiting.delete(waiter);
         resolve(connection);
       };
-      const timer = this.#clock.setTimer(this.#settings.waitMs, () => {
-        this.#waiting.delete(given);
+      const timer = this.#clock.setTimer(this.#config.waitMs, () => {
+        this.#waiting.delete(waiter);
         reject(new DatabaseError('UNAVAILABLE', 'Timed out waiting for a free database connection.'));
       });
-      this.#waiting.add(given);
+      this.#waiting.add(waiter);
     });
   }
 }

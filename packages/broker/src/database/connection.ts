@@ -11,7 +11,7 @@ export interface Connection extends Queries {
   commit(): Promise<void>;
   /** Registers a callback that runs once when the connection fails or is closed. */
   onEnded(callback: () => void): void;
-  onNotified(callback: () => void): void;
+  onNotification(callback: () => void): void;
   /** In-flight statements complete first if the connection still works. */
   close(): void;
 }

@@ -11,7 +11,7 @@
  * A statement parameter. Numbers must be safe integers. Arrays become PostgreSQL arrays, as in
  * `unnest($1::bigint[])`.
  */
-export type Value =
+export type SqlValue =
   | null
   | boolean
   | number
@@ -45,7 +45,7 @@ export interface Queries {
    * parsed. Selecting large values as `encode(bytes, 'base64')` is about three times cheaper.
    * @throws DatabaseError
    */
-  query<Row extends object>(statement: Statement, values?: readonly Value[]): Promise<readonly Row[]>;
+  query<Row extends object>(statement: Statement, values?: readonly SqlValue[]): Promise<readonly Row[]>;
 }
 
 export interface Database extends Queries {
@@ -69,7 +69,7 @@ export interface Database extends Queries {
    * NOTIFY serializes commits, so use it only for rare events.
    * @returns a function that unsubscribes
    */
-  listen(channel: string, heard: () => void): () => void;
+  listen(channel: string, listener: () => void): () => void;
   /** In-flight statements may still complete. Later ones fail. */
   close(): Promise<void>;
 }

@@ -2,7 +2,7 @@
 // writer's fencing token. Materialization later moves many commits into `batches` and updates `partitions`.
 //
 // The token also advances when a partition is taken from the writer or changes epoch. A commit that presents
-// the current token has therefore seen every change to its partitions. See `TurnSequencer`.
+// the current token has therefore seen every change to its partitions. See `FencedSequencer`.
 //
 // Invariants:
 // - Rows are locked in this order: `writers`, `journal`, `partitions`, each by ID.
@@ -11,7 +11,7 @@
 // - Fencing advances a token by a random amount. After a failover to a standby that lacked some commits,
 //   their tokens do not recur, so the writer's next commit detects the loss.
 /** The SQL expression for a writer's token after it is fenced. */
-export const ENDED_TURN = 'turn + 1 + floor(random() * 1e9)::bigint';
+export const FENCED_TOKEN = 'turn + 1 + floor(random() * 1e9)::bigint';
 
 export const JOURNAL_SCHEMA = `
   -- Processes, each from its start on.
@@ -42,7 +42,7 @@ export const JOURNAL_SCHEMA = `
   create function end_turn() returns trigger language plpgsql as $$
   begin
     -- Once in a transaction is enough.
-    update writers set turn = ${ENDED_TURN} where id = new.writer and xmin::text::bigint <> txid_current() % 4294967296;
+    update writers set turn = ${FENCED_TOKEN} where id = new.writer and xmin::text::bigint <> txid_current() % 4294967296;
     return null;
   end $$;
   create trigger end_turn after update of leader_epoch, deleted on partitions for each row

@@ -60,14 +60,14 @@ describe('schema migrations', { skip: real.missing }, () => {
     const database = await open('upgrade');
     const newer = [...MIGRATIONS, step(MIGRATIONS.length + 1, MIGRATIONS.length + 1)];
     await migrate(database);
-    const at = (version: number, lease: string): { name: string; text: string } => ({
+    const insertSession = (version: number, lease: string): { name: string; text: string } => ({
       name: '',
       text: `insert into sessions (id, folder, host, program, schema_version, broker_ids, secret, lease_end)
         values (${version}, '', 'host-${version}', '', ${version}, '{}', '', now() + interval '${lease}')`,
     });
-    await database.query(at(newer.length, '1 minute'));
-    await database.query(at(1, '-1 minute'));
-    await database.query(at(2, '1 minute'));
+    await database.query(insertSession(newer.length, '1 minute'));
+    await database.query(insertSession(1, '-1 minute'));
+    await database.query(insertSession(2, '1 minute'));
     await assert.rejects(migrate(database, newer), /that runs on host-2\. Nothing was changed/);
     await database.query({ name: '', text: 'delete from sessions where schema_version = 2' });
     await migrate(database, newer);

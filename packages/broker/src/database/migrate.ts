@@ -6,13 +6,13 @@ import { DatabaseError, type Database, type Queries } from './database.ts';
 import { MIGRATIONS, type Migration } from './schema.ts';
 
 /** A migration may have to scan large tables. */
-const STEP_LIMIT_MS = 3_600_000;
+const MIGRATION_TIMEOUT_MS = 3_600_000;
 
 const LOCK = {
   name: '',
   text: `select set_config('statement_timeout', '0', true),
     pg_advisory_xact_lock(hashtextextended('moldau ' || current_setting('search_path'), 0))`,
-  limitMs: STEP_LIMIT_MS,
+  limitMs: MIGRATION_TIMEOUT_MS,
 };
 /**
  * Permission to create a schema is needed only if it is missing. The short lock timeout keeps a migration
@@ -31,12 +31,12 @@ const PREPARE = {
     );
     set local lock_timeout = '2s';`,
 };
-const MADE = {
+const CURRENT_VERSION = {
   name: '',
   text: 'select coalesce(max(version), 0) as version, coalesce(max(needs), 0) as needs from migrations',
 };
 /** Lists the hosts of live processes whose schema version is below $1. */
-const OLDER = {
+const OLDER_HOSTS = {
   name: '',
   text: `select string_agg(distinct host, ', ') as hosts from sessions where schema_version < $1 and lease_end > clock_timestamp()`,
 };
@@ -48,20 +48,20 @@ const RAISE_NEEDS = {
   text: `update migrations set needs = $1 where version = $1
     and not exists (select from sessions where schema_version < $1) returning version`,
 };
-const NOTE = { name: '', text: 'insert into migrations (version, name, needs) values ($1, $2, $3)' };
+const RECORD_MIGRATION = { name: '', text: 'insert into migrations (version, name, needs) values ($1, $2, $3)' };
 
 /** @throws DatabaseError `REFUSED` if the schema is incompatible or the role may not create it */
 export function migrate(database: Database, steps: readonly Migration[] = MIGRATIONS): Promise<void> {
-  const known = steps.at(-1)?.version ?? 0;
+  const supported = steps.at(-1)?.version ?? 0;
   return database.transaction(async (queries) => {
     await queries.query(LOCK);
     await queries.query(PREPARE);
-    const [made] = await queries.query<{ version: number; needs: number }>(MADE);
-    if (made === undefined || made.needs > known) throw tooNew(database, known, made);
+    const [current] = await queries.query<{ version: number; needs: number }>(CURRENT_VERSION);
+    if (current === undefined || current.needs > supported) throw schemaTooNewError(database, supported, current);
     for (const step of steps) {
-      if (step.version <= made.version) continue;
-      if (step.needs > Math.max(1, made.needs)) await refuseWithOlder(queries, step);
-      await make(queries, step);
+      if (step.version <= current.version) continue;
+      if (step.needs > Math.max(1, current.needs)) await throwIfOlderRunning(queries, step);
+      await applyMigration(queries, step);
     }
   });
 }
@@ -73,16 +73,16 @@ export function migrate(database: Database, steps: readonly Migration[] = MIGRAT
  * @throws DatabaseError (rejects)
  */
 export async function lockOutOlder(database: Database, version: number): Promise<boolean> {
-  const [made] = await database.query<{ needs: number }>(MADE);
-  if (made!.needs >= version) return true;
+  const [current] = await database.query<{ needs: number }>(CURRENT_VERSION);
+  if (current!.needs >= version) return true;
   return database.transaction(async (queries) => {
     await queries.query(BLOCK_NEW_SESSIONS);
     return (await queries.query(RAISE_NEEDS, [version])).length > 0;
   });
 }
 
-async function refuseWithOlder(queries: Queries, { version, needs }: Migration): Promise<void> {
-  const [older] = await queries.query<{ hosts: string | null }>(OLDER, [needs]);
+async function throwIfOlderRunning(queries: Queries, { version, needs }: Migration): Promise<void> {
+  const [older] = await queries.query<{ hosts: string | null }>(OLDER_HOSTS, [needs]);
   if (typeof older?.hosts !== 'string') return;
   throw new DatabaseError(
     'REFUSED',
@@ -90,14 +90,14 @@ async function refuseWithOlder(queries: Queries, { version, needs }: Migration):
   );
 }
 
-async function make(queries: Queries, { version, name, needs, sql }: Migration): Promise<void> {
-  await queries.query({ name: '', text: sql, limitMs: STEP_LIMIT_MS });
-  await queries.query(NOTE, [version, name, needs]);
+async function applyMigration(queries: Queries, { version, name, needs, sql }: Migration): Promise<void> {
+  await queries.query({ name: '', text: sql, limitMs: MIGRATION_TIMEOUT_MS });
+  await queries.query(RECORD_MIGRATION, [version, name, needs]);
 }
 
-function tooNew(database: Database, known: number, made?: { version: number; needs: number }): DatabaseError {
+function schemaTooNewError(database: Database, supported: number, current?: { version: number; needs: number }): DatabaseError {
   return new DatabaseError(
     'REFUSED',
-    `The schema in PostgreSQL ${database.name} has version ${made?.version} and requires a Moldau ` + `that supports version ${made?.needs}, but this one supports only ${known}. Nothing was ` + 'changed. Run the same version of Moldau as the other brokers.',
+    `The schema in PostgreSQL ${database.name} has version ${current?.version} and requires a Moldau ` + `that supports version ${current?.needs}, but this one supports only ${supported}. Nothing was ` + 'changed. Run the same version of Moldau as the other brokers.',
   );
 }

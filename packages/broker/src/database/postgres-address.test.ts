@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { postgresAddresses } from './postgres-address.ts';
+import { parsePostgresUrl } from './postgres-address.ts';
 
 /** Parses the URL with only the given PG* environment variables set. */
 async function addresses(
   url: string,
   variables: Record<string, string> = {},
-): ReturnType<typeof postgresAddresses> {
+): ReturnType<typeof parsePostgresUrl> {
   const before = { ...process.env };
   for (const name of Object.keys(before)) if (name.startsWith('PG')) delete process.env[name];
   Object.assign(process.env, variables);
   try {
-    return await postgresAddresses(url);
+    return await parsePostgresUrl(url);
   } finally {
     for (const name of Object.keys(variables)) delete process.env[name];
     Object.assign(process.env, before);

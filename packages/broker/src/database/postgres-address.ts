@@ -15,30 +15,30 @@ export interface PostgresAddress {
   readonly config: ClientConfig;
 }
 
-const FORM = /^(postgres(?:ql)?:\/\/(?:[^/?]*@)?)([^/?]*)(.*)$/;
+const URL_PATTERN = /^(postgres(?:ql)?:\/\/(?:[^/?]*@)?)([^/?]*)(.*)$/;
 
 /**
  * Returns one address per host in the URL.
  * @throws DatabaseError `REFUSED` if the URL is invalid
  */
-export async function postgresAddresses(url: string): Promise<readonly PostgresAddress[]> {
-  const [, before, hosts, after] = FORM.exec(url) ?? [];
-  if (before === undefined || hosts === undefined || after === undefined) throw notAnAddress();
+export async function parsePostgresUrl(url: string): Promise<readonly PostgresAddress[]> {
+  const [, before, hosts, after] = URL_PATTERN.exec(url) ?? [];
+  if (before === undefined || hosts === undefined || after === undefined) throw invalidUrlError();
   // An unescaped slash in the password would make the rest of it the database name, which is logged.
-  if (/^[^?]*@/.test(after)) throw notAnAddress();
-  return Promise.all(hosts.split(',').map((host) => addressOf(`${before}${host}${after}`)));
+  if (/^[^?]*@/.test(after)) throw invalidUrlError();
+  return Promise.all(hosts.split(',').map((host) => resolveAddress(`${before}${host}${after}`)));
 }
 
-async function addressOf(url: string): Promise<PostgresAddress> {
+async function resolveAddress(url: string): Promise<PostgresAddress> {
   const { Client } = await import('pg');
-  const config = await configOf(url);
+  const config = await parseClientConfig(url);
   // The client is created only to resolve the environment variables. It never connects.
   const { host, port, database, password } = new Client(config);
   const name = `${host}:${port}/${database ?? ''}`;
   return { name, config: password ? config : { ...config, password: fromPasswordFile } };
 }
 
-async function configOf(url: string): Promise<ClientConfig> {
+async function parseClientConfig(url: string): Promise<ClientConfig> {
   const { parseIntoClientConfig } = await import('pg-connection-string');
   // pg treats all of these modes as verify-full, but warns about them because psql is less strict.
   const strict = url.replace(/([?&]sslmode=)(?:prefer|require|verify-ca)(?=&|$)/, '$1verify-full');
@@ -47,7 +47,7 @@ async function configOf(url: string): Promise<ClientConfig> {
   } catch (error) {
     // Do not attach the error as a cause, because it may contain the URL.
     const { path } = error as { path?: unknown };
-    if (typeof path !== 'string') throw notAnAddress();
+    if (typeof path !== 'string') throw invalidUrlError();
     throw new DatabaseError('REFUSED', `Cannot read the file ${path}, which the PostgreSQL URL refers to.`);
   }
 }
@@ -65,7 +65,7 @@ async function fromPasswordFile(connection?: object): Promise<string> {
   );
 }
 
-function notAnAddress(): DatabaseError {
+function invalidUrlError(): DatabaseError {
   return new DatabaseError(
     'REFUSED',
     'The PostgreSQL URL is invalid. Use the form postgres://user@host:5432/database, and ' + 'percent-encode special characters in the user and password.',

@@ -8,11 +8,11 @@ import type { Clock } from '@moldau/runtime';
 import { Client, types, type CustomTypesConfig, type QueryResult } from 'pg';
 import { encodeByteArrays } from './byte-arrays.ts';
 import type { Connection } from './connection.ts';
-import { DatabaseError, type Statement, type Value } from './database.ts';
+import { DatabaseError, type Statement, type SqlValue } from './database.ts';
 import type { PostgresAddress } from './postgres-address.ts';
-import { connectionError, sqlStateOf, statementError } from './postgres-error.ts';
+import { connectionError, getSqlState, statementError } from './postgres-error.ts';
 
-export interface ConnectionSettings {
+export interface ConnectionConfig {
   readonly schema: string;
   readonly clock: Clock;
   /** The connect timeout. */
@@ -23,7 +23,7 @@ export interface ConnectionSettings {
 
 /** A process that pauses inside a transaction blocks others, so the server rolls back after this time. */
 const IDLE_IN_TRANSACTION_MS = 3000;
-const ANSWER_MS = 1000;
+const CLIENT_TIMEOUT_MARGIN_MS = 1000;
 const KEEP_ALIVE_AFTER_MS = 10_000;
 
 /**
@@ -49,20 +49,20 @@ const COMMIT = { name: '', text: 'commit' };
  * The server routine that reports a canceled wait for the standby. Unlike the message text, this name is not
  * localized.
  */
-const STANDBY_NOT_WAITED_FOR = 'SyncRepWaitForLSN';
+const SYNC_REP_WAIT_ROUTINE = 'SyncRepWaitForLSN';
 /** SQLSTATE for a write on a standby. The next connection may find the new primary. */
 const READ_ONLY = '25006';
 
 /** @throws DatabaseError */
 export async function connectPostgres(
   addresses: readonly PostgresAddress[],
-  settings: ConnectionSettings,
+  config: ConnectionConfig,
   ordered: boolean,
 ): Promise<Connection> {
   const failures: DatabaseError[] = [];
   for (const address of addresses) {
     try {
-      return await connectTo(address, settings, ordered);
+      return await connectTo(address, config, ordered);
     } catch (error) {
       failures.push(connectionError(address.name, error));
     }
@@ -74,7 +74,7 @@ export async function connectPostgres(
 
 async function connectTo(
   { name, config }: PostgresAddress,
-  settings: ConnectionSettings,
+  configs: ConnectionConfig,
   ordered: boolean,
 ): Promise<Connection> {
   const client = new Client({
@@ -83,16 +83,16 @@ async function connectTo(
     pipeline: ordered,
     keepAlive: true,
     keepAliveInitialDelayMillis: KEEP_ALIVE_AFTER_MS,
-    connectionTimeoutMillis: settings.connectMs,
-    query_timeout: settings.statementMs + ANSWER_MS,
+    connectionTimeoutMillis: configs.connectMs,
+    query_timeout: configs.statementMs + CLIENT_TIMEOUT_MARGIN_MS,
     types: PARSERS,
   });
-  const connection = new PostgresConnection(name, client, settings.clock, ordered);
+  const connection = new PostgresConnection(name, client, configs.clock, ordered);
   try {
     await client.connect();
     const [session] = await connection.query<{ standby: boolean }>(BEGIN_SESSION, [
-      settings.schema,
-      settings.statementMs,
+      configs.schema,
+      configs.statementMs,
       IDLE_IN_TRANSACTION_MS,
     ]);
     if (session?.standby === true) {
@@ -114,9 +114,9 @@ class PostgresConnection implements Connection {
   readonly #clock: Clock;
   readonly #pipelined: boolean;
   #pinnedAtMs: number;
-  readonly #whenEnded: (() => void)[] = [];
+  readonly #endCallbacks: (() => void)[] = [];
   #ended = false;
-  #standbyLeftOut = false;
+  #standbyWaitCanceled = false;
 
   constructor(database: string, client: Client, clock: Clock, pipelined: boolean) {
     this.#clock = clock;
@@ -128,7 +128,7 @@ class PostgresConnection implements Connection {
     client.on('error', () => this.close());
     client.on('end', () => this.close());
     client.on('notice', ({ routine }) => {
-      if (routine === STANDBY_NOT_WAITED_FOR) this.#standbyLeftOut = true;
+      if (routine === SYNC_REP_WAIT_ROUTINE) this.#standbyWaitCanceled = true;
     });
   }
 
@@ -138,7 +138,7 @@ class PostgresConnection implements Connection {
 
   async query<Row extends object>(
     statement: Statement,
-    values: readonly Value[] = [],
+    values: readonly SqlValue[] = [],
   ): Promise<readonly Row[]> {
     if (this.#clock.monotonic() - this.#pinnedAtMs >= REPIN_MS) {
       this.#pinnedAtMs = this.#clock.monotonic();
@@ -161,10 +161,10 @@ class PostgresConnection implements Connection {
 
   onEnded(callback: () => void): void {
     if (this.#ended) callback();
-    else this.#whenEnded.push(callback);
+    else this.#endCallbacks.push(callback);
   }
 
-  onNotified(callback: () => void): void {
+  onNotification(callback: () => void): void {
     this.#client.on('notification', callback);
   }
 
@@ -173,27 +173,27 @@ class PostgresConnection implements Connection {
     this.#ended = true;
     // Errors during close are irrelevant.
     this.#client.end().catch(() => undefined);
-    for (const callback of this.#whenEnded) callback();
+    for (const callback of this.#endCallbacks) callback();
   }
 
-  async #run({ name, text, limitMs }: Statement, values: readonly Value[]): Promise<QueryResult> {
+  async #run({ name, text, limitMs }: Statement, values: readonly SqlValue[]): Promise<QueryResult> {
     if (this.#ended) {
       throw new DatabaseError('UNAVAILABLE', `The connection to PostgreSQL ${this.#database} is closed.`);
     }
     try {
       const limit = limitMs === undefined ? {} : { query_timeout: limitMs };
-      const result = await this.#client.query({ name, text, values: values.map(sent), ...limit });
-      if (!this.#standbyLeftOut) return result;
+      const result = await this.#client.query({ name, text, values: values.map(encodeParameter), ...limit });
+      if (!this.#standbyWaitCanceled) return result;
       throw new Error('the wait for the synchronous standby was canceled');
     } catch (error) {
-      const sqlState = sqlStateOf(error);
+      const sqlState = getSqlState(error);
       if (sqlState === undefined || sqlState === READ_ONLY) this.close();
       throw statementError(this.#database, name, error);
     }
   }
 }
 
-function sent(value: Value): unknown {
+function encodeParameter(value: SqlValue): unknown {
   if (!Array.isArray(value)) return value;
   const list = value as readonly unknown[];
   if (list[0] instanceof Uint8Array) return encodeByteArrays(list as readonly Uint8Array[]);
@@ -204,19 +204,19 @@ function sent(value: Value): unknown {
 }
 
 /** The type OIDs of int8 and numeric, which pg would return as strings. */
-const NUMBERS: ReadonlySet<number> = new Set([20, 1700]);
-const LISTS_OF_NUMBERS: ReadonlySet<number> = new Set([1016, 1231]);
+const NUMBER_TYPES: ReadonlySet<number> = new Set([20, 1700]);
+const NUMBER_ARRAY_TYPES: ReadonlySet<number> = new Set([1016, 1231]);
 
 const PARSERS: CustomTypesConfig = {
   getTypeParser: ((type: Parameters<typeof types.getTypeParser>[0], format?: 'text') => {
-    if (NUMBERS.has(type)) return Number;
-    if (LISTS_OF_NUMBERS.has(type)) return numbers;
+    if (NUMBER_TYPES.has(type)) return Number;
+    if (NUMBER_ARRAY_TYPES.has(type)) return parseNumberArray;
     return types.getTypeParser(type, format);
   }) as CustomTypesConfig['getTypeParser'],
 };
 
 /** Parses a one-dimensional array such as `{1,2,NULL}`. */
-function numbers(text: string): (number | null)[] {
+function parseNumberArray(text: string): (number | null)[] {
   const list = text.slice(1, -1);
   return list === '' ? [] : list.split(',').map((item) => (item === 'NULL' ? null : Number(item)));
 }

@@ -12,14 +12,14 @@ after(() => real.drop());
 const clock = new NodeClock();
 const one = (text: string): { name: string; text: string } => ({ name: '', text });
 /** Generous timeouts for a busy test machine. */
-const PATIENT = { connectMs: 60_000, statementMs: 60_000 };
+const LONG_TIMEOUTS = { connectMs: 60_000, statementMs: 60_000 };
 const failsWith = (code: DatabaseErrorCode): object => ({ name: 'DatabaseError', code });
 
 describe('PostgresDatabase', { skip: real.missing }, () => {
   let proxy: TcpProxy;
   const opened: Database[] = [];
   const open = async (options: Partial<PostgresOptions> = {}): Promise<Database> => {
-    const database = await openPostgres({ url: real.url, clock, schema: 'public', ...PATIENT, ...options });
+    const database = await openPostgres({ url: real.url, clock, schema: 'public', ...LONG_TIMEOUTS, ...options });
     opened.push(database);
     return database;
   };
@@ -113,58 +113,58 @@ describe('PostgresDatabase', { skip: real.missing }, () => {
       name: 'append',
       text: 'insert into t select max(id) + 1, $1 from t having max(id) = $2 returning id',
     };
-    const answers = await Promise.all([
+    const results = await Promise.all([
       queries.query(append, [null, 1]),
       queries.query(append, [null, 2]),
       queries.query(one('select 1 / 0')).catch((error: { sqlState: string }) => error.sqlState),
       queries.query(append, [null, 2]),
       queries.query(append, [null, 3]),
     ]);
-    assert.deepEqual(answers, [[{ id: 2 }], [{ id: 3 }], '22012', [], [{ id: 4 }]]);
+    assert.deepEqual(results, [[{ id: 2 }], [{ id: 3 }], '22012', [], [{ id: 4 }]]);
   });
 
   it('reports UNKNOWN if a statement may have been executed', async () => {
-    proxy = await TcpProxy.to(real.host, real.port);
+    proxy = await TcpProxy.start(real.host, real.port);
     const database = await throughProxy();
-    proxy.cutAfter = (bytes) => bytes.includes('insert into t');
+    proxy.disconnectAfter = (bytes) => bytes.includes('insert into t');
     const insert = one('insert into t (id) values (100)');
     await assert.rejects(database.query(insert), failsWith('UNKNOWN'));
-    proxy.cutAfter = (bytes) => bytes.includes('commit');
+    proxy.disconnectAfter = (bytes) => bytes.includes('commit');
     await assert.rejects(
       database.transaction((queries) => queries.query(one('select 1'))),
       failsWith('UNKNOWN'),
     );
-    proxy.cutAfter = (bytes) => bytes.includes('insert into t');
+    proxy.disconnectAfter = (bytes) => bytes.includes('insert into t');
     const before = database.transaction((queries) => queries.query(one('insert into t (id) values (101)')));
     await assert.rejects(before, failsWith('UNAVAILABLE'));
     assert.deepEqual(await database.query(one('select id from t where id >= 100')), [{ id: 100 }]);
   });
 
   it('reports UNKNOWN on a timeout and continues on a new connection', async () => {
-    proxy = await TcpProxy.to(real.host, real.port);
+    proxy = await TcpProxy.start(real.host, real.port);
     const database = await throughProxy();
     const queries = database.ordered();
     await queries.query(one('select 1'));
-    proxy.hush();
+    proxy.pauseResponses();
     const select = one('select 1 as one');
     const slow = { ...select, limitMs: 20 };
     await assert.rejects(database.query(slow), failsWith('UNKNOWN'));
     await assert.rejects(Promise.all([queries.query(slow), queries.query(slow)]), failsWith('UNKNOWN'));
-    proxy.speak();
+    proxy.resumeResponses();
     assert.deepEqual(await database.query(select), [{ one: 1 }]);
     assert.deepEqual(await queries.query(select), [{ one: 1 }]);
   });
 
   it('reports UNAVAILABLE if the server is unreachable, without revealing the password', async () => {
-    proxy = await TcpProxy.to(real.host, real.port);
+    proxy = await TcpProxy.start(real.host, real.port);
     const database = await throughProxy();
-    proxy.shut();
+    proxy.block();
     await assert.rejects(database.query(one('select 1')), /is unreachable|got no response/);
     await assert.rejects(database.query(one('select 1')), failsWith('UNAVAILABLE'));
     proxy.open();
     await database.query(one('select 1'));
-    const nowhere = open({ url: 'postgres://me:secret@127.0.0.1:1/db' });
-    await assert.rejects(nowhere, (error: Error) => {
+    const unreachable = open({ url: 'postgres://me:secret@127.0.0.1:1/db' });
+    await assert.rejects(unreachable, (error: Error) => {
       assert.match(error.message, /^PostgreSQL 127\.0\.0\.1:1\/db is unreachable: .*ECONNREFUSED/);
       return !/secret/.test(JSON.stringify(error) + String(error.stack) + JSON.stringify(error.cause));
     });
@@ -176,21 +176,21 @@ describe('PostgresDatabase', { skip: real.missing }, () => {
   });
 
   it('calls the listener on a notification and after each connect', async () => {
-    proxy = await TcpProxy.to(real.host, real.port);
+    proxy = await TcpProxy.start(real.host, real.port);
     const database = await throughProxy();
-    let rung: () => void = () => undefined;
-    const ring = (): Promise<void> =>
+    let notified: () => void = () => undefined;
+    const nextNotification = (): Promise<void> =>
       new Promise((resolve) => {
-        rung = resolve;
+        notified = resolve;
       });
-    let next = ring();
-    const stop = database.listen('changes', () => rung());
+    let next = nextNotification();
+    const stop = database.listen('changes', () => notified());
     await next;
-    next = ring();
+    next = nextNotification();
     await database.query(one('notify changes'));
     await next;
-    next = ring();
-    proxy.cut();
+    next = nextNotification();
+    proxy.disconnectAll();
     await next;
     stop();
   });

@@ -3,7 +3,7 @@
 //
 // The pg libraries are imported on first use, so a broker in local mode does not load them.
 import type { Clock } from '@moldau/runtime';
-import { Bell } from './bell.ts';
+import { NotificationListener } from './bell.ts';
 import { checkConnections, type ConnectionLimit } from './connection-check.ts';
 import { ConnectionPool } from './connection-pool.ts';
 import type { Connect, Connection } from './connection.ts';
@@ -13,7 +13,7 @@ import {
   type OrderedQueries,
   type Queries,
   type Statement,
-  type Value,
+  type SqlValue,
 } from './database.ts';
 
 export interface PostgresOptions {
@@ -69,11 +69,11 @@ async function createConnector(options: PostgresOptions): Promise<{ name: string
       `Invalid schema name "${schema}". Use a lowercase letter followed by lowercase letters, digits or _.`,
     );
   }
-  const { postgresAddresses } = await import('./postgres-address.ts');
+  const { parsePostgresUrl } = await import('./postgres-address.ts');
   const { connectPostgres } = await import('./postgres-connection.ts');
-  const addresses = await postgresAddresses(url);
-  const settings = { schema, clock, connectMs, statementMs };
-  const connect: Connect = (ordered) => connectPostgres(addresses, settings, ordered);
+  const addresses = await parsePostgresUrl(url);
+  const config = { schema, clock, connectMs, statementMs };
+  const connect: Connect = (ordered) => connectPostgres(addresses, config, ordered);
   return { name: addresses.map(({ name }) => name).join(','), connect };
 }
 
@@ -82,7 +82,7 @@ class PostgresDatabase implements Database {
   readonly #clock: Clock;
   readonly #connect: Connect;
   readonly #pool: ConnectionPool;
-  readonly #others = new Set<{ close(): void }>();
+  readonly #dedicated = new Set<{ close(): void }>();
 
   constructor(name: string, clock: Clock, connect: Connect, pool: ConnectionPool) {
     this.name = name;
@@ -91,7 +91,7 @@ class PostgresDatabase implements Database {
     this.#pool = pool;
   }
 
-  query<Row extends object>(statement: Statement, values?: readonly Value[]): Promise<readonly Row[]> {
+  query<Row extends object>(statement: Statement, values?: readonly SqlValue[]): Promise<readonly Row[]> {
     return this.#pool.use((connection) => connection.query<Row>(statement, values));
   }
 
@@ -100,30 +100,30 @@ class PostgresDatabase implements Database {
       try {
         return await this.#pool.use((connection) => inTransaction(connection, work));
       } catch (error) {
-        const again = error instanceof DatabaseError && error.code === 'CONFLICT' && attempt < ATTEMPTS;
-        if (!again) throw error;
+        const shouldRetry = error instanceof DatabaseError && error.code === 'CONFLICT' && attempt < ATTEMPTS;
+        if (!shouldRetry) throw error;
       }
     }
   }
 
   ordered(): OrderedQueries {
     const queries = new OrderedConnection(this.#connect);
-    this.#others.add(queries);
+    this.#dedicated.add(queries);
     return queries;
   }
 
-  listen(channel: string, heard: () => void): () => void {
-    const bell = new Bell(this.#clock, this.#connect, channel, heard);
-    this.#others.add(bell);
+  listen(channel: string, onNotification: () => void): () => void {
+    const listener = new NotificationListener(this.#clock, this.#connect, channel, onNotification);
+    this.#dedicated.add(listener);
     return () => {
-      this.#others.delete(bell);
-      bell.close();
+      this.#dedicated.delete(listener);
+      listener.close();
     };
   }
 
   async close(): Promise<void> {
     this.#pool.close();
-    for (const other of this.#others) other.close();
+    for (const connection of this.#dedicated) connection.close();
   }
 }
 
@@ -155,7 +155,7 @@ class OrderedConnection implements OrderedQueries {
     this.#connect = connect;
   }
 
-  async query<Row extends object>(statement: Statement, values?: readonly Value[]): Promise<readonly Row[]> {
+  async query<Row extends object>(statement: Statement, values?: readonly SqlValue[]): Promise<readonly Row[]> {
     if (this.#closed) throw new DatabaseError('UNAVAILABLE', 'The connection was closed.');
     this.#connection ??= this.#open();
     // Every call awaits the same promise, even if it is already resolved, so that no call overtakes another.
@@ -172,14 +172,14 @@ class OrderedConnection implements OrderedQueries {
   }
 
   #open(): Promise<Connection> {
-    const forget = (): void => {
+    const reset = (): void => {
       this.#connection = undefined;
     };
     const opening = this.#connect(true).then((connection) => {
-      connection.onEnded(forget);
+      connection.onEnded(reset);
       return connection;
     });
-    opening.catch(forget);
+    opening.catch(reset);
     return opening;
   }
 }

@@ -2,7 +2,7 @@
 import { DatabaseError, type DatabaseErrorCode } from './database.ts';
 
 /** SQLSTATE prefixes. The longest match wins. Unlisted states are `REFUSED`. */
-const MEANINGS: Readonly<Record<string, DatabaseErrorCode>> = {
+const CODES_BY_SQLSTATE: Readonly<Record<string, DatabaseErrorCode>> = {
   // The connection or server failed during the statement, possibly after the commit.
   '08': 'UNKNOWN',
   '57P': 'UNKNOWN',
@@ -20,10 +20,10 @@ const MEANINGS: Readonly<Record<string, DatabaseErrorCode>> = {
 };
 
 /** Connection errors that need an operator: wrong credentials, missing permission or an unknown database. */
-const REFUSED_CONNECTIONS = /^(28|3D|42501)/;
+const PERMANENT_CONNECT_ERRORS = /^(28|3D|42501)/;
 
 /** Returns the SQLSTATE if the error came from the server. */
-export function sqlStateOf(error: unknown): string | undefined {
+export function getSqlState(error: unknown): string | undefined {
   const code = (error as { code?: unknown } | null)?.code;
   // Node's own codes, such as EPIPE, contain no digits.
   return typeof code === 'string' && /^(?=.*\d)[0-9A-Z]{5}$/.test(code) ? code : undefined;
@@ -32,11 +32,11 @@ export function sqlStateOf(error: unknown): string | undefined {
 /** Classifies the error of a statement that was sent. */
 export function statementError(database: string, statement: string, error: unknown): DatabaseError {
   if (error instanceof DatabaseError) return error;
-  const sqlState = sqlStateOf(error);
-  const code = sqlState === undefined ? 'UNKNOWN' : meaningOf(sqlState);
-  const what = statement === '' ? 'a statement' : `the statement ${statement}`;
-  const how = sqlState === undefined ? 'got no response' : 'failed';
-  return new DatabaseError(code, `${what} ${how} at PostgreSQL ${database}: ${textOf(error)}`, {
+  const sqlState = getSqlState(error);
+  const code = sqlState === undefined ? 'UNKNOWN' : classifySqlState(sqlState);
+  const subject = statement === '' ? 'a statement' : `the statement ${statement}`;
+  const outcome = sqlState === undefined ? 'got no response' : 'failed';
+  return new DatabaseError(code, `${subject} ${outcome} at PostgreSQL ${database}: ${errorText(error)}`, {
     cause: error,
     sqlState,
   });
@@ -45,21 +45,21 @@ export function statementError(database: string, statement: string, error: unkno
 /** Classifies the error of a connection attempt. */
 export function connectionError(database: string, error: unknown): DatabaseError {
   if (error instanceof DatabaseError) return error;
-  const sqlState = sqlStateOf(error);
-  const refused = sqlState !== undefined && REFUSED_CONNECTIONS.test(sqlState);
+  const sqlState = getSqlState(error);
+  const isPermanent = sqlState !== undefined && PERMANENT_CONNECT_ERRORS.test(sqlState);
   return new DatabaseError(
-    refused ? 'REFUSED' : 'UNAVAILABLE',
-    `PostgreSQL ${database} ${refused ? 'refused the connection' : 'is unreachable'}: ${textOf(error)}`,
+    isPermanent ? 'REFUSED' : 'UNAVAILABLE',
+    `PostgreSQL ${database} ${isPermanent ? 'refused the connection' : 'is unreachable'}: ${errorText(error)}`,
     { cause: error, sqlState },
   );
 }
 
-function meaningOf(sqlState: string): DatabaseErrorCode {
-  return MEANINGS[sqlState] ?? MEANINGS[sqlState.slice(0, 3)] ?? MEANINGS[sqlState.slice(0, 2)] ?? 'REFUSED';
+function classifySqlState(sqlState: string): DatabaseErrorCode {
+  return CODES_BY_SQLSTATE[sqlState] ?? CODES_BY_SQLSTATE[sqlState.slice(0, 3)] ?? CODES_BY_SQLSTATE[sqlState.slice(0, 2)] ?? 'REFUSED';
 }
 
 /** If all addresses of a host name fail, Node throws an AggregateError with an empty message. */
-function textOf(error: unknown): string {
-  if (error instanceof AggregateError && error.message === '') return error.errors.map(textOf).join('; ');
+function errorText(error: unknown): string {
+  if (error instanceof AggregateError && error.message === '') return error.errors.map(errorText).join('; ');
   return error instanceof Error ? error.message : String(error);
 }

@@ -131,13 +131,13 @@ function controlRow({ offset, timestamp, key, value }: RecordView): DumpRow {
     // The first field of each message is its version.
     const version = new Reader(value).int16('version');
     const message = codec.decode(new Reader(value), Math.min(version, codec.highestVersion));
-    return { ...row, type, value: JSON.parse(JSON.stringify(message, hexOfBytes)) as DumpValue };
+    return { ...row, type, value: JSON.parse(JSON.stringify(message, bytesAsHex)) as DumpValue };
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error;
     return { ...row, type, undecoded: error.message, value };
   }
 }
 
-function hexOfBytes(_name: string, value: unknown): unknown {
+function bytesAsHex(_name: string, value: unknown): unknown {
   return value instanceof Uint8Array ? Buffer.from(value).toString('hex') : value;
 }

@@ -15,11 +15,11 @@ import { writeMetadataRecord } from '@moldau/protocol/records/metadata-record.ts
 import { buildBatch } from '@moldau/protocol/records/record-writer.ts';
 import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
 
-import { LogWorld, FOLDER } from '../log/local/log-fixture.ts';
+import { LocalLogFixture, DIRECTORY } from '../log/local/log-fixture.ts';
 import { encodeAborted } from '../log/local/segment/transaction-index.ts';
 import { openLocalMetadataStore } from '../metadata/local/local-metadata-store.ts';
 import { encodeProducerSnapshot } from '../partition/producer-snapshot.ts';
-import { ProducerState } from '../partition/producer-state.ts';
+import { ProducerStateManager } from '../partition/producer-state.ts';
 import { batchAt } from '../testing/kafka-folder.ts';
 import { dumpFile } from './dump-file.ts';
 import { rowAsJson, rowAsText, type DumpRow } from './dump-row.ts';
@@ -35,12 +35,12 @@ async function diskWith(path: string, content: Uint8Array): Promise<SimulatedDis
   return disk;
 }
 
-interface Dumped {
+interface DumpResult {
   readonly rows: DumpRow[];
-  readonly damages: number | undefined;
+  readonly corruptions: number | undefined;
 }
 
-async function dump(disk: SimulatedDisk, path: string, records = true): Promise<Dumped> {
+async function dump(disk: SimulatedDisk, path: string, records = true): Promise<DumpResult> {
   const rows: DumpRow[] = [];
   const sink = (row: DumpRow): void => {
     // Both output formats must render the row on one line.
@@ -48,14 +48,14 @@ async function dump(disk: SimulatedDisk, path: string, records = true): Promise<
     JSON.parse(rowAsJson(row));
     rows.push(row);
   };
-  return { damages: await dumpFile(path, { disk, records, decoder: undefined, sink }), rows: rows };
+  return { corruptions: await dumpFile(path, { disk, records, decoder: undefined, sink }), rows };
 }
 
-async function dumpBytes(path: string, content: Uint8Array): Promise<Dumped> {
+async function dumpBytes(path: string, content: Uint8Array): Promise<DumpResult> {
   return dump(await diskWith(path, content), path);
 }
 
-const named = (rows: readonly DumpRow[], row: string): DumpRow[] => rows.filter((each) => each.row === row);
+const rowsOfKind = (rows: readonly DumpRow[], row: string): DumpRow[] => rows.filter((candidate) => candidate.row === row);
 
 describe('dump of a segment', () => {
   const path = `/logs/orders-0/${ZEROS}.log`;
@@ -74,8 +74,8 @@ describe('dump of a segment', () => {
       buildBatch({ baseOffset: 2, records: [{ timestamp: 5, key: null, value: Uint8Array.of(0, 255) }] }),
       marker,
     ]);
-    const { rows, damages } = await dumpBytes(path, bytes);
-    assert.equal(damages, 0);
+    const { rows, corruptions } = await dumpBytes(path, bytes);
+    assert.equal(corruptions, 0);
     assert.deepEqual(rows.filter((row) => row.row !== 'batch').map(rowAsText), [
       `file path=${path}`,
       'record offset=0 timestamp=1000 key="k0" value="v0"',
@@ -83,7 +83,7 @@ describe('dump of a segment', () => {
       'record offset=2 timestamp=5 key=null value=0x00ff',
       'control offset=3 timestamp=77 type=abort coordinatorEpoch=3',
     ]);
-    const [first, second, third] = named(rows, 'batch');
+    const [first, second, third] = rowsOfKind(rows, 'batch');
     assert.deepEqual([first?.['codec'], first?.['count'], first?.['position']], ['gzip', 2, 0]);
     assert.equal(second?.['position'], first?.['size']);
     assert.deepEqual([third?.['control'], third?.['transactional'], third?.['producerId']], [true, true, 9]);
@@ -93,30 +93,30 @@ describe('dump of a segment', () => {
     const first = batchAt(0, 3);
     const bad = Buffer.from(batchAt(3, 3));
     bad[90]! ^= 4;
-    const { rows, damages } = await dumpBytes(path, Buffer.concat([first, bad, batchAt(6, 1)]));
-    assert.equal(damages, 1);
-    const [damage] = named(rows, 'damage');
-    assert.equal(damage?.['position'], first.length);
-    assert.equal(damage?.['next'], first.length + bad.length);
-    assert.match(rowAsText(damage), /checksum/);
+    const { rows, corruptions } = await dumpBytes(path, Buffer.concat([first, bad, batchAt(6, 1)]));
+    assert.equal(corruptions, 1);
+    const [corruption] = rowsOfKind(rows, 'corruption');
+    assert.equal(corruption?.['position'], first.length);
+    assert.equal(corruption?.['next'], first.length + bad.length);
+    assert.match(rowAsText(corruption), /checksum/);
     assert.deepEqual(
-      named(rows, 'record').map((row) => row['offset']),
+      rowsOfKind(rows, 'record').map((row) => row['offset']),
       [0, 1, 2, 6],
     );
   });
 
   it('reports a truncated tail, zeros and out-of-order batches', async () => {
-    const whole = batchAt(0, 3);
+    const valid = batchAt(0, 3);
     for (const tail of [batchAt(3, 3).subarray(0, 80), new Uint8Array(500)]) {
-      const { rows, damages } = await dumpBytes(path, Buffer.concat([whole, tail]));
-      assert.equal(damages, 1);
+      const { rows, corruptions } = await dumpBytes(path, Buffer.concat([valid, tail]));
+      assert.equal(corruptions, 1);
       assert.deepEqual(
-        [named(rows, 'damage')[0]?.['position'], named(rows, 'damage')[0]?.['next']],
-        [whole.length, null],
+        [rowsOfKind(rows, 'corruption')[0]?.['position'], rowsOfKind(rows, 'corruption')[0]?.['next']],
+        [valid.length, null],
       );
     }
-    const { rows } = await dumpBytes(path, Buffer.concat([whole, batchAt(1, 1)]));
-    assert.match(rowAsText(named(rows, 'damage')[0]!), /starts at offset 1, but the previous batch ended at 2/);
+    const { rows } = await dumpBytes(path, Buffer.concat([valid, batchAt(1, 1)]));
+    assert.match(rowAsText(rowsOfKind(rows, 'corruption')[0]!), /starts at offset 1, but the previous batch ended at 2/);
   });
 
   it('decodes the records of internal topics based on the directory name', async () => {
@@ -132,7 +132,7 @@ describe('dump of a segment', () => {
       { timestamp: 3, key: Uint8Array.of(0, 99), value: null },
     ];
     const { rows } = await dumpBytes(`/logs/__consumer_offsets-3/${ZEROS}.log`, buildBatch({ records }));
-    const [commit, removed, unknown] = named(rows, 'record');
+    const [commit, removed, unknown] = rowsOfKind(rows, 'record');
     assert.equal(commit?.['type'], 'OffsetCommit');
     assert.deepEqual({ ...(commit?.['key'] as object) }, { group: 'g', topic: 'orders', partition: 1 });
     assert.equal((commit?.['value'] as { offset?: number } | undefined)?.offset, 42);
@@ -142,7 +142,7 @@ describe('dump of a segment', () => {
     const topic = writeMetadataRecord('TopicRecord', newTopicRecord({ name: 'orders' }));
     const log = buildBatch({ records: [{ timestamp: 1, value: topic }] });
     const metadata = await dumpBytes(`/logs/__cluster_metadata-0/${ZEROS}.log`, log);
-    assert.equal(named(metadata.rows, 'record')[0]?.['type'], 'TopicRecord');
+    assert.equal(rowsOfKind(metadata.rows, 'record')[0]?.['type'], 'TopicRecord');
   });
 });
 
@@ -154,8 +154,8 @@ describe('dump of index and checkpoint files', () => {
     entries.writeUInt32BE(9, 8);
     entries.writeUInt32BE(8300, 12);
     const path = `/logs/orders-0/${'100'.padStart(20, '0')}.index`;
-    const { rows, damages } = await dumpBytes(path, entries);
-    assert.equal(damages, 0);
+    const { rows, corruptions } = await dumpBytes(path, entries);
+    assert.equal(corruptions, 0);
     assert.deepEqual(rows.slice(1).map(rowAsText), [
       'index offset=105 position=4100',
       'index offset=109 position=8300',
@@ -163,8 +163,8 @@ describe('dump of index and checkpoint files', () => {
     ]);
     entries.writeUInt32BE(3, 16);
     const broken = await dumpBytes(path, entries);
-    assert.equal(broken.damages, 1);
-    assert.equal(named(broken.rows, 'damage')[0]?.['position'], 16);
+    assert.equal(broken.corruptions, 1);
+    assert.equal(rowsOfKind(broken.rows, 'corruption')[0]?.['position'], 16);
 
     const times = Buffer.alloc(12);
     times.writeBigInt64BE(1700n, 0);
@@ -178,11 +178,11 @@ describe('dump of index and checkpoint files', () => {
       rowAsText(txnindex.rows[1]!),
       'aborted producerId=4 firstOffset=1 lastOffset=3 lastStableOffset=4',
     );
-    assert.equal((await dumpBytes(`/logs/orders-0/${ZEROS}.txnindex`, aborted.subarray(0, 30))).damages, 1);
+    assert.equal((await dumpBytes(`/logs/orders-0/${ZEROS}.txnindex`, aborted.subarray(0, 30))).corruptions, 1);
   });
 
   it('prints producers, epochs, offsets and ids', async () => {
-    const producers = new ProducerState();
+    const producers = new ProducerStateManager();
     producers.replay(
       { producerId: 7, producerEpoch: 1, baseSequence: 0, lastOffsetDelta: 2 } as never,
       10,
@@ -190,14 +190,14 @@ describe('dump of index and checkpoint files', () => {
       99,
     );
     const content = encodeProducerSnapshot(producers)!;
-    const { rows, damages } = await dumpBytes(`/logs/orders-0/${ZEROS}.snapshot`, content);
-    assert.equal(damages, 0);
+    const { rows, corruptions } = await dumpBytes(`/logs/orders-0/${ZEROS}.snapshot`, content);
+    assert.equal(corruptions, 0);
     assert.deepEqual(
       [rows[1]?.['producerId'], rows[1]?.['epoch'], rows[1]?.['lastSequence'], rows[1]?.['lastOffset']],
       [7, 1, 2, 12],
     );
     content[20]! ^= 1;
-    assert.equal((await dumpBytes(`/logs/orders-0/${ZEROS}.snapshot`, content)).damages, 1);
+    assert.equal((await dumpBytes(`/logs/orders-0/${ZEROS}.snapshot`, content)).corruptions, 1);
 
     const text = async (name: string, content: string): Promise<string[]> =>
       (await dumpBytes(`/logs/${name}`, Buffer.from(content))).rows.slice(1).map(rowAsText);
@@ -216,66 +216,66 @@ describe('dump of index and checkpoint files', () => {
 
 describe('dump of Moldau\'s own files', () => {
   it('prints the WAL and the checkpoint, and reports a corrupt frame', async () => {
-    const world = await LogWorld.start();
-    const log = await world.open(0);
+    const fixture = await LocalLogFixture.start();
+    const log = await fixture.open(0);
     for (let offset = 0; offset < 9; offset += 3) {
       const bytes = batchAt(offset, 3);
       log.append([{ bytes, baseOffset: offset, lastOffset: offset + 2, leaderEpoch: 0, maxTimestamp: 1 }]);
-      await world.settle();
+      await fixture.runFor();
     }
-    const path = `${FOLDER}/wal/00000001.wal`;
-    const { rows, damages } = await world.run(dump(world.disk, path));
-    assert.equal(damages, 0);
-    assert.ok(named(rows, 'frame').length >= 3);
+    const path = `${DIRECTORY}/wal/00000001.wal`;
+    const { rows, corruptions } = await fixture.run(dump(fixture.disk, path));
+    assert.equal(corruptions, 0);
+    assert.ok(rowsOfKind(rows, 'frame').length >= 3);
     assert.deepEqual(
-      named(rows, 'batches').map((row) => [row['partition'], row['baseOffset'], row['lastOffset']]),
+      rowsOfKind(rows, 'batches').map((row) => [row['partition'], row['baseOffset'], row['lastOffset']]),
       [
         ['topic-0', 0, 2],
         ['topic-0', 3, 5],
         ['topic-0', 6, 8],
       ],
     );
-    assert.equal(named(rows, 'record').length, 9);
+    assert.equal(rowsOfKind(rows, 'record').length, 9);
     assert.equal(rows.at(-1)?.row, 'end');
 
-    const second = named(rows, 'frame')[1]!['position'] as number;
-    const file = await world.run(world.disk.open(path, { mode: 'write' }));
-    await world.run(file.write([Uint8Array.of(0xff)], second + 20));
-    await world.run(file.close());
-    const damaged = await world.run(dump(world.disk, path));
-    assert.equal(damaged.damages, 1);
-    assert.equal(named(damaged.rows, 'damage')[0]?.['position'], second);
+    const second = rowsOfKind(rows, 'frame')[1]!['position'] as number;
+    const file = await fixture.run(fixture.disk.open(path, { mode: 'write' }));
+    await fixture.run(file.write([Uint8Array.of(0xff)], second + 20));
+    await fixture.run(file.close());
+    const corrupt = await fixture.run(dump(fixture.disk, path));
+    assert.equal(corrupt.corruptions, 1);
+    assert.equal(rowsOfKind(corrupt.rows, 'corruption')[0]?.['position'], second);
     assert.deepEqual(
-      named(damaged.rows, 'batches').map((row) => row['baseOffset']),
+      rowsOfKind(corrupt.rows, 'batches').map((row) => row['baseOffset']),
       [0, 6],
     );
 
-    await world.run(world.store.close());
-    const checkpoint = await world.run(dump(world.disk, `${FOLDER}/checkpoint`));
-    assert.equal(checkpoint.damages, 0);
-    assert.equal(named(checkpoint.rows, 'partition')[0]?.['endOffset'], 9);
+    await fixture.run(fixture.store.close());
+    const checkpoint = await fixture.run(dump(fixture.disk, `${DIRECTORY}/checkpoint`));
+    assert.equal(checkpoint.corruptions, 0);
+    assert.equal(rowsOfKind(checkpoint.rows, 'partition')[0]?.['endOffset'], 9);
   });
 
   it('prints the metadata log and reports a corrupt frame that is followed by valid ones', async () => {
     const disk = new SimulatedDisk();
-    const store = await openLocalMetadataStore({ disk, folder: '/metadata' });
+    const store = await openLocalMetadataStore({ disk, directory: '/metadata' });
     for (const clusterId of ['c']) {
-      await store.propose(() => ({ changes: [{ kind: 'cluster-created', clusterId }], answer: undefined }));
+      await store.propose(() => ({ changes: [{ kind: 'cluster-created', clusterId }], response: undefined }));
     }
     await store.propose(() => ({
       changes: [{ kind: 'producer-ids-allocated', next: 1000 }],
-      answer: undefined,
+      response: undefined,
     }));
     await store.close();
     const path = `/metadata/${ZEROS}.metadata`;
-    const { rows, damages } = await dump(disk, path);
-    assert.equal(damages, 0);
-    const changes = named(rows, 'changes');
+    const { rows, corruptions } = await dump(disk, path);
+    assert.equal(corruptions, 0);
+    const changes = rowsOfKind(rows, 'changes');
     assert.deepEqual(changes[0]?.['content'], [{ kind: 'cluster-created', clusterId: 'c' }]);
     const file = await disk.open(path, { mode: 'write' });
     await file.write([Uint8Array.of(1)], (changes[0]?.['position'] as number) + 30);
     await file.close();
-    assert.equal((await dump(disk, path)).damages, 1);
+    assert.equal((await dump(disk, path)).corruptions, 1);
   });
 });
 
@@ -301,9 +301,9 @@ describe('dump of arbitrary bytes', () => {
   it('produces rows without throwing, for every file type', async () => {
     await fc.assert(
       fc.asyncProperty(fc.constantFrom(...names), fc.uint8Array({ maxLength: 400 }), async (name, bytes) => {
-        const { damages, rows } = await dumpBytes(`/logs/${name}`, bytes);
-        assert.equal(typeof damages, 'number');
-        assert.equal(named(rows, 'damage').length, damages);
+        const { corruptions, rows } = await dumpBytes(`/logs/${name}`, bytes);
+        assert.equal(typeof corruptions, 'number');
+        assert.equal(rowsOfKind(rows, 'corruption').length, corruptions);
       }),
       { numRuns: 400 },
     );
@@ -326,8 +326,8 @@ describe('dump of arbitrary bytes', () => {
           { minLength: 1, maxLength: 5 },
         ),
         async (name, records) => {
-          const { damages } = await dumpBytes(`/logs/${name}`, buildBatch({ records }));
-          assert.equal(damages, 0);
+          const { corruptions } = await dumpBytes(`/logs/${name}`, buildBatch({ records }));
+          assert.equal(corruptions, 0);
         },
       ),
       { numRuns: 300 },
@@ -335,6 +335,6 @@ describe('dump of arbitrary bytes', () => {
   });
 
   it('returns undefined for an unknown file name', async () => {
-    assert.equal((await dumpBytes('/logs/orders-0/quorum-state', Uint8Array.of(1))).damages, undefined);
+    assert.equal((await dumpBytes('/logs/orders-0/quorum-state', Uint8Array.of(1))).corruptions, undefined);
   });
 });

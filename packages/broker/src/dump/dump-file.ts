@@ -23,7 +23,7 @@ import {
   dumpSnapshot,
 } from './dump-small-files.ts';
 import { dumpWal } from './dump-wal.ts';
-import { decoderOfTopic, type RecordDecoder } from './record-decoders.ts';
+import { decoderForTopic, type RecordDecoder } from './record-decoders.ts';
 
 export interface DumpOptions {
   readonly disk: Disk;
@@ -42,11 +42,11 @@ export interface DumpOptions {
 export async function dumpFile(path: string, options: DumpOptions): Promise<number | undefined> {
   const { disk, sink, records } = options;
   const slash = path.lastIndexOf('/');
-  const folder = path.slice(0, Math.max(0, slash)).split('/').at(-1) ?? '';
+  const directory = path.slice(0, Math.max(0, slash)).split('/').at(-1) ?? '';
   const name = path.slice(slash + 1);
   const bare = name.replace(/(\.\d+)?\.(deleted|cleaned|swap)$/, '');
-  const topic = /^(.+)-\d+(\.|$)/.exec(folder)?.[1] ?? '';
-  const decoder = options.decoder ?? decoderOfTopic(topic);
+  const topic = /^(.+)-\d+(\.|$)/.exec(directory)?.[1] ?? '';
+  const decoder = options.decoder ?? decoderForTopic(topic);
   const numbered = /^(\d{20})\.(log|index|timeindex|txnindex|snapshot|metadata)$/.exec(bare);
   await sink({ row: 'file', path });
   const kind = numbered?.[2];

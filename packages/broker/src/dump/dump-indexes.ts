@@ -15,7 +15,7 @@ const ENTRY_BYTES: Readonly<Record<IndexKind, number>> = {
   txnindex: ABORTED_ENTRY_BYTES,
 };
 const BLOCK_ENTRIES = 4096;
-const ADVICE =
+const INDEX_ADVICE =
   'A missing index is rebuilt from the .log file. Stop the broker, move this file away and restart.';
 
 /**
@@ -45,19 +45,19 @@ async function dumpEntries(
 ): Promise<number> {
   const size = await file.size();
   const length = ENTRY_BYTES[kind];
-  const damage = async (position: number, problem: string): Promise<number> => {
-    await sink({ row: 'damage', position, problem, advice: ADVICE });
+  const reportCorruption = async (position: number, problem: string): Promise<number> => {
+    await sink({ row: 'corruption', position, problem, advice: INDEX_ADVICE });
     return 1;
   };
   const block = Buffer.alloc(BLOCK_ENTRIES * length);
-  const order = new EntryOrder(kind, baseOffset);
+  const reader = new IndexEntryReader(kind, baseOffset);
   for (let position = 0; position + length <= size; position += block.length) {
-    const got = await file.read(block, position);
-    for (let at = 0; at + length <= got; at += length) {
-      const row = order.next(block, at);
+    const bytesRead = await file.read(block, position);
+    for (let at = 0; at + length <= bytesRead; at += length) {
+      const row = reader.next(block, at);
       if (row === undefined) {
         if (!block.subarray(at, at + length).every((byte) => byte === 0)) {
-          return damage(position + at, 'the entry is out of order');
+          return reportCorruption(position + at, 'the entry is out of order');
         }
         await sink({ row: 'unused', position: position + at, bytes: size - position - at });
         return 0;
@@ -66,10 +66,10 @@ async function dumpEntries(
     }
   }
   const rest = size % length;
-  return rest === 0 ? 0 : damage(size - rest, `the file ends in the middle of an entry (${rest} of ${length} bytes)`);
+  return rest === 0 ? 0 : reportCorruption(size - rest, `the file ends in the middle of an entry (${rest} of ${length} bytes)`);
 }
 
-class EntryOrder {
+class IndexEntryReader {
   readonly #kind: IndexKind;
   readonly #baseOffset: number;
   #first = true;

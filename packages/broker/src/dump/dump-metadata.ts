@@ -1,7 +1,7 @@
 // Dumps a file of Moldau's metadata log: its snapshot, then each frame of changes. The whole file is read
 // into memory, as at startup.
 import type { Disk } from '@moldau/runtime';
-import { readWhole } from '@moldau/runtime/small-files.ts';
+import { readFileIfExists } from '@moldau/runtime/small-files.ts';
 import {
   FILE_HEADER_BYTES,
   decodeFileHeader,
@@ -10,7 +10,7 @@ import {
 } from '../metadata/local/metadata-frame.ts';
 import type { DumpSink, DumpValue } from './dump-row.ts';
 
-const ADVICE =
+const METADATA_ADVICE =
   'Start the broker. It truncates a torn write, or fails with details if durable data is ' + 'corrupt. In that case, restore the file from a backup.';
 
 /**
@@ -18,15 +18,15 @@ const ADVICE =
  * @throws DiskError
  */
 export async function dumpMetadata(disk: Disk, path: string, sink: DumpSink): Promise<number> {
-  const content = (await readWhole(disk, path)) ?? new Uint8Array(0);
+  const content = (await readFileIfExists(disk, path)) ?? new Uint8Array(0);
   const bytes = Buffer.from(content.buffer, content.byteOffset, content.byteLength);
-  let damages = 0;
-  const damage = async (position: number, problem: string): Promise<void> => {
-    damages += 1;
-    await sink({ row: 'damage', position, problem, advice: ADVICE });
+  let corruptions = 0;
+  const reportCorruption = async (position: number, problem: string): Promise<void> => {
+    corruptions += 1;
+    await sink({ row: 'corruption', position, problem, advice: METADATA_ADVICE });
   };
   const header = decodeFileHeader(bytes);
-  if ('problem' in header) await damage(0, header.problem);
+  if ('problem' in header) await reportCorruption(0, header.problem);
   else await sink({ row: 'metadata', version: header.sequence });
   for (let position = FILE_HEADER_BYTES; position < bytes.length;) {
     const frame = decodeFrame(bytes, position);
@@ -41,21 +41,21 @@ export async function dumpMetadata(disk: Disk, path: string, sink: DumpSink): Pr
         });
         break;
       }
-      await damage(position, `${frame.problem}; the next frame is at byte ${later.position}`);
+      await reportCorruption(position, `${frame.problem}; the next frame is at byte ${later.position}`);
       position = later.position;
       continue;
     }
     const text = Buffer.from(frame.payload).toString('utf8');
-    const parsed = parse(text);
+    const parsed = tryParseJson(text);
     await sink({ row: frame.kind, position, version: frame.sequence, content: parsed ?? text });
     if (parsed === undefined && text !== '')
-      await damage(position, 'the payload has a valid checksum but is not JSON');
+      await reportCorruption(position, 'the payload has a valid checksum but is not JSON');
     position = frame.end;
   }
-  return damages;
+  return corruptions;
 }
 
-function parse(text: string): DumpValue | undefined {
+function tryParseJson(text: string): DumpValue | undefined {
   try {
     return text === '' ? null : (JSON.parse(text) as DumpValue);
   } catch {

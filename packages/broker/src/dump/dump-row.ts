@@ -24,7 +24,7 @@ export interface DumpRow {
 export type DumpSink = (row: DumpRow) => Promise<void> | void;
 
 /** The text format truncates longer byte values. */
-const LONGEST_TEXT_BYTES = 1000;
+const MAX_TEXT_BYTES = 1000;
 
 export function rowAsText({ row, ...fields }: DumpRow): string {
   const parts = [row];
@@ -35,30 +35,30 @@ export function rowAsText({ row, ...fields }: DumpRow): string {
 }
 
 export function rowAsJson(row: DumpRow): string {
-  return JSON.stringify(plain(row));
+  return JSON.stringify(toJsonValue(row));
 }
 
 function valueAsText(value: DumpValue): string {
   if (value instanceof Uint8Array) {
-    const cut = value.subarray(0, LONGEST_TEXT_BYTES);
-    const more = value.length > cut.length ? `...(${value.length} bytes)` : '';
-    const text = more === '' ? textOf(cut) : undefined;
-    return text === undefined ? `0x${Buffer.from(cut).toString('hex')}${more}` : JSON.stringify(text);
+    const shown = value.subarray(0, MAX_TEXT_BYTES);
+    const suffix = value.length > shown.length ? `...(${value.length} bytes)` : '';
+    const text = suffix === '' ? decodeText(shown) : undefined;
+    return text === undefined ? `0x${Buffer.from(shown).toString('hex')}${suffix}` : JSON.stringify(text);
   }
-  return typeof value === 'string' && /^[\w.:/-]+$/.test(value) ? value : JSON.stringify(plain(value));
+  return typeof value === 'string' && /^[\w.:/-]+$/.test(value) ? value : JSON.stringify(toJsonValue(value));
 }
 
-function plain(value: DumpValue | undefined): unknown {
-  if (value instanceof Uint8Array) return textOf(value) ?? { hex: Buffer.from(value).toString('hex') };
-  if (Array.isArray(value)) return value.map(plain);
+function toJsonValue(value: DumpValue | undefined): unknown {
+  if (value instanceof Uint8Array) return decodeText(value) ?? { hex: Buffer.from(value).toString('hex') };
+  if (Array.isArray(value)) return value.map(toJsonValue);
   if (typeof value !== 'object' || value === null) return value;
-  return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, plain(field)]));
+  return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, toJsonValue(field)]));
 }
 
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /** Decodes the bytes if they are UTF-8 without control characters. */
-function textOf(bytes: Uint8Array): string | undefined {
+function decodeText(bytes: Uint8Array): string | undefined {
   try {
     const text = decoder.decode(bytes);
     // eslint-disable-next-line no-control-regex -- the pattern detects control characters

@@ -1,7 +1,7 @@
 // Dumps producer snapshots, leader epoch and offset checkpoints, `partition.metadata` and Moldau's log
 // checkpoint.
 import type { Disk } from '@moldau/runtime';
-import { readWhole } from '@moldau/runtime/small-files.ts';
+import { readFileIfExists } from '@moldau/runtime/small-files.ts';
 import { parseEpochsFile, parseOffsetsFile } from '../adopt/kafka-text-files.ts';
 import { readCheckpoint } from '../log/local/checkpoint-file.ts';
 import { decodePartitionMetadata } from '../log/local/partition/partition-files.ts';
@@ -12,15 +12,15 @@ import type { DumpSink, DumpValue } from './dump-row.ts';
 /** Dumps one kind of file and returns the number of corruptions found. */
 export type SmallFileDump = (disk: Disk, path: string, sink: DumpSink) => Promise<number>;
 
-async function damage(sink: DumpSink, problem: string, advice: string): Promise<number> {
-  await sink({ row: 'damage', position: 0, problem, advice });
+async function reportCorruptFile(sink: DumpSink, problem: string, advice: string): Promise<number> {
+  await sink({ row: 'corruption', position: 0, problem, advice });
   return 1;
 }
 
 export const dumpSnapshot: SmallFileDump = async (disk, path, sink) => {
-  const producers = decodeProducerSnapshot((await readWhole(disk, path)) ?? new Uint8Array(0));
+  const producers = decodeProducerSnapshot((await readFileIfExists(disk, path)) ?? new Uint8Array(0));
   if (producers === undefined) {
-    return damage(
+    return reportCorruptFile(
       sink,
       'not a version 1 producer snapshot, or the checksum does not match',
       'The broker rebuilds it from the log. Stop the broker, move this file away and restart.',
@@ -41,9 +41,9 @@ export const dumpSnapshot: SmallFileDump = async (disk, path, sink) => {
 };
 
 export const dumpEpochs: SmallFileDump = async (disk, path, sink) => {
-  const epochs = parseEpochsFile((await readWhole(disk, path)) ?? new Uint8Array(0));
+  const epochs = parseEpochsFile((await readFileIfExists(disk, path)) ?? new Uint8Array(0));
   if (epochs === undefined)
-    return damage(
+    return reportCorruptFile(
       sink,
       'not a valid list of increasing epochs and offsets',
       'Moldau writes this file but never reads it. Kafka needs it, so restart the broker to rewrite it.',
@@ -54,12 +54,12 @@ export const dumpEpochs: SmallFileDump = async (disk, path, sink) => {
 
 /** Dumps `log-start-offset-checkpoint` and similar files. */
 export const dumpOffsets: SmallFileDump = async (disk, path, sink) => {
-  const content = (await readWhole(disk, path)) ?? new Uint8Array(0);
+  const content = (await readFileIfExists(disk, path)) ?? new Uint8Array(0);
   // Kafka creates the file empty and fills it later.
   if (content.length === 0) return 0;
   const offsets = parseOffsetsFile(content);
   if (offsets === undefined)
-    return damage(
+    return reportCorruptFile(
       sink,
       'not a valid list of topics, partitions and offsets',
       'Moldau writes this file but never reads it. Kafka needs it, so restart the broker to rewrite it.',
@@ -69,9 +69,9 @@ export const dumpOffsets: SmallFileDump = async (disk, path, sink) => {
 };
 
 export const dumpPartitionMetadata: SmallFileDump = async (disk, path, sink) => {
-  const topicId = decodePartitionMetadata((await readWhole(disk, path)) ?? new Uint8Array(0));
+  const topicId = decodePartitionMetadata((await readFileIfExists(disk, path)) ?? new Uint8Array(0));
   if (topicId === undefined)
-    return damage(
+    return reportCorruptFile(
       sink,
       'expected "version: 0" and "topic_id: ..."',
       'Restore it from a backup or from another partition of the topic.',
@@ -92,6 +92,6 @@ export const dumpCheckpoint: SmallFileDump = async (disk, path, sink) => {
     return 0;
   } catch (error) {
     if (!(error instanceof LogError || error instanceof SyntaxError)) throw error;
-    return damage(sink, error.message, 'Restore the file from a backup of the data directory.');
+    return reportCorruptFile(sink, error.message, 'Restore the file from a backup of the data directory.');
   }
 };

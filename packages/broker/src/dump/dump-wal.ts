@@ -19,9 +19,9 @@ import {
 import type { PartitionId } from '../log/partition-log.ts';
 import { dumpBatch, type BatchDumpOptions } from './dump-batches.ts';
 import type { DumpSink } from './dump-row.ts';
-import { decoderOfTopic } from './record-decoders.ts';
+import { decoderForTopic } from './record-decoders.ts';
 
-const ADVICE =
+const WAL_ADVICE =
   'Start the broker. It scans all WAL files, truncates unacknowledged writes, and fails with ' + 'details if acknowledged records are corrupt.';
 
 /**
@@ -48,7 +48,7 @@ class WalDump {
   readonly #records: boolean;
   readonly #sink: DumpSink;
   readonly #partitions = new Map<number, PartitionId>();
-  #damages = 0;
+  #corruptions = 0;
   #epoch: number | undefined;
   #sequence = 0;
 
@@ -63,13 +63,13 @@ class WalDump {
     for (let position: number | undefined = 0; position !== undefined && position < this.#size;) {
       const header = await this.#header(position);
       if (header === undefined) {
-        position = await this.#afterBreak(position);
+        position = await this.#resynchronize(position);
         continue;
       }
       await this.#frame(header, position);
       position += alignUp(header.headerBytes + header.bodyBytes);
     }
-    return this.#damages;
+    return this.#corruptions;
   }
 
   /** Returns the header at `position` if it is valid and belongs to the file's current epoch. */
@@ -82,18 +82,18 @@ class WalDump {
     const bytes = new Uint8Array(peeked.headerBytes);
     await this.#file.read(bytes, position);
     const header = decodeFrameHeader(bytes);
-    const old =
+    const isStale =
       header !== undefined &&
       this.#epoch !== undefined &&
       (header.epoch !== this.#epoch || header.sequence <= this.#sequence);
-    return old ? undefined : header;
+    return isStale ? undefined : header;
   }
 
   /** Reports the invalid frame at `position`. Returns the position of the next valid frame, if any. */
-  async #afterBreak(position: number): Promise<number | undefined> {
+  async #resynchronize(position: number): Promise<number | undefined> {
     for (let at = position + WAL_ALIGNMENT; at < this.#size; at += WAL_ALIGNMENT) {
       if ((await this.#header(at)) === undefined) continue;
-      await this.#damage(
+      await this.#reportCorruption(
         position,
         `invalid frame, followed by a valid frame at byte ${at}`,
       );
@@ -114,7 +114,7 @@ class WalDump {
   async #frame(header: FrameHeader, position: number): Promise<void> {
     this.#epoch = header.epoch;
     this.#sequence = header.sequence;
-    for (const [number, id] of header.definitions) this.#partitions.set(number, id);
+    for (const [walNumber, id] of header.definitions) this.#partitions.set(walNumber, id);
     const { sequence, durableSequence, epoch, headerBytes, bodyBytes } = header;
     await this.#sink({ row: 'frame', position, sequence, durableSequence, epoch, headerBytes, bodyBytes });
     let at = position + headerBytes;
@@ -123,8 +123,8 @@ class WalDump {
 
   /** Returns the position of the next section's bytes. */
   async #section(section: FrameSection, at: number): Promise<number> {
-    const id = this.#partitions.get(section.number);
-    const partition = id === undefined ? `number ${section.number}` : `${id.topic}-${id.partition}`;
+    const id = this.#partitions.get(section.walNumber);
+    const partition = id === undefined ? `number ${section.walNumber}` : `${id.topic}-${id.partition}`;
     if (section.kind === 'start') {
       await this.#sink({ row: 'start', partition, startOffset: section.startOffset });
       return at;
@@ -154,27 +154,27 @@ class WalDump {
 
   async #batch(entry: FrameBatchEntry, position: number, id: PartitionId | undefined): Promise<void> {
     const bytes = new Uint8Array(entry.length);
-    const got = await this.#file.read(bytes, position);
-    const whole =
-      got === bytes.length &&
+    const bytesRead = await this.#file.read(bytes, position);
+    const isIntact =
+      bytesRead === bytes.length &&
       checkBatchHeader(bytes, 0, bytes.length, 'log') === undefined &&
       batchComputedCrc(bytes, 0) === entry.crc;
-    if (!whole) {
-      await this.#damage(
+    if (!isIntact) {
+      await this.#reportCorruption(
         position,
         `the batch with offsets ${entry.baseOffset} to ${entry.lastOffset} is corrupt`,
       );
       return;
     }
     if (!this.#records) return;
-    const decoder = decoderOfTopic(id?.topic ?? '');
+    const decoder = decoderForTopic(id?.topic ?? '');
     const problem = await dumpBatch(bytes, 0, position, { records: true, decoder }, this.#sink);
     if (problem !== undefined)
-      await this.#damage(position, `the records of the batch cannot be read: ${problem}`);
+      await this.#reportCorruption(position, `the records of the batch cannot be read: ${problem}`);
   }
 
-  async #damage(position: number, problem: string): Promise<void> {
-    this.#damages += 1;
-    await this.#sink({ row: 'damage', position, problem, advice: ADVICE });
+  async #reportCorruption(position: number, problem: string): Promise<void> {
+    this.#corruptions += 1;
+    await this.#sink({ row: 'corruption', position, problem, advice: WAL_ADVICE });
   }
 }

@@ -102,7 +102,7 @@ import type { DumpValue } from './dump-row.ts';
 /** Which records a file holds. 'none' means application records, which are not decoded. */
 export type RecordDecoder = 'none' | 'offsets' | 'transactions' | 'share-state' | 'metadata';
 
-export function decoderOfTopic(topic: string): RecordDecoder {
+export function decoderForTopic(topic: string): RecordDecoder {
   return TOPICS[topic] ?? 'none';
 }
 
@@ -114,9 +114,9 @@ const TOPICS: Readonly<Record<string, RecordDecoder>> = {
 };
 
 type AnyCodec = Pick<Codec<unknown>, 'name' | 'decode'>;
-type Kinds = ReadonlyMap<number, readonly [key: AnyCodec, value: AnyCodec]>;
+type CodecsByType = ReadonlyMap<number, readonly [key: AnyCodec, value: AnyCodec]>;
 
-const GROUPS: Kinds = new Map<number, readonly [AnyCodec, AnyCodec]>([
+const GROUPS: CodecsByType = new Map<number, readonly [AnyCodec, AnyCodec]>([
   [0, [legacyOffsetCommitKey, legacyOffsetCommitValue]],
   [1, [offsetCommitKey, offsetCommitValue]],
   [2, [groupMetadataKey, groupMetadataValue]],
@@ -141,11 +141,11 @@ const GROUPS: Kinds = new Map<number, readonly [AnyCodec, AnyCodec]>([
   [23, [streamsGroupTopologyKey, streamsGroupTopologyValue]],
 ]);
 
-const TRANSACTIONS: Kinds = new Map<number, readonly [AnyCodec, AnyCodec]>([
+const TRANSACTIONS: CodecsByType = new Map<number, readonly [AnyCodec, AnyCodec]>([
   [0, [transactionLogKey, transactionLogValue]],
 ]);
 
-const SHARE_STATE: Kinds = new Map<number, readonly [AnyCodec, AnyCodec]>([
+const SHARE_STATE: CodecsByType = new Map<number, readonly [AnyCodec, AnyCodec]>([
   [0, [shareSnapshotKey, shareSnapshotValue]],
   [1, [shareUpdateKey, shareUpdateValue]],
 ]);
@@ -167,9 +167,9 @@ export function decodeRecord(
   try {
     if (decoder === 'metadata') {
       const { name, version, message } = readMetadataRecord(value);
-      return { type: name, key: null, value: { version, ...fieldsOf(message ?? {}) } };
+      return { type: name, key: null, value: { version, ...toDumpFields(message ?? {}) } };
     }
-    return keyed(
+    return decodeKeyedRecord(
       decoder === 'offsets' ? GROUPS : decoder === 'transactions' ? TRANSACTIONS : SHARE_STATE,
       key,
       value,
@@ -180,8 +180,8 @@ export function decodeRecord(
   }
 }
 
-function keyed(
-  kinds: Kinds,
+function decodeKeyedRecord(
+  kinds: CodecsByType,
   key: Uint8Array | null,
   value: Uint8Array | null,
 ): DecodedRecord | { readonly problem: string } {
@@ -193,34 +193,34 @@ function keyed(
   const [keyCodec, valueCodec] = codecs;
   const type = keyCodec.name.replace(/Key$/, '');
   // Keys have a type in place of a version, so each key has a single version.
-  const decodedKey = fieldsOf(keyCodec.decode(keyReader, 0) as object);
+  const decodedKey = toDumpFields(keyCodec.decode(keyReader, 0) as object);
   if (value === null) return { type, key: decodedKey, value: null };
   const valueReader = new Reader(value);
   const version = valueReader.int16('version');
   return {
     type,
     key: decodedKey,
-    value: { version, ...fieldsOf(valueCodec.decode(valueReader, version) as object) },
+    value: { version, ...toDumpFields(valueCodec.decode(valueReader, version) as object) },
   };
 }
 
 /** Converts a message's fields to printable values. */
-function fieldsOf(message: object): Record<string, DumpValue> {
+function toDumpFields(message: object): Record<string, DumpValue> {
   const fields: Record<string, DumpValue> = {};
   for (const [name, field] of Object.entries(message) as [string, unknown][]) {
     const empty = Array.isArray(field) && field.length === 0;
-    if (name !== 'unknownTaggedFields' || !empty) fields[name] = valueOf(name, field);
+    if (name !== 'unknownTaggedFields' || !empty) fields[name] = toDumpValue(name, field);
   }
   return fields;
 }
 
-function valueOf(name: string, value: unknown): DumpValue {
+function toDumpValue(name: string, value: unknown): DumpValue {
   if (value instanceof Uint8Array) {
     if (value.length !== UUID_LENGTH || !/(Id|Ids|directories)$/i.test(name)) return value;
     return isZeroUuid(value) ? null : uuidToString(value);
   }
   if (typeof value === 'bigint') return value.toString();
-  if (Array.isArray(value)) return value.map((each) => valueOf(name, each));
-  if (typeof value === 'object' && value !== null) return fieldsOf(value);
+  if (Array.isArray(value)) return value.map((item) => toDumpValue(name, item));
+  if (typeof value === 'object' && value !== null) return toDumpFields(value);
   return value as string | number | boolean | null;
 }

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { boundedPattern } from './bounded-pattern.ts';
+import { compileBoundedPattern } from './bounded-pattern.ts';
 
 describe('compileBoundedPattern', () => {
   it('matches ordinary patterns', () => {
-    const uuid = boundedPattern('app-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}');
+    const uuid = compileBoundedPattern('app-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}');
     assert.equal(uuid?.matches('app-0a0a0a0a-0a0a-0a0a-0a0a-0a0a0a0a0a0a'), true);
     assert.equal(uuid?.matches('app-'), false);
-    assert.equal(boundedPattern('orders-.*')?.matches('orders-'.padEnd(1000, 'x')), true);
+    assert.equal(compileBoundedPattern('orders-.*')?.matches('orders-'.padEnd(1000, 'x')), true);
   });
 
   for (const expression of [
@@ -19,11 +19,11 @@ describe('compileBoundedPattern', () => {
     '[',
   ])
     it(`rejects an invalid or oversized pattern: ${expression.slice(0, 20)}`, () => {
-      assert.equal(boundedPattern(expression), undefined);
+      assert.equal(compileBoundedPattern(expression), undefined);
     });
 
   it('does not match an input that exceeds the work limit', () => {
-    const pattern = boundedPattern('(a?){50}a*');
+    const pattern = compileBoundedPattern('(a?){50}a*');
     assert.deepEqual(
       [pattern?.matches('a'.repeat(100)), pattern?.matches('a'.repeat(30_000))],
       [true, false],

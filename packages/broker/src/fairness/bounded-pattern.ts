@@ -12,9 +12,9 @@ export interface BoundedPattern {
 /** Maximum expression length. Compiling takes up to 0.1 ms per character. Topic names have at most 249. */
 const MAX_LENGTH = 1000;
 /** Maximum number of instructions in the compiled program. `[0-9a-f]{8}-service-(a|b)-.*` has 30. */
-const MAX_SIZE = 250;
+const MAX_PROGRAM_SIZE = 250;
 /** Maximum expression length after expanding repetitions. This bounds the compilation cost. */
-const MAX_EXPANDED = 200_000;
+const MAX_EXPANDED_LENGTH = 200_000;
 /** Maximum program size times input length (about 30 ms). Longer inputs are treated as not matching. */
 const MAX_WORK = 100_000;
 
@@ -25,22 +25,22 @@ const MAX_WORK = 100_000;
  * @param isLongLived true if the pattern outlives the request. It then matches without the DFA cache, which
  *   is faster but grows to 8 MB.
  */
-export function boundedPattern(
+export function compileBoundedPattern(
   expression: string,
   flags?: number,
-  isKept = false,
+  isLongLived = false,
 ): BoundedPattern | undefined {
   if (expression.length > MAX_LENGTH) return undefined;
   let repeats = 1;
-  for (const [, least, most] of expression.matchAll(/\{(\d+),?(\d*)\}/g)) repeats += Number(most || least);
+  for (const [, min, max] of expression.matchAll(/\{(\d+),?(\d*)\}/g)) repeats += Number(max || min);
   // Squared because repetitions can be nested.
-  if (expression.length * repeats * repeats > MAX_EXPANDED) return undefined;
+  if (expression.length * repeats * repeats > MAX_EXPANDED_LENGTH) return undefined;
   try {
     const compiled = RE2JS.compile(expression, flags);
     const size = compiled.programSize();
-    if (size > MAX_SIZE) return undefined;
+    if (size > MAX_PROGRAM_SIZE) return undefined;
     const matches = (text: string): boolean =>
-      isKept ? compiled.matcher(text).matches() : compiled.matches(text);
+      isLongLived ? compiled.matcher(text).matches() : compiled.matches(text);
     return { matches: (text) => text.length * size <= MAX_WORK && matches(text) };
   } catch {
     return undefined;

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { codecId, CompressionError, CODEC_NAMES } from '@moldau/protocol/compression/codec.ts';
 import { compress } from '@moldau/protocol/compression/compression.ts';
-import { Decompression, decompressSmall } from './decompression.ts';
-import { CountingPlaces } from '../testing/counting-places.ts';
+import { Decompressor, decompressSmall } from './decompression.ts';
+import { CountingSemaphore } from '../testing/counting-places.ts';
 
 const bomb = { codec: codecId('zstd'), bytes: compress('zstd', new Uint8Array(1_000_000)) };
 
@@ -20,17 +20,17 @@ describe('decompression', () => {
   });
 
   it('acquires a permit for large data and releases it on success and on failure', async () => {
-    const places = new CountingPlaces(1);
-    const decompression = new Decompression(undefined, places);
-    const look = (bytes: Uint8Array, maxSize?: number) =>
-      decompression.lookInto({ codec: bomb.codec, bytes, ...(maxSize && { maxSize }) }, places, (plain) => {
-        assert.equal(places.taken - places.left, plain.length > 10 ? 1 : 0);
+    const semaphore = new CountingSemaphore(1);
+    const decompression = new Decompressor(undefined, semaphore);
+    const decompressedLength = (bytes: Uint8Array, maxSize?: number) =>
+      decompression.withDecompressed({ codec: bomb.codec, bytes, ...(maxSize && { maxSize }) }, semaphore, (plain) => {
+        assert.equal(semaphore.acquired - semaphore.released, plain.length > 10 ? 1 : 0);
         return plain.length;
       });
-    assert.equal(await look(compress('zstd', new Uint8Array(10))), 10);
-    assert.equal(await look(bomb.bytes), 1_000_000);
-    await assert.rejects(look(bomb.bytes, 100_000), CompressionError);
-    await assert.rejects(look(new Uint8Array(100_000)), CompressionError);
-    assert.deepEqual([places.taken, places.left], [3, 3]);
+    assert.equal(await decompressedLength(compress('zstd', new Uint8Array(10))), 10);
+    assert.equal(await decompressedLength(bomb.bytes), 1_000_000);
+    await assert.rejects(decompressedLength(bomb.bytes, 100_000), CompressionError);
+    await assert.rejects(decompressedLength(new Uint8Array(100_000)), CompressionError);
+    assert.deepEqual([semaphore.acquired, semaphore.released], [3, 3]);
   });
 });

@@ -14,12 +14,12 @@ import {
   decompressAsync,
   MAX_DECOMPRESSED_SIZE,
 } from '@moldau/protocol/compression/compression.ts';
-import { Places } from './places.ts';
+import { FairSemaphore } from './places.ts';
 
 /** Half of the thread pool's four threads. */
-export const MAX_BATCHES_IN_THREADS = 2;
+export const MAX_CONCURRENT_DECOMPRESSIONS = 2;
 /** Data is decompressed inline if both its compressed and decompressed sizes are within this limit. */
-export const DECOMPRESSED_AT_ONCE_BYTES = 64 * 1024;
+export const MAX_INLINE_DECOMPRESSION_BYTES = 64 * 1024;
 
 /**
  * Returns undefined if the compressed or decompressed size exceeds `maxBytes`.
@@ -29,10 +29,10 @@ export const DECOMPRESSED_AT_ONCE_BYTES = 64 * 1024;
 export function decompressSmall(
   codec: number,
   bytes: Uint8Array,
-  atMostBytes = DECOMPRESSED_AT_ONCE_BYTES,
+  maxBytes = MAX_INLINE_DECOMPRESSION_BYTES,
 ): Uint8Array | undefined {
-  if (bytes.length > atMostBytes) return undefined;
-  const limit = Math.max(1, Math.min(atMostBytes, MAX_DECOMPRESSED_SIZE));
+  if (bytes.length > maxBytes) return undefined;
+  const limit = Math.max(1, Math.min(maxBytes, MAX_DECOMPRESSED_SIZE));
   try {
     return decompress(codec, bytes, limit);
   } catch (error) {
@@ -42,15 +42,15 @@ export function decompressSmall(
   }
 }
 
-export class Decompression {
+export class Decompressor {
   /** Exposed for callers that decompress incrementally. */
-  readonly places: Places;
-  readonly atOnceBytes: number;
+  readonly semaphore: FairSemaphore;
+  readonly maxInlineBytes: number;
 
   /** @param maxInlineBytes pass Infinity to keep all work on the event loop, as simulations require */
-  constructor(atOnceBytes = DECOMPRESSED_AT_ONCE_BYTES, places = new Places(MAX_BATCHES_IN_THREADS)) {
-    this.atOnceBytes = atOnceBytes;
-    this.places = places;
+  constructor(maxInlineBytes = MAX_INLINE_DECOMPRESSION_BYTES, semaphore = new FairSemaphore(MAX_CONCURRENT_DECOMPRESSIONS)) {
+    this.maxInlineBytes = maxInlineBytes;
+    this.semaphore = semaphore;
   }
 
   /**
@@ -59,19 +59,19 @@ export class Decompression {
    * @param owner waiting jobs are served round-robin by owner
    * @throws CompressionError if the data is invalid or too large
    */
-  async lookInto<T>(
+  async withDecompressed<T>(
     compressed: { readonly codec: number; readonly bytes: Uint8Array; readonly maxSize?: number },
     owner: object,
-    look: (plain: Uint8Array) => T | Promise<T>,
+    inspect: (decompressed: Uint8Array) => T | Promise<T>,
   ): Promise<T> {
     const { codec, bytes, maxSize } = compressed;
-    const small = codec === 0 ? bytes : decompressSmall(codec, bytes, this.atOnceBytes);
-    if (small !== undefined) return await look(small);
-    await this.places.take(owner);
+    const small = codec === 0 ? bytes : decompressSmall(codec, bytes, this.maxInlineBytes);
+    if (small !== undefined) return await inspect(small);
+    await this.semaphore.acquire(owner);
     try {
-      return await look(await decompressAsync(codec, bytes, maxSize));
+      return await inspect(await decompressAsync(codec, bytes, maxSize));
     } finally {
-      this.places.leave();
+      this.semaphore.release();
     }
   }
 }

@@ -17,7 +17,7 @@ export interface PoolClient {
   readonly connection: object;
 }
 
-export const holderOf = ({ principal, clientHost, connection }: PoolClient): HolderPath => [
+export const toHolderPath = ({ principal, clientHost, connection }: PoolClient): HolderPath => [
   principal,
   clientHost,
   connection,

@@ -5,15 +5,15 @@
 //   B: 1 2
 //   C: 1
 
-interface Lane<Item> {
+interface OwnerQueue<Item> {
   readonly items: Item[];
   /** Index of the first queued item. Avoids shift(), which is O(n) on long arrays. */
-  first: number;
+  head: number;
 }
 
 export class FairQueue<Item> {
   /** In round-robin order: the first owner is served next. */
-  readonly #lanes = new Map<object | string, Lane<Item>>();
+  readonly #queues = new Map<object | string, OwnerQueue<Item>>();
   #size = 0;
 
   get size(): number {
@@ -21,31 +21,31 @@ export class FairQueue<Item> {
   }
 
   /** Returns the number of items that the owner has queued. */
-  of(owner: object | string): number {
-    const lane = this.#lanes.get(owner);
-    return lane === undefined ? 0 : lane.items.length - lane.first;
+  countFor(owner: object | string): number {
+    const queue = this.#queues.get(owner);
+    return queue === undefined ? 0 : queue.items.length - queue.head;
   }
 
   add(owner: object | string, item: Item): void {
-    const lane = this.#lanes.get(owner);
-    if (lane === undefined) this.#lanes.set(owner, { items: [item], first: 0 });
-    else lane.items.push(item);
+    const queue = this.#queues.get(owner);
+    if (queue === undefined) this.#queues.set(owner, { items: [item], head: 0 });
+    else queue.items.push(item);
     this.#size += 1;
   }
 
   /** Removes and returns the next item, and moves its owner to the back. */
   next(): Item | undefined {
-    for (const [owner, lane] of this.#lanes) {
-      const item = lane.items[lane.first] as Item;
-      lane.first += 1;
+    for (const [owner, queue] of this.#queues) {
+      const item = queue.items[queue.head] as Item;
+      queue.head += 1;
       this.#size -= 1;
-      this.#lanes.delete(owner);
-      if (lane.first === lane.items.length) return item;
-      if (lane.first * 2 > lane.items.length) {
-        lane.items.splice(0, lane.first);
-        lane.first = 0;
+      this.#queues.delete(owner);
+      if (queue.head === queue.items.length) return item;
+      if (queue.head * 2 > queue.items.length) {
+        queue.items.splice(0, queue.head);
+        queue.head = 0;
       }
-      this.#lanes.set(owner, lane);
+      this.#queues.set(owner, queue);
       return item;
     }
     return undefined;

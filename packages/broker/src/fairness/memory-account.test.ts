@@ -1,98 +1,98 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
-import { MemoryAccount, STALLED_MS, type Hold } from './memory-account.ts';
+import { MemoryPool, STALLED_MS, type MemoryReservation } from './memory-account.ts';
 
 /** A client of a 1,000-byte pool. It releases its memory when evicted. */
 class Client {
-  readonly hold: Hold;
-  moved: number | undefined = 0;
-  gone = false;
+  readonly reservation: MemoryReservation;
+  transferredBytes: number | undefined = 0;
+  evicted = false;
   granted = false;
 
-  constructor(account: MemoryAccount, bytes = 0) {
-    this.hold = account.open({
-      moved: () => this.moved,
-      expel: () => {
-        this.gone = true;
-        this.hold.give(this.hold.bytes);
+  constructor(pool: MemoryPool, bytes = 0) {
+    this.reservation = pool.createReservation({
+      transferredBytes: () => this.transferredBytes,
+      evict: () => {
+        this.evicted = true;
+        this.reservation.release(this.reservation.bytes);
       },
     });
-    this.hold.take(bytes);
+    this.reservation.forceReserve(bytes);
   }
 
-  ask(bytes: number): boolean {
-    this.granted = this.hold.ask(bytes, () => (this.granted = true));
+  reserve(bytes: number): boolean {
+    this.granted = this.reservation.reserve(bytes, () => (this.granted = true));
     return this.granted;
   }
 }
 
-function scene(): { clock: SimulatedClock; account: MemoryAccount } {
+function setUp(): { clock: SimulatedClock; pool: MemoryPool } {
   const clock = new SimulatedClock();
-  return { clock, account: new MemoryAccount(clock, 1000) };
+  return { clock, pool: new MemoryPool(clock, 1000) };
 }
 
 test('reservations that do not fit wait in FIFO order', () => {
-  const { account } = scene();
-  const first = new Client(account, 900);
-  first.moved = undefined;
-  const [second, third] = [new Client(account), new Client(account)];
-  assert.deepEqual([second.ask(200), third.ask(50)], [false, false]);
-  first.hold.give(50);
+  const { pool } = setUp();
+  const first = new Client(pool, 900);
+  first.transferredBytes = undefined;
+  const [second, third] = [new Client(pool), new Client(pool)];
+  assert.deepEqual([second.reserve(200), third.reserve(50)], [false, false]);
+  first.reservation.release(50);
   assert.deepEqual([second.granted, third.granted], [false, false]);
-  first.hold.give(50);
-  assert.deepEqual([second.granted, third.granted, account.used], [true, false, 1000]);
-  second.hold.give(200);
-  assert.deepEqual([third.granted, account.used], [true, 850]);
+  first.reservation.release(50);
+  assert.deepEqual([second.granted, third.granted, pool.used], [true, false, 1000]);
+  second.reservation.release(200);
+  assert.deepEqual([third.granted, pool.used], [true, 850]);
 });
 
 test('a reservation larger than the pool is granted when the pool is empty', () => {
-  const { account } = scene();
-  const [first, second] = [new Client(account), new Client(account)];
-  assert.deepEqual([first.ask(5000), second.ask(1)], [true, false]);
-  first.hold.give(5000);
+  const { pool } = setUp();
+  const [first, second] = [new Client(pool), new Client(pool)];
+  assert.deepEqual([first.reserve(5000), second.reserve(1)], [true, false]);
+  first.reservation.release(5000);
   assert.equal(second.granted, true);
 });
 
 test('a cancelled reservation does not block later ones', () => {
-  const { account } = scene();
-  const first = new Client(account, 500);
-  const [second, third] = [new Client(account), new Client(account)];
-  assert.deepEqual([second.ask(600), third.ask(400)], [false, false]);
-  second.hold.forget();
-  assert.deepEqual([third.granted, first.gone], [true, false]);
+  const { pool } = setUp();
+  const first = new Client(pool, 500);
+  const [second, third] = [new Client(pool), new Client(pool)];
+  assert.deepEqual([second.reserve(600), third.reserve(400)], [false, false]);
+  second.reservation.cancelPending();
+  assert.deepEqual([third.granted, first.evicted], [true, false]);
 });
 
 test('no client is evicted while no reservation is waiting', () => {
-  const { clock, account } = scene();
-  const first = new Client(account, 1000);
+  const { clock, pool } = setUp();
+  const first = new Client(pool, 1000);
   clock.advance(3_600_000);
-  assert.deepEqual([first.gone, clock.pending], [false, 0]);
+  assert.deepEqual([first.evicted, clock.pending], [false, 0]);
 });
 
 test('evicts the largest stalled client, treats trickling as stalled, and spares clients that wait for the broker', () => {
-  const { clock, account } = scene();
-  const works = new Client(account, 400);
-  works.moved = undefined;
-  const drips = new Client(account, 300);
-  const [small, moves] = [new Client(account, 50), new Client(account, 250)];
-  const asks = new Client(account);
-  assert.equal(asks.ask(100), false);
+  const { clock, pool } = setUp();
+  const waitingForBroker = new Client(pool, 400);
+  waitingForBroker.transferredBytes = undefined;
+  const trickling = new Client(pool, 300);
+  const [small, active] = [new Client(pool, 50), new Client(pool, 250)];
+  const waiter = new Client(pool);
+  assert.equal(waiter.reserve(100), false);
   for (let ms = 0; ms <= STALLED_MS + 500; ms += 250) {
-    drips.moved = (drips.moved as number) + 0.5;
-    moves.moved = (moves.moved as number) + 5;
+    trickling.transferredBytes = (trickling.transferredBytes as number) + 0.5;
+    active.transferredBytes = (active.transferredBytes as number) + 5;
     clock.advance(250);
   }
   assert.deepEqual(
-    [works, drips, small, moves].map(({ gone }) => gone),
+    [waitingForBroker, trickling, small, active].map(({ evicted }) => evicted),
     [false, true, false, false],
   );
-  assert.deepEqual([asks.granted, account.used], [true, 800]);
+  assert.deepEqual([waiter.granted, pool.used], [true, 800]);
 });
 
 test('forceReserve may exceed the limit, which evicts the largest client', () => {
-  const { clock, account } = scene();
-  const [first, second] = [new Client(account, 600), new Client(account, 700)];
+  const { clock, pool } = setUp();
+  const [first, second] = [new Client(pool, 600), new Client(pool, 700)];
   clock.advance(STALLED_MS + 500);
-  assert.deepEqual([first.gone, second.gone, account.used], [false, true, 600]);
+  assert.deepEqual([first.evicted, second.evicted, pool.used], [false, true, 600]);
 });

@@ -13,32 +13,32 @@
 // - A reservation larger than the whole pool is granted when the pool is empty.
 import type { Clock, Timer } from '@moldau/runtime';
 
-const LOOK_MS = 250;
+const STALL_CHECK_INTERVAL_MS = 250;
 /** A client that makes no progress for this long may be evicted. */
 export const STALLED_MS = 1000;
 /**
  * The fraction of its reservation that a client must transfer to count as making progress. This defeats
  * slowloris clients. At this rate the transfer takes about a minute.
  */
-const LEAST_MOVE = 1 / 64;
+const MIN_PROGRESS_FRACTION = 1 / 64;
 
 /** The client on whose behalf memory is reserved. */
-export interface Holder {
+export interface MemoryOwner {
   /**
    * Returns the total bytes that the client has sent or read, or undefined while it is waiting for the
    * broker.
    */
-  moved(): number | undefined;
+  transferredBytes(): number | undefined;
   /** Must release all of the client's memory immediately. */
-  expel(): void;
+  evict(): void;
 }
 
-interface Asking {
+interface PendingReservation {
   readonly bytes: number;
-  readonly granted: () => void;
+  readonly onGranted: () => void;
 }
 
-export class MemoryAccount {
+export class MemoryPool {
   readonly maxBytes: number;
   readonly #clock: Clock;
   #used = 0;
@@ -46,8 +46,8 @@ export class MemoryAccount {
    * The non-empty reservations. An array, because a Set would be rehashed every few requests as entries come
    * and go.
    */
-  readonly #holds: Hold[] = [];
-  readonly #asking = new Map<Hold, Asking>();
+  readonly #reservations: MemoryReservation[] = [];
+  readonly #pending = new Map<MemoryReservation, PendingReservation>();
   #timer: Timer | undefined;
 
   constructor(clock: Clock, maxBytes: number) {
@@ -64,134 +64,134 @@ export class MemoryAccount {
   }
 
   /** Creates an empty reservation. */
-  open(holder: Holder): Hold {
-    return new Hold(this, holder);
+  createReservation(owner: MemoryOwner): MemoryReservation {
+    return new MemoryReservation(this, owner);
   }
 
   /** Internal: called by MemoryReservation. */
-  change(hold: Hold, bytes: number): void {
+  adjust(reservation: MemoryReservation, bytes: number): void {
     if (bytes === 0) return;
-    if (hold.bytes === 0) hold.begin(this.#holds.push(hold) - 1);
-    hold.bytes += bytes;
+    if (reservation.bytes === 0) reservation.activate(this.#reservations.push(reservation) - 1);
+    reservation.bytes += bytes;
     this.#used += bytes;
-    if (hold.bytes === 0) this.#remove(hold);
-    if (bytes < 0 && this.#asking.size > 0) this.#grant();
-    else if (bytes > 0 && this.#used > this.maxBytes) this.#watch();
+    if (reservation.bytes === 0) this.#remove(reservation);
+    if (bytes < 0 && this.#pending.size > 0) this.#grantPending();
+    else if (bytes > 0 && this.#used > this.maxBytes) this.#scheduleStallCheck();
   }
 
-  #remove({ place }: Hold): void {
-    const last = this.#holds.pop()!;
-    if (last.place === place) return;
-    last.place = place;
-    this.#holds[place] = last;
+  #remove({ index }: MemoryReservation): void {
+    const last = this.#reservations.pop()!;
+    if (last.index === index) return;
+    last.index = index;
+    this.#reservations[index] = last;
   }
 
   /** Internal: called by MemoryReservation. */
-  ask(hold: Hold, asking: Asking): boolean {
-    if (this.#asking.size === 0 && this.#fits(asking.bytes)) {
-      this.change(hold, asking.bytes);
+  reserve(reservation: MemoryReservation, pending: PendingReservation): boolean {
+    if (this.#pending.size === 0 && this.#fits(pending.bytes)) {
+      this.adjust(reservation, pending.bytes);
       return true;
     }
-    this.#asking.set(hold, asking);
-    this.#watch();
+    this.#pending.set(reservation, pending);
+    this.#scheduleStallCheck();
     return false;
   }
 
   /** Internal: called by MemoryReservation. */
-  forget(hold: Hold): void {
-    if (this.#asking.delete(hold)) this.#grant();
+  cancelPending(reservation: MemoryReservation): void {
+    if (this.#pending.delete(reservation)) this.#grantPending();
   }
 
   #fits(bytes: number): boolean {
     return this.#used === 0 || (!this.full && this.#used + bytes <= this.maxBytes);
   }
 
-  #grant(): void {
-    for (const [hold, { bytes, granted }] of this.#asking) {
+  #grantPending(): void {
+    for (const [reservation, { bytes, onGranted }] of this.#pending) {
       if (!this.#fits(bytes)) return;
-      this.#asking.delete(hold);
-      this.change(hold, bytes);
-      granted();
+      this.#pending.delete(reservation);
+      this.adjust(reservation, bytes);
+      onGranted();
     }
   }
 
-  get #short(): boolean {
-    return this.#asking.size > 0 || this.#used > this.maxBytes;
+  get #isExhausted(): boolean {
+    return this.#pending.size > 0 || this.#used > this.maxBytes;
   }
 
-  #watch(): void {
+  #scheduleStallCheck(): void {
     if (this.#timer !== undefined) return;
-    this.#timer = this.#clock.setTimer(LOOK_MS, () => {
+    this.#timer = this.#clock.setTimer(STALL_CHECK_INTERVAL_MS, () => {
       this.#timer = undefined;
-      this.#look();
-      if (this.#short) this.#watch();
+      this.#evictStalled();
+      if (this.#isExhausted) this.#scheduleStallCheck();
     });
   }
 
-  #look(): void {
+  #evictStalled(): void {
     const nowMs = this.#clock.monotonic();
-    const stalled: Hold[] = [];
-    for (const hold of this.#holds) if (hold.stalledMs(nowMs) >= STALLED_MS) stalled.push(hold);
-    const cost = (hold: Hold): number => hold.bytes * hold.stalledMs(nowMs);
+    const stalled: MemoryReservation[] = [];
+    for (const reservation of this.#reservations) if (reservation.stalledMs(nowMs) >= STALLED_MS) stalled.push(reservation);
+    const cost = (reservation: MemoryReservation): number => reservation.bytes * reservation.stalledMs(nowMs);
     stalled.sort((a, b) => cost(b) - cost(a));
-    for (const hold of stalled) {
-      if (!this.#short) return;
-      hold.holder.expel();
+    for (const reservation of stalled) {
+      if (!this.#isExhausted) return;
+      reservation.owner.evict();
     }
   }
 }
 
 /** The memory that one client holds in a pool. */
-export class Hold {
-  readonly account: MemoryAccount;
-  readonly holder: Holder;
+export class MemoryReservation {
+  readonly pool: MemoryPool;
+  readonly owner: MemoryOwner;
   /** Modified only by the pool. */
   bytes = 0;
   /** Position in the pool's array while the reservation is non-empty. Modified only by the pool. */
-  place = 0;
-  #moved = -1;
-  #movedMs = 0;
+  index = 0;
+  #transferredBytes = -1;
+  #lastProgressMs = 0;
 
-  constructor(account: MemoryAccount, holder: Holder) {
-    this.account = account;
-    this.holder = holder;
+  constructor(pool: MemoryPool, owner: MemoryOwner) {
+    this.pool = pool;
+    this.owner = owner;
   }
 
   /** Internal: the pool calls this when the reservation becomes non-empty. */
-  begin(place: number): void {
-    this.place = place;
-    this.#moved = -1;
+  activate(index: number): void {
+    this.index = index;
+    this.#transferredBytes = -1;
   }
 
   /** Accounts for memory that is already allocated, even if the pool is full. */
-  take(bytes: number): void {
-    this.account.change(this, bytes);
+  forceReserve(bytes: number): void {
+    this.pool.adjust(this, bytes);
   }
 
-  give(bytes: number): void {
-    this.account.change(this, -bytes);
+  release(bytes: number): void {
+    this.pool.adjust(this, -bytes);
   }
 
   /**
    * Reserves more bytes and returns true if the pool has capacity. Otherwise returns false and calls
    * `onGranted` once they are reserved. Only one call may be pending at a time.
    */
-  ask(bytes: number, granted: () => void): boolean {
-    return this.account.ask(this, { bytes, granted });
+  reserve(bytes: number, onGranted: () => void): boolean {
+    return this.pool.reserve(this, { bytes, onGranted });
   }
 
   /** Cancels the pending reserve() call, if any. */
-  forget(): void {
-    this.account.forget(this);
+  cancelPending(): void {
+    this.pool.cancelPending(this);
   }
 
   /** Returns how long the client has made no progress, measured between stall checks. */
   stalledMs(nowMs: number): number {
-    const moved = this.holder.moved();
-    if (moved === undefined || this.#moved < 0 || moved - this.#moved >= this.bytes * LEAST_MOVE) {
-      this.#moved = moved ?? -1;
-      this.#movedMs = nowMs;
+    const transferredBytes = this.owner.transferredBytes();
+    if (transferredBytes === undefined || this.#transferredBytes < 0 || transferredBytes - this.#transferredBytes >= this.bytes * MIN_PROGRESS_FRACTION) {
+      this.#transferredBytes = transferredBytes ?? -1;
+      this.#lastProgressMs = nowMs;
     }
-    return nowMs - this.#movedMs;
+    return nowMs - this.#lastProgressMs;
   }
 }

@@ -1,32 +1,32 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { memoryPlan, memorySum, shareOfBroker, suitableMemory } from './memory-plan.ts';
+import { createMemoryBudget, maxResidentBytes, perBrokerBudget, defaultMemoryLimit } from './memory-plan.ts';
 
 const MB = 1024 * 1024;
-const settings = (memoryMaxBytes: number) => ({
+const config = (memoryMaxBytes: number) => ({
   memoryMaxBytes,
   queuedMaxRequestBytes: -1,
   socketRequestMaxBytes: 100 * MB,
 });
 
 test('the categories add up to the limit, and queued.max.request.bytes overrides the request budget', () => {
-  const parts = memoryPlan(settings(256 * MB));
+  const budget = createMemoryBudget(config(256 * MB));
   assert.equal(
-    Object.values(parts).reduce((sum, part) => sum + part, 0),
+    Object.values(budget).reduce((sum, category) => sum + category, 0),
     256 * MB,
   );
-  assert.equal(memoryPlan({ ...settings(256 * MB), queuedMaxRequestBytes: 5 * MB }).requests, 5 * MB);
+  assert.equal(createMemoryBudget({ ...config(256 * MB), queuedMaxRequestBytes: 5 * MB }).requests, 5 * MB);
 });
 
 test('per-broker budgets add up to the process budget', () => {
-  const plan = memoryPlan(settings(256 * MB));
-  for (const [part, bytes] of Object.entries(shareOfBroker(plan, 4)))
-    assert.equal(bytes * 4, plan[part as keyof typeof plan]);
+  const budget = createMemoryBudget(config(256 * MB));
+  for (const [category, bytes] of Object.entries(perBrokerBudget(budget, 4)))
+    assert.equal(bytes * 4, budget[category as keyof typeof budget]);
 });
 
 test('the resident set limit fits every machine with at least 512 MB and the default Node.js heap', () => {
   for (let machine = 512 * MB; machine <= 64 * 1024 * MB; machine *= 2) {
     const heap = Math.min(machine / 4, 4096 * MB);
-    assert.ok(memorySum(settings(suitableMemory(machine, heap))) < machine, `${machine / MB} MB`);
+    assert.ok(maxResidentBytes(config(defaultMemoryLimit(machine, heap))) < machine, `${machine / MB} MB`);
   }
 });

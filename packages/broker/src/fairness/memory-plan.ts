@@ -22,15 +22,15 @@ const PROCESS_BYTES = 130 * MB;
 /** Fixed storage overhead: log tails, the read cache, data awaiting a checkpoint, and the buffer pool. */
 const LOG_BYTES = 110 * MB;
 /** Uncollected garbage per live byte. */
-const GARBAGE = 0.5;
+const GARBAGE_RATIO = 0.5;
 
-const LEAST_BYTES = 64 * MB;
-const MOST_BYTES = 512 * MB;
+const MIN_BYTES = 64 * MB;
+const MAX_BYTES = 512 * MB;
 
 /** The limit for each category, in bytes. */
-export interface MemoryPlan {
+export interface MemoryBudget {
   readonly requests: number;
-  readonly answers: number;
+  readonly responses: number;
   readonly fetches: number;
   readonly groups: number;
   readonly producers: number;
@@ -38,7 +38,7 @@ export interface MemoryPlan {
   readonly metrics: number;
 }
 
-export interface MemorySettings {
+export interface MemoryConfig {
   /** `moldau.memory.max.bytes`. -1 derives the limit from the machine's memory. */
   readonly memoryMaxBytes: number;
   /** `queued.max.request.bytes`. -1 uses the default fraction of the budget. */
@@ -46,12 +46,12 @@ export interface MemorySettings {
   readonly socketRequestMaxBytes: number;
 }
 
-export function memoryPlan(settings: MemorySettings): MemoryPlan {
-  const eighth = Math.floor(memoryMaxBytes(settings) / 8);
-  const queued = settings.queuedMaxRequestBytes;
+export function createMemoryBudget(config: MemoryConfig): MemoryBudget {
+  const eighth = Math.floor(memoryMaxBytes(config) / 8);
+  const queued = config.queuedMaxRequestBytes;
   return {
     requests: queued > 0 ? queued : 3 * eighth,
-    answers: 2 * eighth,
+    responses: 2 * eighth,
     fetches: eighth,
     groups: eighth,
     producers: eighth / 2,
@@ -61,11 +61,11 @@ export function memoryPlan(settings: MemorySettings): MemoryPlan {
 }
 
 /** Divides a budget equally among the brokers of a process. */
-export function shareOfBroker(plan: MemoryPlan, brokers: number): MemoryPlan {
-  const { requests, answers, fetches, groups, producers, rates, metrics } = plan;
+export function perBrokerBudget(budget: MemoryBudget, brokers: number): MemoryBudget {
+  const { requests, responses, fetches, groups, producers, rates, metrics } = budget;
   return {
     requests: requests / brokers,
-    answers: answers / brokers,
+    responses: responses / brokers,
     fetches: fetches / brokers,
     groups: groups / brokers,
     producers: producers / brokers,
@@ -78,11 +78,11 @@ export function shareOfBroker(plan: MemoryPlan, brokers: number): MemoryPlan {
  * Returns an upper bound for the resident set size, in bytes, regardless of client behaviour. It allows for
  * one request of the maximum size, even if the pool for large requests is smaller.
  */
-export function memorySum(settings: MemorySettings): number {
-  const { requests, answers, fetches, groups, producers, rates, metrics } = memoryPlan(settings);
-  const large = Math.max(requests / 3, settings.socketRequestMaxBytes);
-  const clients = (requests * 2) / 3 + large + answers + fetches + groups + producers + rates + metrics;
-  return PROCESS_BYTES + LOG_BYTES + Math.ceil(clients * (1 + GARBAGE));
+export function maxResidentBytes(config: MemoryConfig): number {
+  const { requests, responses, fetches, groups, producers, rates, metrics } = createMemoryBudget(config);
+  const large = Math.max(requests / 3, config.socketRequestMaxBytes);
+  const clients = (requests * 2) / 3 + large + responses + fetches + groups + producers + rates + metrics;
+  return PROCESS_BYTES + LOG_BYTES + Math.ceil(clients * (1 + GARBAGE_RATIO));
 }
 
 /**
@@ -90,7 +90,7 @@ export function memorySum(settings: MemorySettings): number {
  * depend on the heap size, because all of that state is loaded at startup. Groups and their committed offsets
  * get 1/8 of the heap, and transactional IDs 1/16.
  */
-export function storedStateBytes(heapBytes: number = getHeapStatistics().heap_size_limit): {
+export function coordinatorStateLimits(heapBytes: number = getHeapStatistics().heap_size_limit): {
   readonly offsets: number;
   readonly transactions: number;
 } {
@@ -104,22 +104,22 @@ const PARTITION_BYTES = 4096;
  * Returns how many partitions fit in a quarter of the heap. With more, the process could run out of memory,
  * and would do so again on every restart.
  */
-export function affordablePartitions(heapBytes: number = getHeapStatistics().heap_size_limit): number {
+export function maxPartitionsForHeap(heapBytes: number = getHeapStatistics().heap_size_limit): number {
   return Math.floor(heapBytes / 4 / PARTITION_BYTES);
 }
 
 /** Returns `moldau.memory.max.bytes`, or the default for this machine if it is not set. */
-function memoryMaxBytes({ memoryMaxBytes: set }: MemorySettings): number {
-  if (set > 0) return set;
+function memoryMaxBytes({ memoryMaxBytes: configured }: MemoryConfig): number {
+  if (configured > 0) return configured;
   const container = process.constrainedMemory();
   const memory = container > 0 ? Math.min(container, totalmem()) : totalmem();
-  return suitableMemory(memory, getHeapStatistics().heap_size_limit);
+  return defaultMemoryLimit(memory, getHeapStatistics().heap_size_limit);
 }
 
 /**
  * Returns a quarter of the machine's or container's memory or half of the heap, whichever is less, clamped to
  * between 64 and 512 MB.
  */
-export function suitableMemory(machineBytes: number, heapBytes: number): number {
-  return Math.max(LEAST_BYTES, Math.min(MOST_BYTES, Math.floor(machineBytes / 4), Math.floor(heapBytes / 2)));
+export function defaultMemoryLimit(machineBytes: number, heapBytes: number): number {
+  return Math.max(MIN_BYTES, Math.min(MAX_BYTES, Math.floor(machineBytes / 4), Math.floor(heapBytes / 2)));
 }

@@ -4,26 +4,26 @@
 // Invariants: at most `permits` jobs run at a time; each acquire() is paired with exactly one release().
 import { FairQueue } from './fair-queue.ts';
 
-export class Places {
-  #free: number;
-  readonly #waiting = new FairQueue<() => void>();
+export class FairSemaphore {
+  #available: number;
+  readonly #waiters = new FairQueue<() => void>();
 
-  constructor(count: number) {
-    this.#free = count;
+  constructor(permits: number) {
+    this.#available = permits;
   }
 
   /** Returns undefined if a permit was acquired immediately, else a promise that resolves once it is. */
-  take(owner: object): Promise<void> | undefined {
-    if (this.#free > 0) {
-      this.#free -= 1;
+  acquire(owner: object): Promise<void> | undefined {
+    if (this.#available > 0) {
+      this.#available -= 1;
       return undefined;
     }
-    return new Promise((resolve) => this.#waiting.add(owner, resolve));
+    return new Promise((resolve) => this.#waiters.add(owner, resolve));
   }
 
-  leave(): void {
-    const next = this.#waiting.next();
-    if (next === undefined) this.#free += 1;
+  release(): void {
+    const next = this.#waiters.next();
+    if (next === undefined) this.#available += 1;
     else next();
   }
 }

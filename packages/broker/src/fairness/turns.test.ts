@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Clock } from '@moldau/runtime';
-import { Turns } from './turns.ts';
+import { CooperativeScheduler } from './turns.ts';
 
 /** A clock that advances as work is done, with an event loop that the test steps manually. */
-class WorkingClock implements Pick<Clock, 'monotonic' | 'defer'> {
+class ManualClock implements Pick<Clock, 'monotonic' | 'defer'> {
   #nowMs = 0;
   #deferred: (() => void)[] = [];
 
@@ -21,7 +21,7 @@ class WorkingClock implements Pick<Clock, 'monotonic' | 'defer'> {
   }
 
   /** Runs one event loop iteration. Returns false if there was nothing to run. */
-  async pass(): Promise<boolean> {
+  async runIteration(): Promise<boolean> {
     const deferred = this.#deferred;
     this.#deferred = [];
     for (const callback of deferred) {
@@ -33,63 +33,63 @@ class WorkingClock implements Pick<Clock, 'monotonic' | 'defer'> {
   }
 }
 
-function scene(): { clock: WorkingClock; turns: Turns; log: string[] } {
-  const clock = new WorkingClock();
-  return { clock, turns: new Turns(clock as unknown as Clock, 2), log: [] };
+function setUp(): { clock: ManualClock; scheduler: CooperativeScheduler; log: string[] } {
+  const clock = new ManualClock();
+  return { clock, scheduler: new CooperativeScheduler(clock as unknown as Clock, 2), log: [] };
 }
 
 /** Runs a task whose steps take 1 ms each. */
 async function work(
-  { clock, turns, log }: ReturnType<typeof scene>,
+  { clock, scheduler, log }: ReturnType<typeof setUp>,
   owner: object,
   name: string,
-  pieces: number,
+  steps: number,
 ) {
-  for (let piece = 1; piece <= pieces; piece++) {
-    const pause = turns.pause(owner);
-    if (pause !== undefined) await pause;
+  for (let step = 1; step <= steps; step++) {
+    const yielded = scheduler.yieldIfNeeded(owner);
+    if (yielded !== undefined) await yielded;
     clock.work(1);
-    log.push(`${name}${piece}`);
+    log.push(`${name}${step}`);
   }
 }
 
 test('a short task never yields', async () => {
-  const all = scene();
-  await work(all, {}, 'a', 2);
-  assert.deepEqual(all.log, ['a1', 'a2']);
-  assert.equal(all.turns.waiting, 0);
+  const fixture = setUp();
+  await work(fixture, {}, 'a', 2);
+  assert.deepEqual(fixture.log, ['a1', 'a2']);
+  assert.equal(fixture.scheduler.waiting, 0);
 });
 
 test('a long task yields to the event loop after each slice', async () => {
-  const all = scene();
-  const done = work(all, {}, 'a', 6);
-  const perPass: number[] = [all.log.length];
-  while (await all.clock.pass()) perPass.push(all.log.length);
+  const fixture = setUp();
+  const done = work(fixture, {}, 'a', 6);
+  const perIteration: number[] = [fixture.log.length];
+  while (await fixture.clock.runIteration()) perIteration.push(fixture.log.length);
   await done;
-  assert.deepEqual(perPass, [2, 4, 6, 6]);
+  assert.deepEqual(perIteration, [2, 4, 6, 6]);
 });
 
 test('forEach visits each item once, in order, across slices', async () => {
-  const { clock, turns, log } = scene();
-  const done = turns.each({}, 'abcde', (item) => {
+  const { clock, scheduler, log } = setUp();
+  const done = scheduler.forEach({}, 'abcde', (item) => {
     clock.work(1);
     log.push(item);
   });
-  const perPass: string[] = [log.join('')];
-  while (await clock.pass()) perPass.push(log.join(''));
+  const perIteration: string[] = [log.join('')];
+  while (await clock.runIteration()) perIteration.push(log.join(''));
   await done;
-  assert.deepEqual(perPass, ['ab', 'abcd', 'abcde', 'abcde']);
+  assert.deepEqual(perIteration, ['ab', 'abcd', 'abcde', 'abcde']);
 });
 
 test('an owner with many tasks does not starve other owners', async () => {
-  const all = scene();
+  const fixture = setUp();
   const greedy = {};
-  const works = ['a', 'b', 'c'].map((name) => work(all, greedy, name, 4));
-  works.push(work(all, {}, 'z', 4));
-  while (await all.clock.pass()) {
+  const tasks = ['a', 'b', 'c'].map((name) => work(fixture, greedy, name, 4));
+  tasks.push(work(fixture, {}, 'z', 4));
+  while (await fixture.clock.runIteration()) {
     // Run until no task is waiting.
   }
-  await Promise.all(works);
-  const order = all.log.filter((_, index) => index % 2 === 0).map((entry) => entry[0]);
+  await Promise.all(tasks);
+  const order = fixture.log.filter((_, index) => index % 2 === 0).map((entry) => entry[0]);
   assert.deepEqual(order, ['a', 'a', 'z', 'b', 'z', 'c', 'b', 'c']);
 });

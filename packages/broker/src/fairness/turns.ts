@@ -17,11 +17,11 @@ import { FairQueue } from './fair-queue.ts';
 /** The length of a time slice. */
 export const SLICE_MS = 2;
 
-export class Turns {
+export class CooperativeScheduler {
   readonly #clock: Clock;
   readonly #sliceMs: number;
   /** When the current slice began. Undefined if none has begun in this event loop iteration. */
-  #sinceMs: number | undefined;
+  #sliceStartMs: number | undefined;
   readonly #waiting = new FairQueue<() => void>();
   #deferred = false;
 
@@ -38,10 +38,10 @@ export class Turns {
   /**
    * Starts a slice if none is running, so that work done before the first `yieldIfNeeded` call is counted.
    */
-  begin(): void {
-    if (this.#sinceMs !== undefined) return;
-    this.#sinceMs = this.#clock.monotonic();
-    this.#passOn();
+  startSlice(): void {
+    if (this.#sliceStartMs !== undefined) return;
+    this.#sliceStartMs = this.#clock.monotonic();
+    this.#scheduleNext();
   }
 
   /**
@@ -50,30 +50,30 @@ export class Turns {
    *
    * @param owner waiting tasks resume round-robin by owner
    */
-  pause(owner: object): Promise<void> | undefined {
-    this.begin();
-    if (this.#clock.monotonic() - (this.#sinceMs as number) < this.#sliceMs) return undefined;
+  yieldIfNeeded(owner: object): Promise<void> | undefined {
+    this.startSlice();
+    if (this.#clock.monotonic() - (this.#sliceStartMs as number) < this.#sliceMs) return undefined;
     return new Promise((resolve) => this.#waiting.add(owner, resolve));
   }
 
   /** Calls `work` for each item, yielding whenever the slice is used up. */
-  async each<Item>(owner: object, items: Iterable<Item>, work: (item: Item) => unknown): Promise<void> {
+  async forEach<Item>(owner: object, items: Iterable<Item>, work: (item: Item) => unknown): Promise<void> {
     for (const item of items) {
-      const pause = this.pause(owner);
-      if (pause !== undefined) await pause;
+      const yielded = this.yieldIfNeeded(owner);
+      if (yielded !== undefined) await yielded;
       work(item);
     }
   }
 
-  #passOn(): void {
+  #scheduleNext(): void {
     if (this.#deferred) return;
     this.#deferred = true;
     this.#clock.defer(() => {
       this.#deferred = false;
-      this.#sinceMs = undefined;
+      this.#sliceStartMs = undefined;
       const next = this.#waiting.next();
       if (next === undefined) return;
-      this.begin();
+      this.startSlice();
       next();
     });
   }

@@ -19,10 +19,10 @@ import {
 } from '@moldau/protocol/generated/describe-acls.ts';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { AclOperation, PatternType, PermissionType, ResourceType } from '../image/acl-binding.ts';
-import { ask } from '../testing/ask.ts';
+import { sendRequest } from '../testing/ask.ts';
 import { simulate } from '../testing/simulated-cluster.ts';
 
-const RULE = {
+const ACL = {
   resourceType: ResourceType.TOPIC,
   resourceName: 'orders',
   resourcePatternType: PatternType.PREFIXED,
@@ -31,7 +31,7 @@ const RULE = {
   operation: AclOperation.READ,
   permissionType: PermissionType.ALLOW,
 };
-const ANYTHING = {
+const MATCH_ALL = {
   resourceTypeFilter: ResourceType.ANY,
   resourceNameFilter: null,
   patternTypeFilter: PatternType.ANY,
@@ -43,14 +43,14 @@ const ANYTHING = {
 const AUTHORIZER = 'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer';
 
 test('ACLs can be created, described by resource and deleted, and survive a restart', () =>
-  simulate({ settings: [AUTHORIZER, 'allow.everyone.if.no.acl.found=true'] }, async (cluster) => {
+  simulate({ config: [AUTHORIZER, 'allow.everyone.if.no.acl.found=true'] }, async (cluster) => {
     const client = await cluster.connect(0);
-    const creations = [RULE, { ...RULE, operation: AclOperation.WRITE }, { ...RULE, resourceName: '' }];
-    const created = await ask(
+    const creations = [ACL, { ...ACL, operation: AclOperation.WRITE }, { ...ACL, resourceName: '' }];
+    const created = await sendRequest(
       client,
       createAclsRequest,
       createAclsResponse,
-      newCreateAclsRequest({ creations: creations.map((rule) => newAclCreation(rule)) }),
+      newCreateAclsRequest({ creations: creations.map((acl) => newAclCreation(acl)) }),
     );
     assert.deepEqual(
       created.results.map(({ errorCode }) => errorCode),
@@ -58,22 +58,22 @@ test('ACLs can be created, described by resource and deleted, and survive a rest
     );
     await cluster.stop();
     await cluster.start();
-    const again = await cluster.connect(0);
-    const described = await ask(
-      again,
+    const reconnected = await cluster.connect(0);
+    const described = await sendRequest(
+      reconnected,
       describeAclsRequest,
       describeAclsResponse,
-      newDescribeAclsRequest(ANYTHING),
+      newDescribeAclsRequest(MATCH_ALL),
     );
     assert.deepEqual(
       described.resources.map(({ resourceName, acls }) => [resourceName, acls.length]),
       [['orders', 2]],
     );
-    const deleted = await ask(
-      again,
+    const deleted = await sendRequest(
+      reconnected,
       deleteAclsRequest,
       deleteAclsResponse,
-      newDeleteAclsRequest({ filters: [newDeleteAclsFilter(ANYTHING)] }),
+      newDeleteAclsRequest({ filters: [newDeleteAclsFilter(MATCH_ALL)] }),
     );
     assert.equal(deleted.filterResults[0]?.matchingAcls.length, 2);
   }));
@@ -81,11 +81,11 @@ test('ACLs can be created, described by resource and deleted, and survive a rest
 test('DescribeAcls returns SECURITY_DISABLED without an authorizer', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect(0);
-    const described = await ask(
+    const described = await sendRequest(
       client,
       describeAclsRequest,
       describeAclsResponse,
-      newDescribeAclsRequest(ANYTHING),
+      newDescribeAclsRequest(MATCH_ALL),
     );
     assert.equal(described.errorCode, ErrorCode.SECURITY_DISABLED);
   }));

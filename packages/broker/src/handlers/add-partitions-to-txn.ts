@@ -12,18 +12,18 @@ export const addPartitionsToTxn = defineApi<AddPartitionsToTxnRequest, AddPartit
   request: addPartitionsToTxnRequest,
   response: addPartitionsToTxnResponse,
 guard: addPartitionsToTxnGuard,
-  pieces: {
+  chunking: {
     levels: [
       {
-        asked: 'transactions',
-        answered: 'resultsByTransaction',
-        by: ['transactionalId', 'producerId', 'producerEpoch', 'verifyOnly'],
+        requestField: 'transactions',
+        responseField: 'resultsByTransaction',
+        keyFields: ['transactionalId', 'producerId', 'producerEpoch', 'verifyOnly'],
       },
     ],
     size: 100,
   },
   handle: (services, context, request) =>
     services.transactions.addPartitionsToTxn(request, context, () =>
-      services.turns.pause(context.connection),
+      services.scheduler.yieldIfNeeded(context.connection),
     ),
 });

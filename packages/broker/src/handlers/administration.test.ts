@@ -25,22 +25,22 @@ import {
   listPartitionReassignmentsRequest,
   listPartitionReassignmentsResponse,
 } from '@moldau/protocol/generated/list-partition-reassignments.ts';
-import { ask } from '../testing/ask.ts';
-import { batchOf, sequenced } from '../testing/batches.ts';
-import { createTopic, describeTopic, leaderOf, newProducerId, produce } from '../testing/calls.ts';
+import { sendRequest } from '../testing/ask.ts';
+import { testBatch, idempotentBatch } from '../testing/batches.ts';
+import { createTopic, describeTopic, findLeaderIndex, newProducerId, produce } from '../testing/calls.ts';
 import { simulate } from '../testing/simulated-cluster.ts';
 
 test('DescribeCluster lists every broker and supports only the broker endpoint type', () =>
   simulate({ brokers: 3 }, async (cluster) => {
     const client = await cluster.connect();
-    const described = await ask(client, describeClusterRequest, describeClusterResponse, {});
+    const described = await sendRequest(client, describeClusterRequest, describeClusterResponse, {});
     assert.equal(described.errorCode, ErrorCode.NONE);
     assert.deepEqual(
       described.brokers.map(({ port }) => port),
       [0, 1, 2].map((broker) => cluster.address(broker).port),
     );
     const endpoint = async (endpointType: number) =>
-      (await ask(client, describeClusterRequest, describeClusterResponse, { endpointType })).errorCode;
+      (await sendRequest(client, describeClusterRequest, describeClusterResponse, { endpointType })).errorCode;
     assert.equal(await endpoint(2), ErrorCode.MISMATCHED_ENDPOINT_TYPE);
     assert.equal(await endpoint(3), ErrorCode.UNSUPPORTED_ENDPOINT_TYPE);
   }));
@@ -59,24 +59,24 @@ test('DescribeTopicPartitions returns each partition once when paging with the c
       let cursor: { topicName: string; partitionIndex: number } | null = null;
       do {
         const message = newDescribeTopicPartitionsRequest({ responsePartitionLimit, cursor });
-        const answer = await client.request(
+        const response = await client.request(
           describeTopicPartitionsRequest,
           describeTopicPartitionsResponse,
           message,
         );
         seen.push(
-          ...answer.topics.flatMap((topic) =>
+          ...response.topics.flatMap((topic) =>
             topic.partitions.map(({ partitionIndex }) => `${topic.name}${partitionIndex}`),
           ),
         );
         assert.ok(
-          answer.topics.reduce((sum, topic) => sum + topic.partitions.length, 0) <= responsePartitionLimit,
+          response.topics.reduce((sum, topic) => sum + topic.partitions.length, 0) <= responsePartitionLimit,
         );
-        cursor = answer.nextCursor;
+        cursor = response.nextCursor;
       } while (cursor !== null);
       assert.deepEqual(seen, ['a0', 'a1', 'b0', 'c0', 'c1', 'c2'], `limit ${responsePartitionLimit}`);
     }
-    const unknown = await ask(client, describeTopicPartitionsRequest, describeTopicPartitionsResponse, {
+    const unknown = await sendRequest(client, describeTopicPartitionsRequest, describeTopicPartitionsResponse, {
       topics: [{ name: 'none' }],
       responsePartitionLimit: 5,
       cursor: null,
@@ -88,8 +88,8 @@ test('DescribeLogDirs reports partition sizes and disk space', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic', 2);
-    await produce(client, 'topic', batchOf(['x'.repeat(5000)]));
-    const { results } = await ask(client, describeLogDirsRequest, describeLogDirsResponse, {
+    await produce(client, 'topic', testBatch(['x'.repeat(5000)]));
+    const { results } = await sendRequest(client, describeLogDirsRequest, describeLogDirsResponse, {
       topics: [{ topic: 'topic', partitions: [0, 1] }],
     });
     const [dir] = results;
@@ -106,7 +106,7 @@ test('DescribeLogDirs works on an empty broker and returns KAFKA_STORAGE_ERROR i
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     const describe = async () =>
-      (await ask(client, describeLogDirsRequest, describeLogDirsResponse, { topics: null })).results[0]!;
+      (await sendRequest(client, describeLogDirsRequest, describeLogDirsResponse, { topics: null })).results[0]!;
     const empty = await describe();
     assert.deepEqual([empty.errorCode, empty.totalBytes], [ErrorCode.NONE, 2 ** 40]);
     cluster.disk.faults.fail({ operation: 'metadata', times: 1 });
@@ -120,9 +120,9 @@ test('DescribeProducers reports the last sequence of each producer', () =>
     const client = await cluster.connect();
     await createTopic(client, 'topic');
     const producerId = await newProducerId(client);
-    await produce(client, 'topic', sequenced(['a', 'b', 'c'], producerId, 0));
+    await produce(client, 'topic', idempotentBatch(['a', 'b', 'c'], producerId, 0));
     const topics = [{ name: 'topic', partitionIndexes: [0, 9] }];
-    const { topics: found } = await ask(client, describeProducersRequest, describeProducersResponse, {
+    const { topics: found } = await sendRequest(client, describeProducersRequest, describeProducersResponse, {
       topics,
     });
     const [known, unknown] = found[0]!.partitions;
@@ -143,12 +143,12 @@ test('DescribeProducers succeeds on every replica and on no other broker', () =>
     const client = await cluster.connect();
     await createTopic(client, 'topic', 1, {}, 2);
     const [partition] = (await describeTopic(client, 'topic')).partitions;
-    const leader = await leaderOf(cluster, client, 'topic', 0);
+    const leader = await findLeaderIndex(cluster, client, 'topic', 0);
     const producerId = await newProducerId(client);
-    await produce(await cluster.connect(leader), 'topic', sequenced(['a'], producerId, 0));
+    await produce(await cluster.connect(leader), 'topic', idempotentBatch(['a'], producerId, 0));
     for (const index of [0, 1, 2]) {
       const broker = await cluster.connect(index);
-      const { topics } = await ask(broker, describeProducersRequest, describeProducersResponse, {
+      const { topics } = await sendRequest(broker, describeProducersRequest, describeProducersResponse, {
         topics: [{ name: 'topic', partitionIndexes: [0] }],
       });
       const { errorCode, activeProducers } = topics[0]!.partitions[0]!;
@@ -166,12 +166,12 @@ test('ElectLeaders returns ELECTION_NOT_NEEDED if the preferred replica is the l
       { topic: 'topic', partitions: [0, 7] },
       { topic: 'none', partitions: [0] },
     ];
-    const answer = await ask(client, electLeadersRequest, electLeadersResponse, {
+    const response = await sendRequest(client, electLeadersRequest, electLeadersResponse, {
       electionType: 0,
       topicPartitions,
       timeoutMs: 1000,
     });
-    const errors = answer.replicaElectionResults.map(({ topic, partitionResult }) => [
+    const errors = response.replicaElectionResults.map(({ topic, partitionResult }) => [
       topic,
       partitionResult.map(({ errorCode }) => errorCode),
     ]);
@@ -182,7 +182,7 @@ test('ElectLeaders returns ELECTION_NOT_NEEDED if the preferred replica is the l
     // When electing all partitions, those that already have their preferred leader are omitted.
     assert.deepEqual(
       (
-        await ask(client, electLeadersRequest, electLeadersResponse, {
+        await sendRequest(client, electLeadersRequest, electLeadersResponse, {
           electionType: 0,
           topicPartitions: null,
           timeoutMs: 1000,
@@ -190,7 +190,7 @@ test('ElectLeaders returns ELECTION_NOT_NEEDED if the preferred replica is the l
       ).replicaElectionResults,
       [{ topic: 'topic', partitionResult: [] }],
     );
-    const unknown = await ask(client, electLeadersRequest, electLeadersResponse, {
+    const unknown = await sendRequest(client, electLeadersRequest, electLeadersResponse, {
       electionType: 9,
       topicPartitions: [{ topic: 'topic', partitions: [0] }],
       timeoutMs: 1000,
@@ -206,11 +206,11 @@ test('ElectLeaders returns ELECTION_NOT_NEEDED if the preferred replica is the l
 
 test('ListPartitionReassignments is always empty', () =>
   simulate({}, async (cluster) => {
-    const answer = await ask(
+    const response = await sendRequest(
       await cluster.connect(),
       listPartitionReassignmentsRequest,
       listPartitionReassignmentsResponse,
       { topics: null, timeoutMs: 1000 },
     );
-    assert.deepEqual([answer.errorCode, answer.topics], [ErrorCode.NONE, []]);
+    assert.deepEqual([response.errorCode, response.topics], [ErrorCode.NONE, []]);
   }));

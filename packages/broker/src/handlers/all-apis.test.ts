@@ -4,22 +4,22 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { errorName } from '@moldau/protocol';
 import { ConfigResourceType } from '../settings/config-resource.ts';
-import { batchOf } from '../testing/batches.ts';
-import { createTopic, leaderOf, produce } from '../testing/calls.ts';
-import { findCoordinator, joinAlone } from '../testing/group-calls.ts';
+import { testBatch } from '../testing/batches.ts';
+import { createTopic, findLeaderIndex, produce } from '../testing/calls.ts';
+import { findCoordinator, joinAsOnlyMember } from '../testing/group-calls.ts';
 import type { SimulatedClient } from '../testing/simulated-client.ts';
 import { simulate, type SimulatedCluster } from '../testing/simulated-cluster.ts';
 import {
   addOffsets,
   addPartitions,
-  initialized,
-  transactionCoordinator,
+  initProducerWithRetry,
+  connectToTxnCoordinator,
 } from '../testing/transaction-calls.ts';
-import { errorCodesIn, wholeMessage } from '../testing/whole-message.ts';
+import { errorCodesIn, buildMessage } from '../testing/whole-message.ts';
 import { allApis } from './all-apis.ts';
 import type { AnyApi } from './services.ts';
 
-interface Situation {
+interface RequestParams {
   readonly topic: string;
   readonly topicId: Uint8Array;
   readonly version: number;
@@ -34,25 +34,25 @@ interface Situation {
   readonly producerEpoch: number;
 }
 
-type Build = (s: Situation) => Record<string, unknown>;
+type RequestBuilder = (s: RequestParams) => Record<string, unknown>;
 
 const GROUP = 'g';
 const TRANSACTIONAL_ID = 'x';
-const producer = ({ producerId, producerEpoch }: Situation) => ({
+const producer = ({ producerId, producerEpoch }: RequestParams) => ({
   transactionalId: TRANSACTIONAL_ID,
   producerId,
   producerEpoch,
 });
 /** Identifies the topic by ID from version `from` on, and otherwise by name in `field`. */
-const named = (s: Situation, from: number, field: 'topic' | 'name') =>
+const topicRef = (s: RequestParams, from: number, field: 'topic' | 'name') =>
   s.version >= from ? { topicId: s.topicId } : { [field]: s.topic };
-const since = (s: Situation, version: number, fields: Record<string, unknown>): Record<string, unknown> =>
+const since = (s: RequestParams, version: number, fields: Record<string, unknown>): Record<string, unknown> =>
   s.version >= version ? fields : {};
-const resource = (s: Situation) => ({ resourceType: ConfigResourceType.TOPIC, resourceName: s.topic });
+const resource = (s: RequestParams) => ({ resourceType: ConfigResourceType.TOPIC, resourceName: s.topic });
 
-function shareRequests(): Readonly<Record<string, Build>> {
-  const about =
-    (partition: Record<string, unknown>): Build =>
+function shareRequests(): Readonly<Record<string, RequestBuilder>> {
+  const stateRequest =
+    (partition: Record<string, unknown>): RequestBuilder =>
     (s) => ({
       groupId: 'share',
       topics: [{ topicId: s.topicId, partitions: [{ partition: 0, ...partition }] }],
@@ -64,11 +64,11 @@ function shareRequests(): Readonly<Record<string, Build>> {
       topics: [{ topicName: s.topic, partitions: [{ partitionIndex: 0, startOffset: 0 }] }],
     }),
     DeleteShareGroupOffsets: (s) => ({ groupId: 'none', topics: [{ topicName: s.topic }] }),
-    DeleteShareGroupState: about({}),
+    DeleteShareGroupState: stateRequest({}),
     DescribeShareGroupOffsets: () => ({ groups: [{ groupId: 'none', topics: null }] }),
-    InitializeShareGroupState: about({ stateEpoch: 1, startOffset: 0 }),
-    ReadShareGroupState: about({ leaderEpoch: 0 }),
-    ReadShareGroupStateSummary: about({ leaderEpoch: 0 }),
+    InitializeShareGroupState: stateRequest({ stateEpoch: 1, startOffset: 0 }),
+    ReadShareGroupState: stateRequest({ leaderEpoch: 0 }),
+    ReadShareGroupStateSummary: stateRequest({ leaderEpoch: 0 }),
     ShareAcknowledge: () => ({ ...member, shareSessionEpoch: 1 }),
     ShareGroupDescribe: () => ({ groupIds: ['none'], includeAuthorizedOperations: true }),
     ShareGroupHeartbeat: (s) => ({ ...member, memberEpoch: 0, subscribedTopicNames: [s.topic] }),
@@ -77,12 +77,12 @@ function shareRequests(): Readonly<Record<string, Build>> {
       maxRecords: 10,
       topics: [{ topicId: s.topicId, partitions: [{ partitionIndex: 0 }] }],
     }),
-    WriteShareGroupState: about({ stateEpoch: 1, leaderEpoch: 0, startOffset: 0, stateBatches: [] }),
+    WriteShareGroupState: stateRequest({ stateEpoch: 1, leaderEpoch: 0, startOffset: 0, stateBatches: [] }),
   };
 }
 
 /** A valid request for each API, for any version. */
-const REQUESTS: Readonly<Record<string, Build>> = {
+const REQUESTS: Readonly<Record<string, RequestBuilder>> = {
   AddOffsetsToTxn: (s) => ({ ...producer(s), groupId: GROUP }),
   AddPartitionsToTxn: (s) =>
     s.version >= 4
@@ -149,8 +149,8 @@ const REQUESTS: Readonly<Record<string, Build>> = {
   DescribeDelegationToken: () => ({ owners: null }),
   ExpireDelegationToken: () => ({ hmac: new Uint8Array(64) }),
   RenewDelegationToken: () => ({ hmac: new Uint8Array(64) }),
-  DeleteAcls: () => ({ filters: [{ ...EVERY_ACL, patternTypeFilter: 1 }] }),
-  DescribeAcls: () => ({ ...EVERY_ACL, patternTypeFilter: 1 }),
+  DeleteAcls: () => ({ filters: [{ ...MATCH_ALL_ACLS, patternTypeFilter: 1 }] }),
+  DescribeAcls: () => ({ ...MATCH_ALL_ACLS, patternTypeFilter: 1 }),
   AlterUserScramCredentials: () => ({
     deletions: [{ name: 'nobody', mechanism: 1 }],
     upsertions: [
@@ -191,7 +191,7 @@ const REQUESTS: Readonly<Record<string, Build>> = {
     maxWaitMs: 0,
     minBytes: 1,
     topics: [
-      { ...named(s, 13, 'topic'), partitions: [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1000 }] },
+      { ...topicRef(s, 13, 'topic'), partitions: [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1000 }] },
     ],
   }),
   FindCoordinator: (s) => (s.version >= 4 ? { coordinatorKeys: [GROUP] } : { key: GROUP }),
@@ -234,7 +234,7 @@ const REQUESTS: Readonly<Record<string, Build>> = {
     memberId: s.memberId,
     topics: [
       {
-        ...named(s, 10, 'name'),
+        ...topicRef(s, 10, 'name'),
         partitions: [{ partitionIndex: 0, committedOffset: 1, committedMetadata: 'm' }],
       },
     ],
@@ -248,7 +248,7 @@ const REQUESTS: Readonly<Record<string, Build>> = {
               groupId: GROUP,
               memberId: null,
               memberEpoch: -1,
-              topics: [{ ...named(s, 10, 'name'), partitionIndexes: [0] }],
+              topics: [{ ...topicRef(s, 10, 'name'), partitionIndexes: [0] }],
             },
           ],
         }
@@ -260,7 +260,7 @@ const REQUESTS: Readonly<Record<string, Build>> = {
   Produce: (s) => ({
     acks: -1,
     timeoutMs: 100,
-    topicData: [{ ...named(s, 13, 'name'), partitionData: [{ index: 0, records: batchOf(['v']) }] }],
+    topicData: [{ ...topicRef(s, 13, 'name'), partitionData: [{ index: 0, records: testBatch(['v']) }] }],
   }),
   PushTelemetry: () => ({
     clientInstanceId: new Uint8Array(16).fill(200),
@@ -299,7 +299,7 @@ const REQUESTS: Readonly<Record<string, Build>> = {
     ...since(s, 3, { generationIdOrMemberEpoch: s.generationId, memberId: s.memberId }),
     topics: [
       {
-        ...named(s, 6, 'name'),
+        ...topicRef(s, 6, 'name'),
         partitions: [{ partitionIndex: 0, committedOffset: 1, committedMetadata: 'm' }],
       },
     ],
@@ -324,7 +324,7 @@ const REQUESTS: Readonly<Record<string, Build>> = {
   }),
 };
 
-const EVERY_ACL = { resourceTypeFilter: 1, operation: 1, permissionType: 1 };
+const MATCH_ALL_ACLS = { resourceTypeFilter: 1, operation: 1, permissionType: 1 };
 
 /** The errors that these requests are expected to get, by API. */
 const EXPECTED_ERRORS: Readonly<Record<string, readonly string[]>> = {
@@ -372,30 +372,30 @@ const EXPECTED_ERRORS: Readonly<Record<string, readonly string[]>> = {
 };
 
 test('the sample requests cover exactly the supported APIs', () => {
-  const offered = [...allApis().values()].map((api) => nameOf(api)).sort();
-  assert.deepEqual(offered, Object.keys(REQUESTS).sort());
+  const supported = [...allApis().values()].map((api) => apiName(api)).sort();
+  assert.deepEqual(supported, Object.keys(REQUESTS).sort());
 });
 
 for (const api of allApis().values()) {
   const { lowestVersion, highestVersion } = api.request;
-  test(`${nameOf(api)} responds in versions ${lowestVersion} to ${highestVersion}`, () =>
+  test(`${apiName(api)} responds in versions ${lowestVersion} to ${highestVersion}`, () =>
     simulate({}, async (cluster) => {
       const client = await cluster.connect();
       const group = await prepare(cluster, client);
       for (let version = lowestVersion; version <= highestVersion; version++) {
-        const situation = { ...group, version, call: version - lowestVersion };
-        const message = wholeMessage(api.request.name, REQUESTS[nameOf(api)]!(situation));
-        const answer = await client.request(api.request, api.response, message, version);
-        const errors = errorCodesIn(answer)
+        const params = { ...group, version, call: version - lowestVersion };
+        const message = buildMessage(api.request.name, REQUESTS[apiName(api)]!(params));
+        const response = await client.request(api.request, api.response, message, version);
+        const errors = errorCodesIn(response)
           .map((code) => errorName(code))
           .filter((error) => error !== 'NONE');
-        const unexpected = errors.filter((error) => !(EXPECTED_ERRORS[nameOf(api)] ?? []).includes(error));
-        assert.deepEqual(unexpected, [], `version ${version}: ${JSON.stringify(answer)}`);
+        const unexpected = errors.filter((error) => !(EXPECTED_ERRORS[apiName(api)] ?? []).includes(error));
+        assert.deepEqual(unexpected, [], `version ${version}: ${JSON.stringify(response)}`);
       }
     }));
 }
 
-function nameOf(api: AnyApi): string {
+function apiName(api: AnyApi): string {
   return api.request.name.replace(/Request$/, '');
 }
 
@@ -403,12 +403,12 @@ function nameOf(api: AnyApi): string {
 async function prepare(
   cluster: SimulatedCluster,
   client: SimulatedClient,
-): Promise<Omit<Situation, 'version' | 'call'>> {
+): Promise<Omit<RequestParams, 'version' | 'call'>> {
   const { topicId } = await createTopic(client, 'topic');
-  const leader = await cluster.connect(await leaderOf(cluster, client, 'topic', 0));
-  await produce(leader, 'topic', batchOf(['first']));
+  const leader = await cluster.connect(await findLeaderIndex(cluster, client, 'topic', 0));
+  await produce(leader, 'topic', testBatch(['first']));
   const coordinator = await findCoordinator(client, GROUP);
-  const { memberId, generationId } = await joinAlone(
+  const { memberId, generationId } = await joinAsOnlyMember(
     await cluster.connect(cluster.indexOf(coordinator.nodeId)),
     GROUP,
   );
@@ -427,18 +427,18 @@ async function beginTransaction(
   cluster: SimulatedCluster,
   client: SimulatedClient,
 ): Promise<{ readonly producerId: number; readonly producerEpoch: number }> {
-  const coordinator = await transactionCoordinator(cluster, client, TRANSACTIONAL_ID);
-  const begun = await initialized(cluster, coordinator, TRANSACTIONAL_ID);
-  assert.equal(await addPartitions(coordinator, begun, 'topic', [0]), 'NONE');
-  assert.equal(await addOffsets(coordinator, begun, GROUP), 'NONE');
-  return begun;
+  const coordinator = await connectToTxnCoordinator(cluster, client, TRANSACTIONAL_ID);
+  const started = await initProducerWithRetry(cluster, coordinator, TRANSACTIONAL_ID);
+  assert.equal(await addPartitions(coordinator, started, 'topic', [0]), 'NONE');
+  assert.equal(await addOffsets(coordinator, started, GROUP), 'NONE');
+  return started;
 }
 
 for (const api of allApis().values()) {
   const { lowestVersion, highestVersion } = api.request;
 
-  test(`${nameOf(api)} responds in all versions when the named resources do not exist`, () =>
-    simulate({ settings: ['auto.create.topics.enable=false'] }, async (cluster) => {
+  test(`${apiName(api)} responds in all versions when the named resources do not exist`, () =>
+    simulate({ config: ['auto.create.topics.enable=false'] }, async (cluster) => {
       const client = await cluster.connect();
       for (let version = lowestVersion; version <= highestVersion; version++) {
         const unknown = {
@@ -450,23 +450,23 @@ for (const api of allApis().values()) {
           producerId: 77,
           producerEpoch: 3,
         };
-        const message = wholeMessage(
+        const message = buildMessage(
           api.request.name,
-          REQUESTS[nameOf(api)]!({ ...unknown, version, call: version }),
+          REQUESTS[apiName(api)]!({ ...unknown, version, call: version }),
         );
         await client.request(api.request, api.response, message, version);
       }
     }));
 
-  test(`${nameOf(api)} responds in all versions on each of three brokers`, () =>
+  test(`${apiName(api)} responds in all versions on each of three brokers`, () =>
     simulate({ brokers: 3 }, async (cluster) => {
-      const situation = await prepare(cluster, await cluster.connect());
+      const params = await prepare(cluster, await cluster.connect());
       for (const broker of [0, 1, 2]) {
         const client = await cluster.connect(broker);
         for (let version = lowestVersion; version <= highestVersion; version++) {
-          const message = wholeMessage(
+          const message = buildMessage(
             api.request.name,
-            REQUESTS[nameOf(api)]!({ ...situation, version, call: 100 * broker + version }),
+            REQUESTS[apiName(api)]!({ ...params, version, call: 100 * broker + version }),
           );
           await client.request(api.request, api.response, message, version);
         }

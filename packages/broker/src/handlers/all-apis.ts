@@ -9,7 +9,7 @@ import { alterUserScramCredentials } from './alter-user-scram-credentials.ts';
 import { apiVersions } from './api-versions.ts';
 import { consumerGroupDescribe } from './consumer-group-describe.ts';
 import { consumerGroupHeartbeat } from './consumer-group-heartbeat.ts';
-import { audited } from './audit/audited.ts';
+import { withAudit } from './audit/audited.ts';
 import { createAcls } from './create-acls.ts';
 import { createPartitions } from './create-partitions.ts';
 import { createTopics } from './create-topics.ts';
@@ -167,6 +167,6 @@ export function allApis(): ReadonlyMap<number, AnyApi> {
     writeShareGroupState,
     writeTxnMarkers,
   ];
-  for (const api of all) apis.set(api.request.apiKey, audited(api));
+  for (const api of all) apis.set(api.request.apiKey, withAudit(api));
   return apis;
 }

@@ -17,21 +17,21 @@ export const alterClientQuotas = defineApi<AlterClientQuotasRequest, AlterClient
   request: alterClientQuotasRequest,
   response: alterClientQuotasResponse,
 guard: alterClientQuotasGuard,
-  pieces: {
-    levels: [{ asked: 'entries', answered: 'entries', by: ['entity'] }],
+  chunking: {
+    levels: [{ requestField: 'entries', responseField: 'entries', keyFields: ['entity'] }],
     size: 50,
-    refusesRepeated: true,
+    rejectsDuplicates: true,
   },
   async handle(services, _context, request) {
     const { entries, validateOnly } = request;
-    const { answer, failure } = await propose(services, (image) => decideAlterClientQuotas(image, entries, { validateOnly }));
-    const results = answer ?? entries.map(({ entity }) => ({ entity, ...failure }));
+    const { result, failure } = await propose(services, (image) => decideAlterClientQuotas(image, entries, { validateOnly }));
+    const results = result ?? entries.map(({ entity }) => ({ entity, ...failure }));
     return newAlterClientQuotasResponse({
       entries: results.map(({ entity, errorCode, errorMessage }) =>
         newAlterClientQuotasResponseEntryData({
           errorCode,
           errorMessage,
-          entity: entity.map((named) => newAlterClientQuotasResponseEntityData(named)),
+          entity: entity.map((component) => newAlterClientQuotasResponseEntityData(component)),
         }),
       ),
     });

@@ -11,8 +11,8 @@ import {
   incrementalAlterConfigsResponse,
 } from '@moldau/protocol/generated/incremental-alter-configs.ts';
 import { ConfigResourceType } from '../settings/config-resource.ts';
-import { ask } from '../testing/ask.ts';
-import { batchOf } from '../testing/batches.ts';
+import { sendRequest } from '../testing/ask.ts';
+import { testBatch } from '../testing/batches.ts';
 import { createTopic, produce } from '../testing/calls.ts';
 import type { SimulatedClient } from '../testing/simulated-client.ts';
 import { simulate } from '../testing/simulated-cluster.ts';
@@ -30,7 +30,7 @@ async function describe(
 ) {
   const resources = [{ ...resource, configurationKeys: name === undefined ? null : [name] }];
   return (
-    await ask(client, describeConfigsRequest, describeConfigsResponse, {
+    await sendRequest(client, describeConfigsRequest, describeConfigsResponse, {
       resources,
       includeSynonyms: true,
       includeDocumentation: true,
@@ -38,7 +38,7 @@ async function describe(
   ).results[0]!;
 }
 
-async function setting(client: SimulatedClient, name: string): Promise<[string | null, number]> {
+async function getValueAndSource(client: SimulatedClient, name: string): Promise<[string | null, number]> {
   const { configs } = await describe(client, TOPIC, name);
   return [configs[0]!.value, configs[0]!.configSource];
 }
@@ -53,7 +53,7 @@ async function alter(
 ) {
   const resources = [{ ...resource, configs: [{ name, configOperation, value }] }];
   return (
-    await ask(client, incrementalAlterConfigsRequest, incrementalAlterConfigsResponse, {
+    await sendRequest(client, incrementalAlterConfigsRequest, incrementalAlterConfigsResponse, {
       resources,
       validateOnly,
     })
@@ -64,28 +64,28 @@ test('a config change takes effect immediately, survives a power failure and can
   simulate({}, async (cluster) => {
     let client = await cluster.connect();
     await createTopic(client, 'topic');
-    const large = () => produce(client, 'topic', batchOf(['x'.repeat(500)]));
-    assert.equal((await large()).errorCode, ErrorCode.NONE);
+    const produceLarge = () => produce(client, 'topic', testBatch(['x'.repeat(500)]));
+    assert.equal((await produceLarge()).errorCode, ErrorCode.NONE);
     assert.equal((await alter(client, 'max.message.bytes', SET, '200')).errorCode, ErrorCode.NONE);
     for (let restarts = 0; restarts < 2; restarts++) {
-      assert.deepEqual(await setting(client, 'max.message.bytes'), ['200', TOPIC_SOURCE]);
-      assert.equal((await large()).errorCode, ErrorCode.MESSAGE_TOO_LARGE);
+      assert.deepEqual(await getValueAndSource(client, 'max.message.bytes'), ['200', TOPIC_SOURCE]);
+      assert.equal((await produceLarge()).errorCode, ErrorCode.MESSAGE_TOO_LARGE);
       cluster.powerCut();
       await cluster.start();
       client = await cluster.connect();
     }
     assert.equal((await alter(client, 'max.message.bytes', DELETE, null)).errorCode, ErrorCode.NONE);
-    assert.deepEqual(await setting(client, 'max.message.bytes'), ['1048588', DEFAULT_SOURCE]);
-    assert.equal((await large()).errorCode, ErrorCode.NONE);
+    assert.deepEqual(await getValueAndSource(client, 'max.message.bytes'), ['1048588', DEFAULT_SOURCE]);
+    assert.equal((await produceLarge()).errorCode, ErrorCode.NONE);
   }));
 
 test('message.timestamp.type can change while a producer is running', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic');
-    assert.equal((await produce(client, 'topic', batchOf(['a']))).logAppendTimeMs, -1);
+    assert.equal((await produce(client, 'topic', testBatch(['a']))).logAppendTimeMs, -1);
     await alter(client, 'message.timestamp.type', SET, 'LogAppendTime');
-    assert.ok((await produce(client, 'topic', batchOf(['a']))).logAppendTimeMs > 0);
+    assert.ok((await produce(client, 'topic', testBatch(['a']))).logAppendTimeMs > 0);
   }));
 
 test('AlterConfigs replaces all configs of the topic', () =>
@@ -93,10 +93,10 @@ test('AlterConfigs replaces all configs of the topic', () =>
     const client = await cluster.connect();
     await createTopic(client, 'topic', 1, { 'retention.ms': '1000' });
     const resources = [{ ...TOPIC, configs: [{ name: 'segment.bytes', value: '2000000' }] }];
-    const answer = await ask(client, alterConfigsRequest, alterConfigsResponse, { resources });
-    assert.equal(answer.responses[0]!.errorCode, ErrorCode.NONE);
-    assert.deepEqual(await setting(client, 'segment.bytes'), ['2000000', TOPIC_SOURCE]);
-    assert.equal((await setting(client, 'retention.ms'))[1], DEFAULT_SOURCE);
+    const response = await sendRequest(client, alterConfigsRequest, alterConfigsResponse, { resources });
+    assert.equal(response.responses[0]!.errorCode, ErrorCode.NONE);
+    assert.deepEqual(await getValueAndSource(client, 'segment.bytes'), ['2000000', TOPIC_SOURCE]);
+    assert.equal((await getValueAndSource(client, 'retention.ms'))[1], DEFAULT_SOURCE);
   }));
 
 test('an invalid change is rejected with a message, and validateOnly changes nothing', () =>
@@ -108,9 +108,9 @@ test('an invalid change is rejected with a message, and validateOnly changes not
       ['retention.ms', 'x'],
       ['cleanup.policy', 'burn'],
     ] as const) {
-      const refused = await alter(client, name, SET, value);
-      assert.equal(refused.errorCode, ErrorCode.INVALID_CONFIG);
-      assert.ok(refused.errorMessage!.includes(name), refused.errorMessage!);
+      const rejected = await alter(client, name, SET, value);
+      assert.equal(rejected.errorCode, ErrorCode.INVALID_CONFIG);
+      assert.ok(rejected.errorMessage!.includes(name), rejected.errorMessage!);
     }
     const unknown = { ...TOPIC, resourceName: 'none' };
     assert.equal(
@@ -118,7 +118,7 @@ test('an invalid change is rejected with a message, and validateOnly changes not
       ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
     );
     assert.equal((await alter(client, 'retention.ms', SET, '1', true)).errorCode, ErrorCode.NONE);
-    assert.equal((await setting(client, 'retention.ms'))[1], DEFAULT_SOURCE);
+    assert.equal((await getValueAndSource(client, 'retention.ms'))[1], DEFAULT_SOURCE);
     assert.equal((await describe(client, unknown)).errorCode, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
   }));
 

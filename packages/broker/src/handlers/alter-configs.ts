@@ -7,7 +7,7 @@ import {
   type AlterConfigsResponse,
 } from '@moldau/protocol/generated/alter-configs.ts';
 import { alterConfigs as decideAlterConfigs } from '../settings/alter-configs.ts';
-import { alterConfigsGuard, deadLetterAuthorizer } from './access/config-guards.ts';
+import { alterConfigsGuard, createDeadLetterAuthorizer } from './access/config-guards.ts';
 import { propose } from './propose.ts';
 import { defineApi } from './services.ts';
 
@@ -16,21 +16,21 @@ export const alterConfigs = defineApi<AlterConfigsRequest, AlterConfigsResponse>
   request: alterConfigsRequest,
   response: alterConfigsResponse,
 guard: alterConfigsGuard,
-  pieces: {
-    levels: [{ asked: 'resources', answered: 'responses', by: ['resourceType', 'resourceName'] }],
+  chunking: {
+    levels: [{ requestField: 'resources', responseField: 'responses', keyFields: ['resourceType', 'resourceName'] }],
     size: 50,
-    inner: 'configs',
-    refusesRepeated: true,
+    innerField: 'configs',
+    rejectsDuplicates: true,
   },
   async handle(services, context, request) {
-    const { settings, brokerId } = services;
-    const authorizeDeadLetters = deadLetterAuthorizer(services, context);
+    const { config, brokerId } = services;
+    const authorizeDeadLetters = createDeadLetterAuthorizer(services, context);
     const { resources, validateOnly } = request;
-    const { answer, failure } = await propose(services, (image) =>
-      decideAlterConfigs(image, resources, { settings, brokerId, mode: 'replace', validateOnly, authorizeDeadLetters }),
+    const { result, failure } = await propose(services, (image) =>
+      decideAlterConfigs(image, resources, { config, brokerId, mode: 'replace', validateOnly, authorizeDeadLetters }),
     );
     const outcomes =
-      answer ??
+      result ??
       resources.map(({ resourceType, resourceName }) => ({ resourceType, resourceName, ...failure }));
     return newAlterConfigsResponse({
       responses: outcomes.map((outcome) => newAlterConfigsResourceResponse(outcome)),

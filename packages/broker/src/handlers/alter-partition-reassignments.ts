@@ -14,7 +14,7 @@ import { alterPartitionReassignmentsGuard } from './access/cluster-guards.ts';
 import { propose } from './propose.ts';
 import { defineApi } from './services.ts';
 
-const FIRST_WITH_REPLICATION_FACTOR_RULE = 1;
+const REPLICATION_FACTOR_CHANGE_VERSION = 1;
 
 export const alterPartitionReassignments = defineApi<
   AlterPartitionReassignmentsRequest,
@@ -23,24 +23,24 @@ export const alterPartitionReassignments = defineApi<
   request: alterPartitionReassignmentsRequest,
   response: alterPartitionReassignmentsResponse,
 guard: alterPartitionReassignmentsGuard,
-  pieces: {
+  chunking: {
     levels: [
-      { asked: 'topics', answered: 'responses', by: ['name'] },
-      { asked: 'partitions', answered: 'partitions', by: ['partitionIndex'] },
+      { requestField: 'topics', responseField: 'responses', keyFields: ['name'] },
+      { requestField: 'partitions', responseField: 'partitions', keyFields: ['partitionIndex'] },
     ],
     size: 500,
   },
   async handle(services, context, { topics, allowReplicationFactorChange }) {
     const allowed =
-      context.apiVersion >= FIRST_WITH_REPLICATION_FACTOR_RULE ? { allowReplicationFactorChange } : {};
-    const { answer, failure } = await propose(services, (image) =>
+      context.apiVersion >= REPLICATION_FACTOR_CHANGE_VERSION ? { allowReplicationFactorChange } : {};
+    const { result, failure } = await propose(services, (image) =>
       reassignPartitions(image, { topics, allowReplicationFactorChange }),
     );
     if (failure !== undefined) return newAlterPartitionReassignmentsResponse({ ...failure, ...allowed });
     return newAlterPartitionReassignmentsResponse({
       ...allowed,
       errorMessage: null,
-      responses: answer.map(({ name, partitions }) =>
+      responses: result.map(({ name, partitions }) =>
         newReassignableTopicResponse({
           name,
           partitions: partitions.map((outcome) => newReassignablePartitionResponse(outcome)),

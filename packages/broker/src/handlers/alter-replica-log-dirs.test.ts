@@ -9,17 +9,17 @@ import {
 import { alterReplicaLogDirs } from './alter-replica-log-dirs.ts';
 import type { RequestContext, Services } from './services.ts';
 
-const numbers = (count: number): number[] => Array.from({ length: count }, (_, index) => index);
+const range = (count: number): number[] => Array.from({ length: count }, (_, index) => index);
 
 /** Runs the handler. Returns its results and how often it offered to yield. */
-async function moved(topics: { readonly name: string; readonly partitions: number[] }[]) {
+async function alterLogDirs(topics: { readonly name: string; readonly partitions: number[] }[]) {
   const connection = {};
   let pauses = 0;
   const services = {
     access: { enabled: false },
-    dataFolder: '/data',
-    turns: {
-      pause(owner: object) {
+    dataDirectory: '/data',
+    scheduler: {
+      yieldIfNeeded(owner: object) {
         assert.equal(owner, connection);
         pauses += 1;
       },
@@ -33,20 +33,20 @@ async function moved(topics: { readonly name: string; readonly partitions: numbe
       }),
     ],
   });
-  const answer = await alterReplicaLogDirs.handle(services, { connection } as RequestContext, request);
-  return { pauses, results: (answer as AlterReplicaLogDirsResponse).results };
+  const response = await alterReplicaLogDirs.handle(services, { connection } as RequestContext, request);
+  return { pauses, results: (response as AlterReplicaLogDirsResponse).results };
 }
 
 test('yields while handling many topics', async () => {
-  const { pauses, results } = await moved(
-    numbers(5000).map((index) => ({ name: `t${index}`, partitions: [0] })),
+  const { pauses, results } = await alterLogDirs(
+    range(5000).map((index) => ({ name: `t${index}`, partitions: [0] })),
   );
   assert.equal(results.length, 5000);
   assert.ok(pauses >= 20, `${pauses} pauses`);
 });
 
 test('yields while handling many partitions of one topic', async () => {
-  const { pauses, results } = await moved([{ name: 't', partitions: numbers(10_000) }]);
+  const { pauses, results } = await alterLogDirs([{ name: 't', partitions: range(10_000) }]);
   assert.deepEqual(
     results.map(({ partitions }) => partitions.length),
     [10_000],

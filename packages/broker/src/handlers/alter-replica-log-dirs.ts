@@ -18,53 +18,53 @@ export const alterReplicaLogDirs = defineApi<AlterReplicaLogDirsRequest, AlterRe
   response: alterReplicaLogDirsResponse,
 guard: alterReplicaLogDirsGuard,
   async handle(services, { connection }, { dirs }) {
-    const work = answering(services, dirs);
+    const work = buildAlterLogDirsResponse(services, dirs);
     for (;;) {
       const { done, value } = work.next();
       if (done === true) return value;
-      await services.turns.pause(connection);
+      await services.scheduler.yieldIfNeeded(connection);
     }
   },
 });
 
 /** The number of topics and partitions processed between yields. */
-const STEP = 500;
+const ELEMENTS_PER_STEP = 500;
 
 /** Builds the response incrementally. */
-function* answering(
+function* buildAlterLogDirsResponse(
   services: Services,
   dirs: AlterReplicaLogDirsRequest['dirs'],
 ): Generator<undefined, AlterReplicaLogDirsResponse> {
   // Keyed by topic and partition. If a partition is listed under two directories, the last one wins, as in
   // Kafka.
   const outcomes = new Map<string, Map<number, ErrorCode>>();
-  let looked = 0;
+  let processed = 0;
   for (const { path, topics } of dirs) {
     for (const { name, partitions } of topics) {
-      if (++looked % STEP === 0) yield;
-      const ofTopic = outcomes.get(name) ?? new Map<number, ErrorCode>();
-      outcomes.set(name, ofTopic);
+      if (++processed % ELEMENTS_PER_STEP === 0) yield;
+      const byPartition = outcomes.get(name) ?? new Map<number, ErrorCode>();
+      outcomes.set(name, byPartition);
       for (const partition of partitions) {
-        if (++looked % STEP === 0) yield;
-        ofTopic.set(partition, outcomeOf(services, path, name, partition));
+        if (++processed % ELEMENTS_PER_STEP === 0) yield;
+        byPartition.set(partition, checkReplicaMove(services, path, name, partition));
       }
     }
   }
   const response = newAlterReplicaLogDirsResponse();
-  for (const [topicName, ofTopic] of outcomes) {
+  for (const [topicName, byPartition] of outcomes) {
     const result = newAlterReplicaLogDirTopicResult({ topicName });
     response.results.push(result);
-    if (++looked % STEP === 0) yield;
-    for (const [partitionIndex, errorCode] of ofTopic) {
-      if (++looked % STEP === 0) yield;
+    if (++processed % ELEMENTS_PER_STEP === 0) yield;
+    for (const [partitionIndex, errorCode] of byPartition) {
+      if (++processed % ELEMENTS_PER_STEP === 0) yield;
       result.partitions.push(newAlterReplicaLogDirPartitionResult({ partitionIndex, errorCode }));
     }
   }
   return response;
 }
 
-function outcomeOf(services: Services, path: string, topic: string, partition: number): ErrorCode {
-  if (path !== services.dataFolder) return ErrorCode.LOG_DIR_NOT_FOUND;
+function checkReplicaMove(services: Services, path: string, topic: string, partition: number): ErrorCode {
+  if (path !== services.dataDirectory) return ErrorCode.LOG_DIR_NOT_FOUND;
   const image = services.metadata.image.topics.get(topic)?.partitions[partition];
   if (image === undefined) return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
   return image.replicas.includes(services.brokerId) ? ErrorCode.NONE : ErrorCode.REPLICA_NOT_AVAILABLE;

@@ -17,17 +17,17 @@ import type { MetadataImage } from '../image/image.ts';
 import { defineApi, type AnyApi } from './services.ts';
 
 /** Valid client software names and versions (KIP-511). */
-const SOFTWARE = /^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$/;
-const FIRST_WITH_SOFTWARE = 3;
+const SOFTWARE_PATTERN = /^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$/;
+const CLIENT_SOFTWARE_VERSION = 3;
 /** Clients that use older versions fail if a feature's minimum level is 0 (KAFKA-17011). */
-const FIRST_WITH_LEVEL_ZERO = 4;
+const FEATURE_LEVEL_ZERO_VERSION = 4;
 
 /**
  * Kafka 4 advertises these ranges instead of the ones it supports, and clients rely on that. librdkafka
  * disables compression unless Produce v0 is advertised (KAFKA-18659). InitProducerId v6 is not stable yet
  * (KIP-939).
  */
-const ADVERTISED_OTHERWISE: ReadonlyMap<
+const ADVERTISED_VERSION_OVERRIDES: ReadonlyMap<
   number,
   { readonly minVersion: number; readonly maxVersion: number }
 > = new Map([
@@ -39,13 +39,13 @@ const ADVERTISED_OTHERWISE: ReadonlyMap<
  * Advertised only while a subscription exists, as Kafka advertises them only if a metrics plugin is
  * configured. Otherwise every client would call them, and librdkafka would log "client instance id changed".
  */
-const TELEMETRY: ReadonlySet<number> = new Set([ApiKey.GetTelemetrySubscriptions, ApiKey.PushTelemetry]);
+const TELEMETRY_APIS: ReadonlySet<number> = new Set([ApiKey.GetTelemetrySubscriptions, ApiKey.PushTelemetry]);
 
 /** Builds a response that advertises exactly `apis`. */
-export function apiVersionsAnswer(apis: Iterable<AnyApi>, error: ErrorCode): ApiVersionsResponse {
+export function buildApiVersionsResponse(apis: Iterable<AnyApi>, error: ErrorCode): ApiVersionsResponse {
   const apiKeys = [...apis]
     .map(({ request: { apiKey, lowestVersion, highestVersion } }) => {
-      const { minVersion, maxVersion } = ADVERTISED_OTHERWISE.get(apiKey) ?? {
+      const { minVersion, maxVersion } = ADVERTISED_VERSION_OVERRIDES.get(apiKey) ?? {
         minVersion: lowestVersion,
         maxVersion: highestVersion,
       };
@@ -60,11 +60,11 @@ export function apiVersions(apis: () => Iterable<AnyApi>): AnyApi {
     request: apiVersionsRequest,
     response: apiVersionsResponse,
     handle(services, context, request) {
-      if (context.connection.login.abortExchange())
-        return apiVersionsAnswer([], ErrorCode.ILLEGAL_SASL_STATE);
-      const named = SOFTWARE.test(request.clientSoftwareName) && SOFTWARE.test(request.clientSoftwareVersion);
-      const valid = context.apiVersion < FIRST_WITH_SOFTWARE || named;
-      if (named)
+      if (context.connection.authenticator.abortExchange())
+        return buildApiVersionsResponse([], ErrorCode.ILLEGAL_SASL_STATE);
+      const hasValidSoftware = SOFTWARE_PATTERN.test(request.clientSoftwareName) && SOFTWARE_PATTERN.test(request.clientSoftwareVersion);
+      const valid = context.apiVersion < CLIENT_SOFTWARE_VERSION || hasValidSoftware;
+      if (hasValidSoftware)
         context.connection.software = {
           name: request.clientSoftwareName,
           version: request.clientSoftwareVersion,
@@ -72,16 +72,16 @@ export function apiVersions(apis: () => Iterable<AnyApi>): AnyApi {
       const { clusterId, nodeId } = request;
       // KIP-1242: a client sends both ids or neither.
       if (!valid || (clusterId === null) !== (nodeId === -1))
-        return apiVersionsAnswer([], ErrorCode.INVALID_REQUEST);
+        return buildApiVersionsResponse([], ErrorCode.INVALID_REQUEST);
       const { image } = services.metadata;
       // The client meant to reach another broker, so its metadata is stale.
       if (clusterId !== null && (clusterId !== image.clusterId || nodeId !== services.brokerId))
-        return apiVersionsAnswer([], ErrorCode.REBOOTSTRAP_REQUIRED);
+        return buildApiVersionsResponse([], ErrorCode.REBOOTSTRAP_REQUIRED);
       const withTelemetry = image.clientMetricsConfigs.size > 0;
-      const offered = [...apis()].filter(({ request: api }) => withTelemetry || !TELEMETRY.has(api.apiKey));
+      const advertised = [...apis()].filter(({ request: api }) => withTelemetry || !TELEMETRY_APIS.has(api.apiKey));
       return {
-        ...apiVersionsAnswer(offered, ErrorCode.NONE),
-        ...featuresOf(image, context.apiVersion),
+        ...buildApiVersionsResponse(advertised, ErrorCode.NONE),
+        ...describeFeatures(image, context.apiVersion),
       };
     },
   });
@@ -91,13 +91,13 @@ export function apiVersions(apis: () => Iterable<AnyApi>): AnyApi {
  * The feature fields of the response. The epoch only has to increase when a level changes, so the image
  * version serves.
  */
-function featuresOf(
+function describeFeatures(
   image: MetadataImage,
   apiVersion: number,
 ): Pick<ApiVersionsResponse, 'supportedFeatures' | 'finalizedFeatures' | 'finalizedFeaturesEpoch'> {
   return {
     supportedFeatures: [...SUPPORTED_FEATURES]
-      .filter(([, { minVersion }]) => minVersion > 0 || apiVersion >= FIRST_WITH_LEVEL_ZERO)
+      .filter(([, { minVersion }]) => minVersion > 0 || apiVersion >= FEATURE_LEVEL_ZERO_VERSION)
       .map(([name, { minVersion, maxVersion }]) => newSupportedFeatureKey({ name, minVersion, maxVersion })),
     finalizedFeatures: [...image.features].map(([name, level]) =>
       newFinalizedFeatureKey({ name, minVersionLevel: level, maxVersionLevel: level }),

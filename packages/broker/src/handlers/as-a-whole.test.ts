@@ -3,21 +3,21 @@ import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
 import { listGroupsRequest, listGroupsResponse } from '@moldau/protocol/generated/list-groups.ts';
 import { updateFeaturesRequest, updateFeaturesResponse } from '@moldau/protocol/generated/update-features.ts';
-import { ask } from '../testing/ask.ts';
+import { sendRequest } from '../testing/ask.ts';
 import { simulate } from '../testing/simulated-cluster.ts';
-import { MAX_WHOLE_ELEMENTS } from './as-a-whole.ts';
+import { MAX_UNCHUNKED_ELEMENTS } from './as-a-whole.ts';
 
 test('a request that cannot be chunked is accepted up to the array limit and rejected above it', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     const list = async (length: number) => {
       const statesFilter = Array.from({ length }, () => 'Stable');
-      return (await ask(client, listGroupsRequest, listGroupsResponse, { statesFilter })).errorCode;
+      return (await sendRequest(client, listGroupsRequest, listGroupsResponse, { statesFilter })).errorCode;
     };
-    assert.equal(await list(MAX_WHOLE_ELEMENTS), ErrorCode.NONE);
-    assert.equal(await list(MAX_WHOLE_ELEMENTS + 1), ErrorCode.INVALID_REQUEST);
-    const featureUpdates = Array.from({ length: MAX_WHOLE_ELEMENTS + 1 }, () => ({ feature: 'x' }));
-    const { errorMessage } = await ask(client, updateFeaturesRequest, updateFeaturesResponse, {
+    assert.equal(await list(MAX_UNCHUNKED_ELEMENTS), ErrorCode.NONE);
+    assert.equal(await list(MAX_UNCHUNKED_ELEMENTS + 1), ErrorCode.INVALID_REQUEST);
+    const featureUpdates = Array.from({ length: MAX_UNCHUNKED_ELEMENTS + 1 }, () => ({ feature: 'x' }));
+    const { errorMessage } = await sendRequest(client, updateFeaturesRequest, updateFeaturesResponse, {
       featureUpdates,
     });
     assert.equal(errorMessage, 'The request has 20001 featureUpdates; the limit is 20000.');

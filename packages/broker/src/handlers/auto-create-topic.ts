@@ -2,9 +2,9 @@
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { createTopics, type TopicToCreate } from '../metadata/create-topics.ts';
 import { INTERNAL_TOPICS, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC } from '../settings/internal-topics.ts';
-import { topicNameProblem } from '../image/topic-rules.ts';
+import { validateTopicName } from '../image/topic-rules.ts';
 import type { MutationQuota } from '../security/quotas/mutation-quotas.ts';
-import type { BrokerSettings } from '../settings/broker-settings.ts';
+import type { BrokerConfig } from '../settings/broker-settings.ts';
 import { propose } from './propose.ts';
 import type { Services } from './services.ts';
 
@@ -20,7 +20,7 @@ export async function autoCreateTopic(
   mayCreate: boolean,
   quota?: MutationQuota,
 ): Promise<ErrorCode> {
-  if (topicNameProblem(name) !== undefined) return ErrorCode.INVALID_TOPIC_EXCEPTION;
+  if (validateTopicName(name) !== undefined) return ErrorCode.INVALID_TOPIC_EXCEPTION;
   if (!mayCreate) return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
   if (INTERNAL_TOPICS.has(name)) return ensureInternalTopic(services, name);
   const topic = { name, numPartitions: -1, replicationFactor: -1, assignments: [], configs: [] };
@@ -32,7 +32,7 @@ export async function autoCreateTopic(
 export async function ensureInternalTopic(services: Services, name: string): Promise<ErrorCode> {
   const image = services.metadata.image;
   if (image.topics.has(name)) return ErrorCode.NONE;
-  return create(services, internalTopic(name, services.settings, image.brokers.size));
+  return create(services, internalTopicSpec(name, services.config, image.brokers.size));
 }
 
 /** Creates a dead-letter topic for records that share groups archive (KIP-1191). */
@@ -41,10 +41,10 @@ export function createDeadLetterTopic(services: Services, name: string): Promise
   return create(services, { name, numPartitions: -1, replicationFactor: -1, assignments: [], configs });
 }
 
-function internalTopic(name: string, settings: BrokerSettings, brokers: number): TopicToCreate {
+function internalTopicSpec(name: string, config: BrokerConfig, brokers: number): TopicToCreate {
   // The replication factor is capped at the number of brokers. Durability does not depend on it.
   if (name === SHARE_STATE_TOPIC) {
-    const { share } = settings;
+    const { share } = config;
     const replicationFactor = Math.min(share.topicReplicationFactor, brokers);
     return {
       name,
@@ -61,10 +61,10 @@ function internalTopic(name: string, settings: BrokerSettings, brokers: number):
     };
   }
   if (name === TRANSACTION_STATE_TOPIC) {
-    const replicationFactor = Math.min(settings.transactionTopicReplicationFactor, brokers);
+    const replicationFactor = Math.min(config.transactionTopicReplicationFactor, brokers);
     return {
       name,
-      numPartitions: settings.transactionTopicNumPartitions,
+      numPartitions: config.transactionTopicNumPartitions,
       replicationFactor,
       assignments: [],
       configs: [
@@ -72,31 +72,31 @@ function internalTopic(name: string, settings: BrokerSettings, brokers: number):
         { name: 'compression.type', value: 'uncompressed' },
         {
           name: 'min.insync.replicas',
-          value: String(Math.min(settings.transactionTopicMinIsr, replicationFactor)),
+          value: String(Math.min(config.transactionTopicMinIsr, replicationFactor)),
         },
-        { name: 'segment.bytes', value: String(settings.transactionTopicSegmentBytes) },
+        { name: 'segment.bytes', value: String(config.transactionTopicSegmentBytes) },
         { name: 'unclean.leader.election.enable', value: 'false' },
       ],
     };
   }
   return {
     name,
-    numPartitions: settings.offsetsTopicNumPartitions,
-    replicationFactor: Math.min(settings.offsetsTopicReplicationFactor, brokers),
+    numPartitions: config.offsetsTopicNumPartitions,
+    replicationFactor: Math.min(config.offsetsTopicReplicationFactor, brokers),
     assignments: [],
     configs: [
       { name: 'cleanup.policy', value: 'compact' },
       { name: 'compression.type', value: 'producer' },
-      { name: 'segment.bytes', value: String(settings.offsetsTopicSegmentBytes) },
+      { name: 'segment.bytes', value: String(config.offsetsTopicSegmentBytes) },
     ],
   };
 }
 
 async function create(services: Services, topic: TopicToCreate, quota?: MutationQuota): Promise<ErrorCode> {
-  const { settings, random } = services;
-  const { answer, failure } = await propose(services, (image) =>
-    createTopics(image, [topic], { settings, random, validateOnly: false, quota }),
+  const { config, random } = services;
+  const { result, failure } = await propose(services, (image) =>
+    createTopics(image, [topic], { config, random, validateOnly: false, quota }),
   );
-  const error = failure?.errorCode ?? answer?.[0]?.errorCode ?? ErrorCode.NONE;
+  const error = failure?.errorCode ?? result?.[0]?.errorCode ?? ErrorCode.NONE;
   return error === ErrorCode.TOPIC_ALREADY_EXISTS ? ErrorCode.NONE : error;
 }

@@ -3,7 +3,7 @@ import type { ClientIdentity } from '../telemetry/client-metrics/subscription.ts
 import type { RequestContext } from './services.ts';
 
 /** Returns the client attributes that subscriptions match against. */
-export function clientIdentity(
+export function toClientIdentity(
   clientInstanceId: Uint8Array,
   { clientId, clientHost, connection }: RequestContext,
 ): ClientIdentity {

@@ -16,8 +16,8 @@ import {
 import { pushTelemetryRequest, pushTelemetryResponse } from '@moldau/protocol/generated/push-telemetry.ts';
 import { uuidToString } from '@moldau/protocol/uuid.ts';
 import { ConfigResourceType } from '../settings/config-resource.ts';
-import { ask } from '../testing/ask.ts';
-import { configOf, setConfig } from '../testing/config-calls.ts';
+import { sendRequest } from '../testing/ask.ts';
+import { getConfig, setConfig } from '../testing/config-calls.ts';
 import { metricsData, type MetricToPush } from '../testing/otlp-message.ts';
 import type { SimulatedClient } from '../testing/simulated-client.ts';
 import { simulate } from '../testing/simulated-cluster.ts';
@@ -29,8 +29,8 @@ const subscription = (resourceName: string) => ({
 const INTERVAL_MS = 1000;
 const NEW_CLIENT: Uint8Array = new Uint8Array(16);
 
-const subscriptionsOf = (client: SimulatedClient, clientInstanceId = NEW_CLIENT) =>
-  ask(client, getTelemetrySubscriptionsRequest, getTelemetrySubscriptionsResponse, { clientInstanceId });
+const getSubscriptions = (client: SimulatedClient, clientInstanceId = NEW_CLIENT) =>
+  sendRequest(client, getTelemetrySubscriptionsRequest, getTelemetrySubscriptionsResponse, { clientInstanceId });
 
 interface PushOptions {
   readonly compression?: CodecName;
@@ -44,14 +44,14 @@ async function push(
   metrics: readonly MetricToPush[],
   { compression = 'none', terminating = false, bytes = metricsData(...metrics) }: PushOptions = {},
 ): Promise<string> {
-  const answer = await ask(client, pushTelemetryRequest, pushTelemetryResponse, {
+  const response = await sendRequest(client, pushTelemetryRequest, pushTelemetryResponse, {
     clientInstanceId,
     subscriptionId,
     terminating,
     compressionType: codecId(compression),
     metrics: compress(compression, bytes),
   });
-  return errorName(answer.errorCode);
+  return errorName(response.errorCode);
 }
 
 async function subscribe(client: SimulatedClient, name: string, configs: Readonly<Record<string, string>>) {
@@ -62,52 +62,52 @@ async function subscribe(client: SimulatedClient, name: string, configs: Readonl
 test('no metrics are requested from a client that matches no subscription', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
-    const nothing = await subscriptionsOf(client);
-    assert.equal(nothing.errorCode, ErrorCode.NONE);
-    assert.deepEqual([nothing.requestedMetrics, nothing.pushIntervalMs], [[], 300_000]);
-    assert.deepEqual(nothing.acceptedCompressionTypes, [4, 3, 1, 2]);
+    const unmatched = await getSubscriptions(client);
+    assert.equal(unmatched.errorCode, ErrorCode.NONE);
+    assert.deepEqual([unmatched.requestedMetrics, unmatched.pushIntervalMs], [[], 300_000]);
+    assert.deepEqual(unmatched.acceptedCompressionTypes, [4, 3, 1, 2]);
     await subscribe(client, 's', { metrics: '*', match: 'client_software_name=librdkafka' });
-    assert.deepEqual((await subscriptionsOf(client, nothing.clientInstanceId)).requestedMetrics, []);
+    assert.deepEqual((await getSubscriptions(client, unmatched.clientInstanceId)).requestedMetrics, []);
   }));
 
 test('the telemetry APIs are advertised only while a subscription exists', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
-    const offered = async () => {
+    const advertised = async () => {
       const software = { clientSoftwareName: 'librdkafka', clientSoftwareVersion: '2.8' };
-      const { apiKeys } = await ask(client, apiVersionsRequest, apiVersionsResponse, software);
+      const { apiKeys } = await sendRequest(client, apiVersionsRequest, apiVersionsResponse, software);
       return apiKeys.map(({ apiKey }) => apiKey).filter((key) => key === 71 || key === 72);
     };
-    assert.deepEqual(await offered(), []);
+    assert.deepEqual(await advertised(), []);
     await subscribe(client, 's', { metrics: '*' });
-    assert.deepEqual(await offered(), [71, 72]);
+    assert.deepEqual(await advertised(), [71, 72]);
   }));
 
 test('a matching client gets the subscription immediately, and its pushed metrics can be read', () =>
   simulate({ brokers: 3 }, async (cluster) => {
     const client = await cluster.connect();
-    await ask(client, apiVersionsRequest, apiVersionsResponse, {
+    await sendRequest(client, apiVersionsRequest, apiVersionsResponse, {
       clientSoftwareName: 'librdkafka',
       clientSoftwareVersion: '2.8',
     });
-    const before = await subscriptionsOf(client);
+    const before = await getSubscriptions(client);
     await subscribe(client, 's', {
       metrics: 'org.a.,org.b.',
       match: 'client_software_name=librd.*,client_source_address=client',
       'interval.ms': String(INTERVAL_MS),
     });
-    const asked = await subscriptionsOf(client, before.clientInstanceId);
-    assert.deepEqual(asked.requestedMetrics, ['org.a.', 'org.b.']);
-    assert.equal(asked.pushIntervalMs, INTERVAL_MS);
-    assert.notEqual(asked.subscriptionId, before.subscriptionId);
+    const subscribed = await getSubscriptions(client, before.clientInstanceId);
+    assert.deepEqual(subscribed.requestedMetrics, ['org.a.', 'org.b.']);
+    assert.equal(subscribed.pushIntervalMs, INTERVAL_MS);
+    assert.notEqual(subscribed.subscriptionId, before.subscriptionId);
     for (const compression of ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const) {
       const metrics = [{ name: 'org.a.sent', kind: 'delta', value: 2, attributes: { node: '1' } }] as const;
-      assert.equal(await push(client, asked, metrics, { compression }), 'NONE', compression);
+      assert.equal(await push(client, subscribed, metrics, { compression }), 'NONE', compression);
       await cluster.sleep(INTERVAL_MS);
     }
     const [pushed, ...others] = cluster.running.clientMetrics.read(cluster.now());
     assert.equal(others.length, 0);
-    assert.equal(pushed!.client.client_instance_id, uuidToString(asked.clientInstanceId));
+    assert.equal(pushed!.client.client_instance_id, uuidToString(subscribed.clientInstanceId));
     assert.equal(pushed!.client.client_software_version, '2.8');
     assert.deepEqual(pushed!.values, [
       { name: 'org.a.sent', attributes: [['node', '1']], kind: 'total', value: 10 },
@@ -117,38 +117,38 @@ test('a matching client gets the subscription immediately, and its pushed metric
   }));
 
 test('invalid pushes are rejected and not stored', () =>
-  simulate({ settings: ['telemetry.max.bytes=100'] }, async (cluster) => {
+  simulate({ config: ['telemetry.max.bytes=100'] }, async (cluster) => {
     const client = await cluster.connect();
     await subscribe(client, 's', { metrics: '*', 'interval.ms': String(INTERVAL_MS) });
     const reserved = { clientInstanceId: NEW_CLIENT, subscriptionId: 0 };
     assert.equal(await push(client, reserved, []), 'INVALID_REQUEST');
-    const asked = await subscriptionsOf(client);
+    const subscribed = await getSubscriptions(client);
     const gauge = [{ name: 'g', kind: 'gauge', value: 1 }] as const;
-    const other = { ...asked, subscriptionId: asked.subscriptionId + 1 };
+    const other = { ...subscribed, subscriptionId: subscribed.subscriptionId + 1 };
     assert.equal(await push(client, other, gauge), 'UNKNOWN_SUBSCRIPTION_ID');
-    assert.equal((await subscriptionsOf(client, asked.clientInstanceId)).errorCode, ErrorCode.NONE);
-    assert.equal(await push(client, asked, gauge, { bytes: new Uint8Array(101) }), 'TELEMETRY_TOO_LARGE');
-    assert.equal(await push(client, asked, gauge), 'THROTTLING_QUOTA_EXCEEDED');
+    assert.equal((await getSubscriptions(client, subscribed.clientInstanceId)).errorCode, ErrorCode.NONE);
+    assert.equal(await push(client, subscribed, gauge, { bytes: new Uint8Array(101) }), 'TELEMETRY_TOO_LARGE');
+    assert.equal(await push(client, subscribed, gauge), 'THROTTLING_QUOTA_EXCEEDED');
     await cluster.sleep(INTERVAL_MS);
-    assert.equal(await push(client, asked, gauge, { bytes: Buffer.from('nonsense') }), 'INVALID_RECORD');
+    assert.equal(await push(client, subscribed, gauge, { bytes: Buffer.from('nonsense') }), 'INVALID_RECORD');
     assert.deepEqual(cluster.running.clientMetrics.read(cluster.now()), []);
-    assert.equal(await push(client, asked, gauge, { terminating: true }), 'NONE');
+    assert.equal(await push(client, subscribed, gauge, { terminating: true }), 'NONE');
     assert.equal(cluster.running.clientMetrics.read(cluster.now()).length, 1);
     await cluster.sleep(INTERVAL_MS);
-    assert.equal(await push(client, asked, gauge, { terminating: true }), 'INVALID_REQUEST');
+    assert.equal(await push(client, subscribed, gauge, { terminating: true }), 'INVALID_REQUEST');
   }));
 
 test('a repeated GetTelemetrySubscriptions is throttled, except on a new connection', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await subscribe(client, 's', { metrics: '*' });
-    const { clientInstanceId } = await subscriptionsOf(client);
-    const again = await subscriptionsOf(client, clientInstanceId);
+    const { clientInstanceId } = await getSubscriptions(client);
+    const again = await getSubscriptions(client, clientInstanceId);
     assert.equal(errorName(again.errorCode), 'THROTTLING_QUOTA_EXCEEDED');
     client.disconnect();
     await cluster.sleep(100);
     assert.equal(
-      (await subscriptionsOf(await cluster.connect(), clientInstanceId)).errorCode,
+      (await getSubscriptions(await cluster.connect(), clientInstanceId)).errorCode,
       ErrorCode.NONE,
     );
   }));
@@ -162,7 +162,7 @@ test('subscriptions can be listed and described, survive a power failure, and va
     const client = await cluster.connect();
     const listed = async (version: number) =>
       (
-        await ask(client, listConfigResourcesRequest, listConfigResourcesResponse, {}, version)
+        await sendRequest(client, listConfigResourcesRequest, listConfigResourcesResponse, {}, version)
       ).configResources.filter(
         ({ resourceType }) => version === 0 || resourceType === ConfigResourceType.CLIENT_METRICS,
       );
@@ -171,8 +171,8 @@ test('subscriptions can be listed and described, survive a power failure, and va
         (await listed(version)).map(({ resourceName }) => resourceName),
         ['a', 'b'],
       );
-    assert.deepEqual(await configOf(client, subscription('a'), 'interval.ms'), ['200', 7]);
-    assert.deepEqual(await configOf(client, subscription('b'), 'interval.ms'), ['300000', 5]);
+    assert.deepEqual(await getConfig(client, subscription('a'), 'interval.ms'), ['200', 7]);
+    assert.deepEqual(await getConfig(client, subscription('b'), 'interval.ms'), ['300000', 5]);
     assert.equal(await setConfig(client, subscription('a'), 'interval.ms', null), ErrorCode.NONE);
     assert.deepEqual(
       (await listed(1)).map(({ resourceName }) => resourceName),

@@ -19,9 +19,9 @@ import {
 } from '@moldau/protocol/generated/unregister-broker.ts';
 import { updateFeaturesRequest, updateFeaturesResponse } from '@moldau/protocol/generated/update-features.ts';
 import { ConfigResourceType } from '../settings/config-resource.ts';
-import { ask } from '../testing/ask.ts';
+import { sendRequest } from '../testing/ask.ts';
 import { createTopic } from '../testing/calls.ts';
-import { configOf, setConfig } from '../testing/config-calls.ts';
+import { getConfig, setConfig } from '../testing/config-calls.ts';
 import type { SimulatedClient } from '../testing/simulated-client.ts';
 import { simulate } from '../testing/simulated-cluster.ts';
 
@@ -29,7 +29,7 @@ const UPGRADE = 1;
 const SAFE_DOWNGRADE = 2;
 
 const versions = (client: SimulatedClient, version?: number) =>
-  ask(
+  sendRequest(
     client,
     apiVersionsRequest,
     apiVersionsResponse,
@@ -58,7 +58,7 @@ test('a feature level change is visible immediately and survives a power failure
         ['eligible.leader.replicas.version', 1],
       ]),
     );
-    const lowered = await ask(client, updateFeaturesRequest, updateFeaturesResponse, {
+    const lowered = await sendRequest(client, updateFeaturesRequest, updateFeaturesResponse, {
       timeoutMs: 100,
       featureUpdates: [{ feature: 'transaction.version', maxVersionLevel: 1, upgradeType: SAFE_DOWNGRADE }],
     });
@@ -84,21 +84,21 @@ test('raising group.version and share.version enables the consumer and share pro
         upgradeType,
       }));
       const fields = { timeoutMs: 100, featureUpdates };
-      const { errorCode } = await ask(client, updateFeaturesRequest, updateFeaturesResponse, fields);
+      const { errorCode } = await sendRequest(client, updateFeaturesRequest, updateFeaturesResponse, fields);
       assert.equal(errorCode, ErrorCode.NONE);
     };
     /** Heartbeats from an unknown member. The error shows whether the protocol is enabled. */
-    const beats = async (): Promise<string[]> => {
+    const sendHeartbeats = async (): Promise<string[]> => {
       const fields = { groupId: 'g', memberId: 'm', memberEpoch: 1 };
-      const consumer = ask(client, consumerGroupHeartbeatRequest, consumerGroupHeartbeatResponse, fields);
-      const share = ask(client, shareGroupHeartbeatRequest, shareGroupHeartbeatResponse, fields);
+      const consumer = sendRequest(client, consumerGroupHeartbeatRequest, consumerGroupHeartbeatResponse, fields);
+      const share = sendRequest(client, shareGroupHeartbeatRequest, shareGroupHeartbeatResponse, fields);
       return (await Promise.all([consumer, share])).map(({ errorCode }) => errorName(errorCode));
     };
     await findCoordinator(client, 'g');
     await set(0, SAFE_DOWNGRADE);
-    assert.deepEqual(await beats(), ['UNSUPPORTED_VERSION', 'UNSUPPORTED_VERSION']);
+    assert.deepEqual(await sendHeartbeats(), ['UNSUPPORTED_VERSION', 'UNSUPPORTED_VERSION']);
     await set(1, UPGRADE);
-    assert.deepEqual(await beats(), ['GROUP_ID_NOT_FOUND', 'GROUP_ID_NOT_FOUND']);
+    assert.deepEqual(await sendHeartbeats(), ['GROUP_ID_NOT_FOUND', 'GROUP_ID_NOT_FOUND']);
   }));
 
 test('features with minimum level 0 are hidden from ApiVersions v3 and older', () =>
@@ -122,7 +122,7 @@ test('UpdateFeatures v0 requires allowDowngrade for a downgrade and returns per-
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     const update = (allowDowngrade: boolean) =>
-      ask(
+      sendRequest(
         client,
         updateFeaturesRequest,
         updateFeaturesResponse,
@@ -144,10 +144,10 @@ test('UpdateFeatures v0 requires allowDowngrade for a downgrade and returns per-
 test('DescribeQuorum reports the first broker as leader, the others as observers, and a new epoch per restart', () =>
   simulate({ brokers: 3 }, async (cluster) => {
     const describe = async () => {
-      const answer = await ask(await cluster.connect(2), describeQuorumRequest, describeQuorumResponse, {
+      const response = await sendRequest(await cluster.connect(2), describeQuorumRequest, describeQuorumResponse, {
         topics: [{ topicName: '__cluster_metadata', partitions: [{ partitionIndex: 0 }] }],
       });
-      return { partition: answer.topics[0]!.partitions[0]!, nodes: answer.nodes };
+      return { partition: response.topics[0]!.partitions[0]!, nodes: response.nodes };
     };
     const { partition, nodes } = await describe();
     const [first, ...others] = cluster.running.brokers.map(({ id }) => id);
@@ -177,8 +177,8 @@ test('DescribeQuorum fails for all partitions if any other than the metadata par
       [{ topicName: 'topic', partitions: [{ partitionIndex: 0 }] }],
       [{ topicName: '__cluster_metadata', partitions: [{ partitionIndex: 0 }, { partitionIndex: 1 }] }],
     ]) {
-      const answer = await ask(client, describeQuorumRequest, describeQuorumResponse, { topics });
-      for (const { errorCode } of answer.topics[0]!.partitions)
+      const response = await sendRequest(client, describeQuorumRequest, describeQuorumResponse, { topics });
+      for (const { errorCode } of response.topics[0]!.partitions)
         assert.equal(errorName(errorCode), 'UNKNOWN_TOPIC_OR_PARTITION');
     }
   }));
@@ -188,7 +188,7 @@ test('UnregisterBroker rejects running and unknown brokers', () =>
     const client = await cluster.connect();
     const unregister = async (brokerId: number) =>
       errorName(
-        (await ask(client, unregisterBrokerRequest, unregisterBrokerResponse, { brokerId })).errorCode,
+        (await sendRequest(client, unregisterBrokerRequest, unregisterBrokerResponse, { brokerId })).errorCode,
       );
     for (const { id } of cluster.running.brokers) assert.equal(await unregister(id), 'INVALID_REQUEST');
     assert.equal(await unregister(99), 'BROKER_ID_NOT_REGISTERED');
@@ -201,8 +201,8 @@ test('the log level can be read and changed at runtime', () =>
       resourceType: ConfigResourceType.BROKER_LOGGER,
       resourceName: String(cluster.running.brokers[0]!.id),
     };
-    assert.deepEqual(await configOf(client, logger, 'root'), ['WARN', 6]);
+    assert.deepEqual(await getConfig(client, logger, 'root'), ['WARN', 6]);
     assert.equal(await setConfig(client, logger, 'root', 'ERROR'), ErrorCode.NONE);
-    assert.deepEqual(await configOf(client, logger, 'root'), ['ERROR', 6]);
+    assert.deepEqual(await getConfig(client, logger, 'root'), ['ERROR', 6]);
     assert.equal(errorName(await setConfig(client, logger, 'root', null)), 'INVALID_REQUEST');
   }));

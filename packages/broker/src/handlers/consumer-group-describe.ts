@@ -16,8 +16,8 @@ export const consumerGroupDescribe = defineApi<ConsumerGroupDescribeRequest, Con
   request: consumerGroupDescribeRequest,
   response: consumerGroupDescribeResponse,
 guard: consumerGroupDescribeGuard,
-  pieces: {
-    levels: [{ asked: 'groupIds', answered: 'groups', by: [] }],
+  chunking: {
+    levels: [{ requestField: 'groupIds', responseField: 'groups', keyFields: [] }],
     size: 100,
   },
   async handle(services, context, request) {

@@ -18,10 +18,10 @@ export const consumerGroupHeartbeat = defineApi<
 >({
   request: consumerGroupHeartbeatRequest,
   response: consumerGroupHeartbeatResponse,
-  tooLong: newConsumerGroupHeartbeatResponse,
+  onArrayTooLong: newConsumerGroupHeartbeatResponse,
 guard: consumerGroupHeartbeatGuard,
   handle(services, context, request) {
-    const { access, groups, turns } = services;
+    const { access, groups, scheduler } = services;
     if (!isGroupProtocolEnabled(services, 'consumer'))
       return newConsumerGroupHeartbeatResponse({ errorCode: ErrorCode.UNSUPPORTED_VERSION });
     return groups.consumerGroupHeartbeat(request, {
@@ -29,8 +29,8 @@ guard: consumerGroupHeartbeatGuard,
       clientId: context.clientId,
       clientHost: context.clientHost,
       mayDescribe: (topic) =>
-        !access.enabled || access.may(context, AclOperation.DESCRIBE, ResourceType.TOPIC, topic),
-      pause: () => turns.pause(context.connection),
+        !access.enabled || access.isAllowed(context, AclOperation.DESCRIBE, ResourceType.TOPIC, topic),
+      pause: () => scheduler.yieldIfNeeded(context.connection),
     });
   },
 });

@@ -9,15 +9,15 @@ import {
 } from '@moldau/protocol/generated/create-acls.ts';
 import { createAcls as decideCreateAcls } from '../security/acls/alter-acls.ts';
 import type { Outcome } from '../settings/outcome.ts';
-import { mayAlterAcls } from './acls-allowed.ts';
+import { checkAlterAcls } from './acls-allowed.ts';
 import { propose } from './propose.ts';
 import { defineApi } from './services.ts';
 
 export const createAcls = defineApi<CreateAclsRequest, CreateAclsResponse>({
   request: createAclsRequest,
   response: createAclsResponse,
-  pieces: {
-    levels: [{ asked: 'creations', answered: 'results', by: undefined }],
+  chunking: {
+    levels: [{ requestField: 'creations', responseField: 'results', keyFields: undefined }],
     size: 500,
   },
   async handle(services, context, request) {
@@ -31,9 +31,9 @@ export const createAcls = defineApi<CreateAclsRequest, CreateAclsResponse>({
           newAclCreationResult({ errorCode, errorMessage }),
         ),
       });
-    const refused = mayAlterAcls(services, context);
-    if (refused !== undefined) return results(bindings.map(() => refused));
-    const { answer, failure } = await propose(services, (image) => decideCreateAcls(image, bindings));
-    return results(answer ?? bindings.map(() => failure));
+    const denied = checkAlterAcls(services, context);
+    if (denied !== undefined) return results(bindings.map(() => denied));
+    const { result, failure } = await propose(services, (image) => decideCreateAcls(image, bindings));
+    return results(result ?? bindings.map(() => failure));
   },
 });

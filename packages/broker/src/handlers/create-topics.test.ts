@@ -11,13 +11,13 @@ import {
   type CreatableTopic,
 } from '@moldau/protocol/generated/create-topics.ts';
 import { deleteTopicsRequest, deleteTopicsResponse } from '@moldau/protocol/generated/delete-topics.ts';
-import { ask, type Fields } from '../testing/ask.ts';
-import { batchOf } from '../testing/batches.ts';
+import { sendRequest, type Fields } from '../testing/ask.ts';
+import { testBatch } from '../testing/batches.ts';
 import { createTopic, deleteTopic, describeTopic, fetch, produce, readAll } from '../testing/calls.ts';
 import type { SimulatedClient } from '../testing/simulated-client.ts';
 import { simulate } from '../testing/simulated-cluster.ts';
 
-const plain = { numPartitions: 1, replicationFactor: 1 };
+const minimal = { numPartitions: 1, replicationFactor: 1 };
 
 async function create(
   client: SimulatedClient,
@@ -25,14 +25,14 @@ async function create(
   validateOnly = false,
 ) {
   return (
-    await ask(client, createTopicsRequest, createTopicsResponse, { topics, timeoutMs: 1000, validateOnly })
+    await sendRequest(client, createTopicsRequest, createTopicsResponse, { topics, timeoutMs: 1000, validateOnly })
   ).topics;
 }
 
 async function addPartitions(client: SimulatedClient, name: string, count: number, validateOnly = false) {
   const topics = [{ name, count, assignments: null }];
   return (
-    await ask(client, createPartitionsRequest, createPartitionsResponse, {
+    await sendRequest(client, createPartitionsRequest, createPartitionsResponse, {
       topics,
       timeoutMs: 1000,
       validateOnly,
@@ -43,7 +43,7 @@ async function addPartitions(client: SimulatedClient, name: string, count: numbe
 test('CreateTopics returns the topic ID, partition count and configs, and the topic survives a power failure', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
-    const [made] = await create(client, [
+    const [created] = await create(client, [
       {
         name: 'topic',
         numPartitions: 3,
@@ -52,24 +52,24 @@ test('CreateTopics returns the topic ID, partition count and configs, and the to
       },
     ]);
     assert.deepEqual(
-      [made!.errorCode, made!.numPartitions, made!.replicationFactor, made!.errorMessage],
+      [created!.errorCode, created!.numPartitions, created!.replicationFactor, created!.errorMessage],
       [ErrorCode.NONE, 3, 1, null],
     );
-    assert.ok(made!.configs!.length > 20);
-    const retention = made!.configs!.find(({ name }) => name === 'retention.ms')!;
+    assert.ok(created!.configs!.length > 20);
+    const retention = created!.configs!.find(({ name }) => name === 'retention.ms')!;
     assert.deepEqual([retention.value, retention.configSource], ['1000', 1]);
     cluster.powerCut();
     await cluster.start();
     const found = await describeTopic(await cluster.connect(), 'topic');
-    assert.deepEqual([found.topicId, found.partitions.length], [made!.topicId, 3]);
+    assert.deepEqual([found.topicId, found.partitions.length], [created!.topicId, 3]);
   }));
 
 test('-1 selects the broker defaults', () =>
-  simulate({ settings: ['num.partitions=4'] }, async (cluster) => {
-    const [made] = await create(await cluster.connect(), [
+  simulate({ config: ['num.partitions=4'] }, async (cluster) => {
+    const [created] = await create(await cluster.connect(), [
       { name: 'topic', numPartitions: -1, replicationFactor: -1 },
     ]);
-    assert.deepEqual([made!.errorCode, made!.numPartitions, made!.replicationFactor], [ErrorCode.NONE, 4, 1]);
+    assert.deepEqual([created!.errorCode, created!.numPartitions, created!.replicationFactor], [ErrorCode.NONE, 4, 1]);
   }));
 
 test('an invalid topic is rejected with a message and does not affect the others in the request', () =>
@@ -77,18 +77,18 @@ test('an invalid topic is rejected with a message and does not affect the others
     const client = await cluster.connect();
     await createTopic(client, 'there');
     const results = await create(client, [
-      { name: 'good', ...plain },
-      { name: 'there', ...plain },
-      { name: 'not/a/name', ...plain },
-      { name: '', ...plain },
-      { name: 'x'.repeat(250), ...plain },
+      { name: 'good', ...minimal },
+      { name: 'there', ...minimal },
+      { name: 'not/a/name', ...minimal },
+      { name: '', ...minimal },
+      { name: 'x'.repeat(250), ...minimal },
       { name: 'none', numPartitions: 0, replicationFactor: 1 },
       { name: 'copies', numPartitions: 1, replicationFactor: 2 },
-      { name: 'setting', ...plain, configs: [{ name: 'no.such.setting', value: '1' }] },
-      { name: 'value', ...plain, configs: [{ name: 'retention.ms', value: 'long' }] },
-      { name: 'collides.with', ...plain },
-      { name: 'twice', ...plain },
-      { name: 'twice', ...plain },
+      { name: 'setting', ...minimal, configs: [{ name: 'no.such.setting', value: '1' }] },
+      { name: 'value', ...minimal, configs: [{ name: 'retention.ms', value: 'long' }] },
+      { name: 'collides.with', ...minimal },
+      { name: 'twice', ...minimal },
+      { name: 'twice', ...minimal },
     ]);
     const errors = new Map(results.map((result) => [result.name, result.errorCode]));
     assert.deepEqual(Object.fromEntries(errors), {
@@ -107,7 +107,7 @@ test('an invalid topic is rejected with a message and does not affect the others
     for (const result of results)
       assert.equal(result.errorMessage === null, result.errorCode === ErrorCode.NONE, result.name);
     assert.equal(
-      (await create(client, [{ name: 'collides_with', ...plain }]))[0]!.errorCode,
+      (await create(client, [{ name: 'collides_with', ...minimal }]))[0]!.errorCode,
       ErrorCode.INVALID_TOPIC_EXCEPTION,
     );
   }));
@@ -115,8 +115,8 @@ test('an invalid topic is rejected with a message and does not affect the others
 test('validateOnly reports the result and creates nothing', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
-    const [made] = await create(client, [{ name: 'topic', ...plain }], true);
-    assert.deepEqual([made!.errorCode, made!.configs === null], [ErrorCode.NONE, false]);
+    const [created] = await create(client, [{ name: 'topic', ...minimal }], true);
+    assert.deepEqual([created!.errorCode, created!.configs === null], [ErrorCode.NONE, false]);
     assert.equal(
       (await create(client, [{ name: 'topic', numPartitions: 0, replicationFactor: 1 }], true))[0]!.errorCode,
       ErrorCode.INVALID_PARTITIONS,
@@ -135,12 +135,12 @@ test('CreatePartitions can only increase the count, and new partitions accept re
     assert.equal((await addPartitions(client, 'none', 2)).errorCode, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
     assert.equal((await addPartitions(client, 'topic', 3, true)).errorCode, ErrorCode.NONE);
     assert.equal(
-      (await produce(client, 'topic', batchOf(['a']), { partition: 2 })).errorCode,
+      (await produce(client, 'topic', testBatch(['a']), { partition: 2 })).errorCode,
       ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
     );
     assert.equal((await addPartitions(client, 'topic', 3)).errorCode, ErrorCode.NONE);
     assert.equal(
-      (await produce(client, 'topic', batchOf(['a']), { partition: 2 })).errorCode,
+      (await produce(client, 'topic', testBatch(['a']), { partition: 2 })).errorCode,
       ErrorCode.NONE,
     );
   }));
@@ -149,12 +149,12 @@ test('a recreated topic has a new ID and none of the old records, even after a p
   simulate({}, async (cluster) => {
     let client = await cluster.connect();
     const first = await createTopic(client, 'topic');
-    await produce(client, 'topic', batchOf(['old', 'old']));
+    await produce(client, 'topic', testBatch(['old', 'old']));
     assert.equal(await deleteTopic(client, 'topic'), ErrorCode.NONE);
     assert.equal((await fetch(client, 'topic', 0)).errorCode, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
     const second = await createTopic(client, 'topic');
     assert.notDeepEqual(second.topicId, first.topicId);
-    assert.equal((await produce(client, 'topic', batchOf(['new']))).baseOffset, 0);
+    assert.equal((await produce(client, 'topic', testBatch(['new']))).baseOffset, 0);
     for (const again of [false, true]) {
       assert.deepEqual(
         (await readAll(client, 'topic')).map(({ value }) => value),
@@ -173,7 +173,7 @@ test('a topic deletion interrupted by a power failure is completed at the next s
     await simulate({ seed }, async (cluster) => {
       const client = await cluster.connect();
       await createTopic(client, 'topic', 3);
-      for (const partition of [0, 1, 2]) await produce(client, 'topic', batchOf(['a']), { partition });
+      for (const partition of [0, 1, 2]) await produce(client, 'topic', testBatch(['a']), { partition });
       const deleted = deleteTopic(client, 'topic').catch(() => undefined);
       await cluster.sleep(cluster.random.integer(300) / 100);
       cluster.powerCut();
@@ -181,7 +181,7 @@ test('a topic deletion interrupted by a power failure is completed at the next s
       await cluster.start();
       const { services } = cluster.running.brokers[0]!;
       const known = services.metadata.image.topics.has('topic');
-      assert.equal((await services.logs.stored()).length, known ? 3 : 0, `seed ${seed}`);
+      assert.equal((await services.logs.listPartitions()).length, known ? 3 : 0, `seed ${seed}`);
       if (!known) interrupted += 1;
     });
   }
@@ -199,8 +199,8 @@ test('DeleteTopics accepts names and IDs, and reports unknown ones', () =>
       { name: 'none' },
       { name: null, topicId: new Uint8Array(16).fill(4) },
     ];
-    const answer = await ask(client, deleteTopicsRequest, deleteTopicsResponse, { topics, timeoutMs: 1000 });
-    const errors = answer.responses.map(({ errorCode }) => errorCode).sort((a, b) => a - b);
+    const response = await sendRequest(client, deleteTopicsRequest, deleteTopicsResponse, { topics, timeoutMs: 1000 });
+    const errors = response.responses.map(({ errorCode }) => errorCode).sort((a, b) => a - b);
     assert.deepEqual(
       errors,
       [0, 0, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID].sort((a, b) => a - b),
@@ -210,7 +210,7 @@ test('DeleteTopics accepts names and IDs, and reports unknown ones', () =>
   }));
 
 test('DeleteTopics fails if delete.topic.enable is false', () =>
-  simulate({ settings: ['delete.topic.enable=false'] }, async (cluster) => {
+  simulate({ config: ['delete.topic.enable=false'] }, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic');
     assert.equal(await deleteTopic(client, 'topic'), ErrorCode.TOPIC_DELETION_DISABLED);

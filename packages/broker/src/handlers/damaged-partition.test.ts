@@ -3,8 +3,8 @@ import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
 import { listOffsetsRequest, listOffsetsResponse } from '@moldau/protocol/generated/list-offsets.ts';
 import { metadataRequest, metadataResponse } from '@moldau/protocol/generated/metadata.ts';
-import { ask } from '../testing/ask.ts';
-import { batchOf } from '../testing/batches.ts';
+import { sendRequest } from '../testing/ask.ts';
+import { testBatch } from '../testing/batches.ts';
 import { createTopic, fetch, produce, readAll } from '../testing/calls.ts';
 import { simulate } from '../testing/simulated-cluster.ts';
 
@@ -13,40 +13,40 @@ test('a partition with missing files returns KAFKA_STORAGE_ERROR while other par
     let client = await cluster.connect();
     for (const topic of ['corrupt', 'intact']) {
       await createTopic(client, topic);
-      await produce(client, topic, batchOf(['first']));
+      await produce(client, topic, testBatch(['first']));
     }
     await cluster.stop();
     await cluster.start();
     client = await cluster.connect();
-    for (const topic of ['corrupt', 'intact']) await produce(client, topic, batchOf(['second']));
+    for (const topic of ['corrupt', 'intact']) await produce(client, topic, testBatch(['second']));
     cluster.processCrash();
     await cluster.disk.removeTree('/data/logs/corrupt-0');
     await cluster.start();
     client = await cluster.connect();
 
     assert.equal(
-      (await produce(client, 'corrupt', batchOf(['third']))).errorCode,
+      (await produce(client, 'corrupt', testBatch(['third']))).errorCode,
       ErrorCode.KAFKA_STORAGE_ERROR,
     );
     assert.equal((await fetch(client, 'corrupt', 0)).errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
-    const asked = [
+    const requested = [
       { name: 'corrupt', partitions: [{ partitionIndex: 0, timestamp: -1, currentLeaderEpoch: -1 }] },
     ];
-    const listed = await ask(
+    const listed = await sendRequest(
       client,
       listOffsetsRequest,
       listOffsetsResponse,
-      { replicaId: -1, topics: asked },
+      { replicaId: -1, topics: requested },
       7,
     );
     assert.equal(listed.topics[0]!.partitions[0]!.errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
-    const metadata = await ask(client, metadataRequest, metadataResponse, { topics: null }, 12);
+    const metadata = await sendRequest(client, metadataRequest, metadataResponse, { topics: null }, 12);
     const offline = metadata.topics.map(
       ({ name, partitions }) => [name!, partitions[0]!.offlineReplicas] as const,
     );
     assert.deepEqual(Object.fromEntries(offline), { corrupt: [0], intact: [] });
 
-    assert.equal((await produce(client, 'intact', batchOf(['third']))).errorCode, ErrorCode.NONE);
+    assert.equal((await produce(client, 'intact', testBatch(['third']))).errorCode, ErrorCode.NONE);
     assert.deepEqual(
       (await readAll(client, 'intact')).map(({ value }) => value),
       ['first', 'second', 'third'],

@@ -49,92 +49,92 @@ import {
   renewToken,
   type TokenDecision,
 } from '../security/tokens/change-tokens.ts';
-import { secretOf, tokenOf } from '../security/tokens/token-secret.ts';
+import { computeTokenHmac, verifyTokenHmac } from '../security/tokens/token-secret.ts';
 import { propose } from './propose.ts';
 import { defineApi, type RequestContext, type Services } from './services.ts';
 
 const USER = 'User';
 /** The timestamp in responses to requests that are rejected before any token is examined. */
-const NO_TIME = -1;
+const NO_TIMESTAMP = -1;
 
-const user = (principalName: string) => ({ principalType: USER, principalName });
+const toUserPrincipal = (principalName: string) => ({ principalType: USER, principalName });
 /** Returns the ACL resource name of a user. */
-const resourceOf = (name: string): string => `${USER}:${name}`;
+const userResourceName = (name: string): string => `${USER}:${name}`;
 
 /** Returns the token secret key, or the error if this client may not use the token APIs. */
-function keyFor({ settings }: Services, { principal, connection }: RequestContext): string | ErrorCode {
-  if (principal === ANONYMOUS || principal === BROKER_PRINCIPAL || connection.login.byToken)
+function getSecretKeyOrError({ config }: Services, { principal, connection }: RequestContext): string | ErrorCode {
+  if (principal === ANONYMOUS || principal === BROKER_PRINCIPAL || connection.authenticator.usesDelegationToken)
     return ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED;
-  return settings.tokens.secretKey ?? ErrorCode.DELEGATION_TOKEN_AUTH_DISABLED;
+  return config.tokens.secretKey ?? ErrorCode.DELEGATION_TOKEN_AUTH_DISABLED;
 }
 
-async function changed(
+async function proposeTokenChange(
   services: Services,
   { connection }: RequestContext,
   decide: (image: MetadataImage, nowMs: number) => TokenDecision,
 ): Promise<DelegationToken | ErrorCode> {
-  const { answer, failure } = await propose(services, (image): TokenDecision => {
+  const { result, failure } = await propose(services, (image): TokenDecision => {
     const nowMs = services.clock.now();
     // This broker may not have seen the deletion of the user yet. The proposal's image is always the newest.
-    if (connection.login.credentialValidUntilMs(image) <= nowMs)
-      return { changes: [], answer: ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED };
+    if (connection.authenticator.credentialValidUntilMs(image) <= nowMs)
+      return { changes: [], response: ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED };
     return decide(image, nowMs);
   });
-  return answer ?? failure.errorCode;
+  return result ?? failure.errorCode;
 }
 
 export const createDelegationToken = defineApi<CreateDelegationTokenRequest, CreateDelegationTokenResponse>({
   request: createDelegationTokenRequest,
   response: createDelegationTokenResponse,
   async handle(services, context, { ownerPrincipalType, ownerPrincipalName, renewers, maxLifetimeMs }) {
-    const { access, audit, random, settings } = services;
+    const { access, audit, random, config } = services;
     const { principal: requester, apiVersion } = context;
     const isForOther = ownerPrincipalName !== null && ownerPrincipalName !== '';
     const owner = isForOther ? ownerPrincipalName : requester;
-    const who = {
-      ...user(owner),
+    const principals = {
+      ...toUserPrincipal(owner),
       ...(isForOther ? { principalType: ownerPrincipalType ?? '' } : {}),
       ...(apiVersion < 3
         ? {}
         : { tokenRequesterPrincipalType: USER, tokenRequesterPrincipalName: requester }),
     };
-    const refused = (errorCode: ErrorCode, time = NO_TIME): CreateDelegationTokenResponse =>
+    const errorResponse = (errorCode: ErrorCode, time = NO_TIMESTAMP): CreateDelegationTokenResponse =>
       newCreateDelegationTokenResponse({
-        ...who,
+        ...principals,
         errorCode,
         issueTimestampMs: time,
         expiryTimestampMs: time,
         maxTimestampMs: time,
       });
-    const key = keyFor(services, context);
-    if (key === ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED) return refused(key);
+    const key = getSecretKeyOrError(services, context);
+    if (key === ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED) return errorResponse(key);
     if (
       owner !== requester &&
-      !access.may(context, AclOperation.CREATE_TOKENS, ResourceType.USER, resourceOf(owner))
+      !access.isAllowed(context, AclOperation.CREATE_TOKENS, ResourceType.USER, userResourceName(owner))
     ) {
-      audit.refused(context, 'create-tokens', `user ${resourceOf(owner)}`);
-      return refused(ErrorCode.DELEGATION_TOKEN_AUTHORIZATION_FAILED);
+      audit.denied(context, 'create-tokens', `user ${userResourceName(owner)}`);
+      return errorResponse(ErrorCode.DELEGATION_TOKEN_AUTHORIZATION_FAILED);
     }
-    if ([who, ...renewers].some(({ principalType }) => principalType !== USER))
-      return refused(ErrorCode.INVALID_PRINCIPAL_TYPE);
-    if (typeof key === 'number') return refused(key, 0);
-    const asked = {
+    if ([principals, ...renewers].some(({ principalType }) => principalType !== USER))
+      return errorResponse(ErrorCode.INVALID_PRINCIPAL_TYPE);
+    if (typeof key === 'number') return errorResponse(key, 0);
+    const newToken = {
       id: newUuid(random),
       owner,
       requester,
       renewers: renewers.map(({ principalName }) => principalName),
     };
-    const token = await changed(services, context, (image, nowMs) =>
-      createToken(image, asked, maxLifetimeMs, settings.tokens, nowMs, expiryNow(services.clock)),
+    const token = await proposeTokenChange(services, context, (image, nowMs) =>
+      createToken(image, newToken, maxLifetimeMs, config.tokens, nowMs, expiryNow(services.clock)),
     );
-    if (typeof token === 'number') return refused(token, 0);
+    if (typeof token === 'number') return errorResponse(token, 0);
     return newCreateDelegationTokenResponse({
-      ...who,
+      ...principals,
       issueTimestampMs: token.issuedMs,
       expiryTimestampMs: token.expiresMs,
       maxTimestampMs: token.maxMs,
       tokenId: token.id,
-      hmac: secretOf(token.id, key),
+      hmac: computeTokenHmac(token.id, key),
     });
   },
 });
@@ -143,8 +143,8 @@ export const renewDelegationToken = defineApi<RenewDelegationTokenRequest, Renew
   request: renewDelegationTokenRequest,
   response: renewDelegationTokenResponse,
   async handle(services, context, { hmac, renewPeriodMs }) {
-    const expiry = await moved(services, context, hmac, (image, id, nowMs) =>
-      renewToken(image, id, context.principal, renewPeriodMs, services.settings.tokens, nowMs),
+    const expiry = await changeExpiry(services, context, hmac, (image, id, nowMs) =>
+      renewToken(image, id, context.principal, renewPeriodMs, services.config.tokens, nowMs),
     );
     return newRenewDelegationTokenResponse(expiry);
   },
@@ -154,7 +154,7 @@ export const expireDelegationToken = defineApi<ExpireDelegationTokenRequest, Exp
   request: expireDelegationTokenRequest,
   response: expireDelegationTokenResponse,
   async handle(services, context, { hmac, expiryTimePeriodMs }) {
-    const expiry = await moved(services, context, hmac, (image, id, nowMs) =>
+    const expiry = await changeExpiry(services, context, hmac, (image, id, nowMs) =>
       expireToken(
         image,
         id,
@@ -169,20 +169,20 @@ export const expireDelegationToken = defineApi<ExpireDelegationTokenRequest, Exp
 });
 
 /** Changes the expiry time of the token with this HMAC. */
-async function moved(
+async function changeExpiry(
   services: Services,
   context: RequestContext,
-  secret: Uint8Array,
+  hmac: Uint8Array,
   decide: (image: MetadataImage, id: string | undefined, nowMs: number) => TokenDecision,
 ) {
-  const key = keyFor(services, context);
+  const key = getSecretKeyOrError(services, context);
   const token =
     typeof key === 'number'
       ? key
-      : await changed(services, context, (image, nowMs) => decide(image, tokenOf(secret, key), nowMs));
+      : await proposeTokenChange(services, context, (image, nowMs) => decide(image, verifyTokenHmac(hmac, key), nowMs));
   if (typeof token !== 'number') return { expiryTimestampMs: token.expiresMs };
-  const isRefused = token === ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED;
-  return { errorCode: token, expiryTimestampMs: isRefused ? NO_TIME : 0 };
+  const isNotAllowed = token === ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED;
+  return { errorCode: token, expiryTimestampMs: isNotAllowed ? NO_TIMESTAMP : 0 };
 }
 
 export const describeDelegationToken = defineApi<
@@ -192,10 +192,10 @@ export const describeDelegationToken = defineApi<
   request: describeDelegationTokenRequest,
   response: describeDelegationTokenResponse,
   async handle(services, context, { owners }) {
-    const { clock, metadata, turns } = services;
-    const key = keyFor(services, context);
+    const { clock, metadata, scheduler } = services;
+    const key = getSecretKeyOrError(services, context);
     if (typeof key === 'number') return newDescribeDelegationTokenResponse({ errorCode: key });
-    const asked =
+    const ownerFilter =
       owners &&
       new Set(
         owners
@@ -204,12 +204,12 @@ export const describeDelegationToken = defineApi<
       );
     const tokens: DescribedDelegationToken[] = [];
     for (const token of metadata.image.delegationTokens.values()) {
-      await turns.pause(context.connection);
-      const concerned = [token.owner, token.requester, ...token.renewers];
+      await scheduler.yieldIfNeeded(context.connection);
+      const involved = [token.owner, token.requester, ...token.renewers];
       if (!isValid(token, clock.now())) continue;
-      if (asked !== null && !concerned.some((name) => asked.has(name))) continue;
-      if (!concerned.includes(context.principal) && !maySee(services, context, token)) continue;
-      tokens.push(described(token, key, context.apiVersion));
+      if (ownerFilter !== null && !involved.some((name) => ownerFilter.has(name))) continue;
+      if (!involved.includes(context.principal) && !canDescribeToken(services, context, token)) continue;
+      tokens.push(toDescribedToken(token, key, context.apiVersion));
     }
     return newDescribeDelegationTokenResponse({ tokens });
   },
@@ -220,20 +220,20 @@ export const describeDelegationToken = defineApi<
  * access by this. Without an authorizer, every client has it.
  */
 const isAdministrator = ({ access }: Services, context: RequestContext): boolean =>
-  access.may(context, AclOperation.ALTER, ResourceType.CLUSTER, CLUSTER_NAME);
+  access.isAllowed(context, AclOperation.ALTER, ResourceType.CLUSTER, CLUSTER_NAME);
 
-function maySee(services: Services, context: RequestContext, { id, owner }: DelegationToken): boolean {
+function canDescribeToken(services: Services, context: RequestContext, { id, owner }: DelegationToken): boolean {
   const { access } = services;
   return (
     isAdministrator(services, context) ||
-    access.may(context, AclOperation.DESCRIBE, ResourceType.DELEGATION_TOKEN, id) ||
-    access.may(context, AclOperation.DESCRIBE_TOKENS, ResourceType.USER, resourceOf(owner))
+    access.isAllowed(context, AclOperation.DESCRIBE, ResourceType.DELEGATION_TOKEN, id) ||
+    access.isAllowed(context, AclOperation.DESCRIBE_TOKENS, ResourceType.USER, userResourceName(owner))
   );
 }
 
-function described(token: DelegationToken, key: string, apiVersion: number): DescribedDelegationToken {
+function toDescribedToken(token: DelegationToken, key: string, apiVersion: number): DescribedDelegationToken {
   return newDescribedDelegationToken({
-    ...user(token.owner),
+    ...toUserPrincipal(token.owner),
     ...(apiVersion < 3
       ? {}
       : { tokenRequesterPrincipalType: USER, tokenRequesterPrincipalName: token.requester }),
@@ -241,7 +241,7 @@ function described(token: DelegationToken, key: string, apiVersion: number): Des
     expiryTimestamp: token.expiresMs,
     maxTimestamp: token.maxMs,
     tokenId: token.id,
-    hmac: secretOf(token.id, key),
-    renewers: token.renewers.map(user),
+    hmac: computeTokenHmac(token.id, key),
+    renewers: token.renewers.map(toUserPrincipal),
   });
 }

@@ -10,16 +10,16 @@ import {
 } from '@moldau/protocol/generated/delete-acls.ts';
 import type { AclFilter } from '../security/acls/acl-filter.ts';
 import { deleteAcls as decideDeleteAcls, type DeletedAcls } from '../security/acls/alter-acls.ts';
-import { mayAlterAcls } from './acls-allowed.ts';
+import { checkAlterAcls } from './acls-allowed.ts';
 import { propose } from './propose.ts';
 import { defineApi } from './services.ts';
 
 export const deleteAcls = defineApi<DeleteAclsRequest, DeleteAclsResponse>({
   request: deleteAclsRequest,
   response: deleteAclsResponse,
-  pieces: { levels: [{ asked: 'filters', answered: 'filterResults', by: undefined }], size: 5000 },
+  chunking: { levels: [{ requestField: 'filters', responseField: 'filterResults', keyFields: undefined }], size: 5000 },
   async handle(services, context, request) {
-    const filters = request.filters.map(filterOf);
+    const filters = request.filters.map(toAclFilter);
     const results = (outcomes: readonly DeletedAcls[]) =>
       newDeleteAclsResponse({
         filterResults: outcomes.map(({ errorCode, errorMessage, deleted }) =>
@@ -30,14 +30,14 @@ export const deleteAcls = defineApi<DeleteAclsRequest, DeleteAclsResponse>({
           }),
         ),
       });
-    const refused = mayAlterAcls(services, context);
-    if (refused !== undefined) return results(filters.map(() => ({ ...refused, deleted: [] })));
-    const { answer, failure } = await propose(services, (image) => decideDeleteAcls(image, filters));
-    return results(answer ?? filters.map(() => ({ ...failure, deleted: [] })));
+    const denied = checkAlterAcls(services, context);
+    if (denied !== undefined) return results(filters.map(() => ({ ...denied, deleted: [] })));
+    const { result, failure } = await propose(services, (image) => decideDeleteAcls(image, filters));
+    return results(result ?? filters.map(() => ({ ...failure, deleted: [] })));
   },
 });
 
-function filterOf(filter: DeleteAclsFilter): AclFilter {
+function toAclFilter(filter: DeleteAclsFilter): AclFilter {
   return {
     resourceType: filter.resourceTypeFilter,
     resourceName: filter.resourceNameFilter,

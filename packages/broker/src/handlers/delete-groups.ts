@@ -11,8 +11,8 @@ export const deleteGroups = defineApi<DeleteGroupsRequest, DeleteGroupsResponse>
   request: deleteGroupsRequest,
   response: deleteGroupsResponse,
 guard: deleteGroupsGuard,
-  pieces: {
-    levels: [{ asked: 'groupsNames', answered: 'results', by: [] }],
+  chunking: {
+    levels: [{ requestField: 'groupsNames', responseField: 'results', keyFields: [] }],
     size: 100,
   },
   handle: (services, context, request) => services.groups.deleteGroups(request, context),

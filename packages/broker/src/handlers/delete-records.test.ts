@@ -2,16 +2,16 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
 import { deleteRecordsRequest, deleteRecordsResponse } from '@moldau/protocol/generated/delete-records.ts';
-import { ask } from '../testing/ask.ts';
-import { batchOf } from '../testing/batches.ts';
+import { sendRequest } from '../testing/ask.ts';
+import { testBatch } from '../testing/batches.ts';
 import { createTopic, fetch, produce, readAll } from '../testing/calls.ts';
 import type { SimulatedClient } from '../testing/simulated-client.ts';
 import { simulate } from '../testing/simulated-cluster.ts';
 
 async function deleteBefore(client: SimulatedClient, offset: number, topic = 'topic', partitionIndex = 0) {
   const topics = [{ name: topic, partitions: [{ partitionIndex, offset }] }];
-  const answer = await ask(client, deleteRecordsRequest, deleteRecordsResponse, { topics, timeoutMs: 1000 });
-  const { errorCode, lowWatermark } = answer.topics[0]!.partitions[0]!;
+  const response = await sendRequest(client, deleteRecordsRequest, deleteRecordsResponse, { topics, timeoutMs: 1000 });
+  const { errorCode, lowWatermark } = response.topics[0]!.partitions[0]!;
   return [errorCode, lowWatermark];
 }
 
@@ -19,7 +19,7 @@ test('the log start offset only advances, survives a power failure, and makes lo
   simulate({}, async (cluster) => {
     let client = await cluster.connect();
     await createTopic(client, 'topic');
-    for (const value of ['a', 'b', 'c', 'd']) await produce(client, 'topic', batchOf([value]));
+    for (const value of ['a', 'b', 'c', 'd']) await produce(client, 'topic', testBatch([value]));
     assert.deepEqual(await deleteBefore(client, 2), [ErrorCode.NONE, 2]);
     assert.deepEqual(await deleteBefore(client, 1), [ErrorCode.NONE, 2]);
     cluster.powerCut();
@@ -35,14 +35,14 @@ test('the log start offset only advances, survives a power failure, and makes lo
       ],
     );
     assert.deepEqual(await deleteBefore(client, -1), [ErrorCode.NONE, 4]);
-    assert.equal((await produce(client, 'topic', batchOf(['e']))).baseOffset, 4);
+    assert.equal((await produce(client, 'topic', testBatch(['e']))).baseOffset, 4);
   }));
 
 test('the log start offset may fall inside a batch', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic');
-    await produce(client, 'topic', batchOf(['a', 'b', 'c']));
+    await produce(client, 'topic', testBatch(['a', 'b', 'c']));
     assert.deepEqual(await deleteBefore(client, 1), [ErrorCode.NONE, 1]);
     assert.equal((await fetch(client, 'topic', 0)).errorCode, ErrorCode.OFFSET_OUT_OF_RANGE);
     // The whole batch is returned. The client skips the records before its fetch offset.

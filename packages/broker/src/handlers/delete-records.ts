@@ -12,7 +12,7 @@ import {
 } from '@moldau/protocol/generated/delete-records.ts';
 import { LogError } from '../log/partition-log.ts';
 import { deleteRecordsGuard } from './access/topic-guards.ts';
-import { ledPartition } from './led-partition.ts';
+import { findLeaderPartition } from './led-partition.ts';
 import { defineApi, type Services } from './services.ts';
 
 /** The offset that means "up to the high watermark". */
@@ -22,10 +22,10 @@ export const deleteRecords = defineApi<DeleteRecordsRequest, DeleteRecordsRespon
   request: deleteRecordsRequest,
   response: deleteRecordsResponse,
 guard: deleteRecordsGuard,
-  pieces: {
+  chunking: {
     levels: [
-      { asked: 'topics', answered: 'topics', by: ['name'] },
-      { asked: 'partitions', answered: 'partitions', by: ['partitionIndex'] },
+      { requestField: 'topics', responseField: 'topics', keyFields: ['name'] },
+      { requestField: 'partitions', responseField: 'partitions', keyFields: ['partitionIndex'] },
     ],
     size: 100,
   },
@@ -33,8 +33,8 @@ guard: deleteRecordsGuard,
     const response = newDeleteRecordsResponse();
     for (const topic of request.topics) {
       const partitions = await Promise.all(
-        topic.partitions.map((asked) =>
-          deleteBefore(services, topic.name, asked.partitionIndex, asked.offset),
+        topic.partitions.map((requested) =>
+          deleteBefore(services, topic.name, requested.partitionIndex, requested.offset),
         ),
       );
       response.topics.push(newDeleteRecordsTopicResult({ name: topic.name, partitions }));
@@ -51,10 +51,10 @@ async function deleteBefore(
 ): Promise<DeleteRecordsPartitionResult> {
   const failed = (errorCode: ErrorCode) =>
     newDeleteRecordsPartitionResult({ partitionIndex, errorCode, lowWatermark: -1 });
-  const led = ledPartition(services, topic, partitionIndex);
-  if (led.partition === undefined) return failed(led.error);
-  const { partition } = led;
-  if (led.topic.internal || !partition.config.log.deletes) return failed(ErrorCode.POLICY_VIOLATION);
+  const resolved = findLeaderPartition(services, topic, partitionIndex);
+  if (resolved.partition === undefined) return failed(resolved.error);
+  const { partition } = resolved;
+  if (resolved.topic.internal || !partition.config.log.deletes) return failed(ErrorCode.POLICY_VIOLATION);
   const target = offset === HIGH_WATERMARK ? partition.highWatermark : offset;
   if (target < 0 || target > partition.highWatermark) return failed(ErrorCode.OFFSET_OUT_OF_RANGE);
   try {

@@ -14,34 +14,34 @@ import { defineApi } from './services.ts';
 
 const TOPIC_STATES_VERSION = 6;
 /** From this version, clients understand THROTTLING_QUOTA_EXCEEDED (KIP-599). */
-const STRICT_QUOTA_VERSION = 5;
+const DELETE_TOPICS_STRICT_QUOTA_VERSION = 5;
 
 /** Deletes topics by name or, from v6, by ID. The disk space is freed before the response is sent. */
 export const deleteTopics = defineApi<DeleteTopicsRequest, DeleteTopicsResponse>({
   request: deleteTopicsRequest,
   response: deleteTopicsResponse,
 guard: deleteTopicsGuard,
-  pieces: [
+  chunking: [
     {
-      levels: [{ asked: 'topics', answered: 'responses', by: ['name', 'topicId'] }],
+      levels: [{ requestField: 'topics', responseField: 'responses', keyFields: ['name', 'topicId'] }],
       size: 100,
-      refusesRepeated: true,
+      rejectsDuplicates: true,
     },
-    { levels: [{ asked: 'topicNames', answered: 'responses', by: [] }], size: 100, refusesRepeated: true },
+    { levels: [{ requestField: 'topicNames', responseField: 'responses', keyFields: [] }], size: 100, rejectsDuplicates: true },
   ],
   async handle(services, context, request) {
-    const asked: TopicToDelete[] =
+    const requested: TopicToDelete[] =
       context.apiVersion >= TOPIC_STATES_VERSION
         ? request.topics.map(({ name, topicId }) => ({
             name,
             topicId: isZeroUuid(topicId) ? null : uuidToString(topicId),
           }))
         : request.topicNames.map((name) => ({ name, topicId: null }));
-    const { settings } = services;
-    const quota = services.mutationQuotas.for(context, context.apiVersion >= STRICT_QUOTA_VERSION);
-    const { answer, failure } = await propose(services, (image) => decideDeleteTopics(image, asked, { settings, quota }));
+    const { config } = services;
+    const quota = services.mutationQuotas.forRequest(context, context.apiVersion >= DELETE_TOPICS_STRICT_QUOTA_VERSION);
+    const { result, failure } = await propose(services, (image) => decideDeleteTopics(image, requested, { config, quota }));
     if (quota !== undefined) context.throttle(quota.throttleMs);
-    const results = answer ?? asked.map((topic) => ({ ...topic, ...failure }));
+    const results = result ?? requested.map((topic) => ({ ...topic, ...failure }));
     return newDeleteTopicsResponse({
       responses: results.map(({ name, topicId, errorCode, errorMessage }) =>
         newDeletableTopicResult({

@@ -9,16 +9,16 @@ import {
   type DescribeAclsResponse,
 } from '@moldau/protocol/generated/describe-acls.ts';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { aclFilterProblem, matchesFilter, type AclFilter } from '../security/acls/acl-filter.ts';
-import { mayDescribeAcls } from './acls-allowed.ts';
+import { validateAclFilter, matchesFilter, type AclFilter } from '../security/acls/acl-filter.ts';
+import { checkDescribeAcls } from './acls-allowed.ts';
 import { defineApi } from './services.ts';
 
 export const describeAcls = defineApi<DescribeAclsRequest, DescribeAclsResponse>({
   request: describeAclsRequest,
   response: describeAclsResponse,
   handle(services, context, request) {
-    const refused = mayDescribeAcls(services, context);
-    if (refused !== undefined) return newDescribeAclsResponse(refused);
+    const denied = checkDescribeAcls(services, context);
+    if (denied !== undefined) return newDescribeAclsResponse(denied);
     const filter: AclFilter = {
       resourceType: request.resourceTypeFilter,
       resourceName: request.resourceNameFilter,
@@ -28,9 +28,9 @@ export const describeAcls = defineApi<DescribeAclsRequest, DescribeAclsResponse>
       operation: request.operation,
       permissionType: request.permissionType,
     };
-    const problem = aclFilterProblem(filter);
-    if (problem !== undefined)
-      return newDescribeAclsResponse({ errorCode: ErrorCode.INVALID_REQUEST, errorMessage: problem });
+    const error = validateAclFilter(filter);
+    if (error !== undefined)
+      return newDescribeAclsResponse({ errorCode: ErrorCode.INVALID_REQUEST, errorMessage: error });
     const resources = new Map<string, DescribeAclsResource>();
     for (const acl of services.metadata.image.acls.values()) {
       if (!matchesFilter(filter, acl)) continue;

@@ -15,7 +15,7 @@ import { defineApi } from './services.ts';
 export const describeClientQuotas = defineApi<DescribeClientQuotasRequest, DescribeClientQuotasResponse>({
   request: describeClientQuotasRequest,
   response: describeClientQuotasResponse,
-  tooLong: newDescribeClientQuotasResponse,
+  onArrayTooLong: newDescribeClientQuotasResponse,
 guard: describeClientQuotasGuard,
   handle(services, _context, request) {
     const found = findClientQuotas(services.metadata.image, request.components, request.strict);

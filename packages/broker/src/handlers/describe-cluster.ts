@@ -9,10 +9,10 @@ import {
   type DescribeClusterRequest,
   type DescribeClusterResponse,
 } from '@moldau/protocol/generated/describe-cluster.ts';
-import { reachedBrokers } from '../image/broker-endpoint.ts';
+import { listBrokerNodes } from '../image/broker-endpoint.ts';
 import { describeClusterGuard } from './access/cluster-guards.ts';
 import { CLUSTER_OPERATIONS } from './authorized-operations.ts';
-import { controllerOf } from './metadata.ts';
+import { getControllerId } from './metadata.ts';
 import { defineApi } from './services.ts';
 
 const BROKER_ENDPOINTS = 1;
@@ -35,8 +35,8 @@ guard: describeClusterGuard,
     const image = services.metadata.image;
     return newDescribeClusterResponse({
       clusterId: image.clusterId,
-      controllerId: controllerOf(image),
-      brokers: reachedBrokers(image.brokers, context.connection.listener).map(({ id, host, port, rack }) =>
+      controllerId: getControllerId(image),
+      brokers: listBrokerNodes(image.brokers, context.connection.listener).map(({ id, host, port, rack }) =>
         newDescribeClusterBroker({ brokerId: id, host, port, rack }),
       ),
       ...(request.includeClusterAuthorizedOperations

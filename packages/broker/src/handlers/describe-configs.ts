@@ -17,9 +17,9 @@ import {
   type DescribedConfig,
   type DescribedResource,
 } from '../settings/describe-configs.ts';
-import { refusal } from '../settings/outcome.ts';
+import { errorOutcome } from '../settings/outcome.ts';
 import { describeConfigsGuard } from './access/config-guards.ts';
-import { lengthRefusal } from './as-a-whole.ts';
+import { checkArrayLengths } from './as-a-whole.ts';
 import { defineApi, type Services } from './services.ts';
 
 /** The encoded size of a config or synonym, excluding its strings. */
@@ -30,47 +30,47 @@ export const describeConfigs = defineApi<DescribeConfigsRequest, DescribeConfigs
   response: describeConfigsResponse,
 guard: describeConfigsGuard,
   async handle(services, { connection }, request) {
-    const { settings, brokerId, turns } = services;
-    const context = { settings, brokerId, logLevel: services.logger.level, facts: factsOf(services) };
+    const { config, brokerId, scheduler } = services;
+    const context = { config, brokerId, logLevel: services.logger.level, derivedConfigs: getDerivedConfigs(services) };
     const results = new Map<string, DescribeConfigsResult>();
     // A few request bytes, such as a group name, produce kilobytes of response, so the total is limited.
-    let room = settings.maxDescribedConfigBytes;
+    let remainingBytes = config.maxDescribedConfigBytes;
     for (const { resourceType, resourceName, configurationKeys } of request.resources) {
-      await turns.pause(connection);
+      await scheduler.yieldIfNeeded(connection);
       const key = `${resourceType}/${resourceName}`;
       if (results.has(key)) continue;
-      const asked = { resourceType, resourceName, names: configurationKeys };
-      const refused = room > 0 ? lengthRefusal({ configurationKeys }) : NO_ROOM;
+      const requested = { resourceType, resourceName, names: configurationKeys };
+      const rejected = remainingBytes > 0 ? checkArrayLengths({ configurationKeys }) : RESPONSE_TOO_LARGE;
       const described: DescribedResource =
-        refused === undefined
-          ? describeResourceConfigs(services.metadata.image, asked, context)
-          : { ...refused, configs: [] };
-      const configs = described.configs.map((config) => resultOf(config, request));
+        rejected === undefined
+          ? describeResourceConfigs(services.metadata.image, requested, context)
+          : { ...rejected, configs: [] };
+      const configs = described.configs.map((config) => toConfigResult(config, request));
       const { errorCode, errorMessage } = described;
       results.set(
         key,
         newDescribeConfigsResult({ errorCode, errorMessage, resourceType, resourceName, configs }),
       );
-      for (const config of configs) room -= sizeOf(config);
+      for (const config of configs) remainingBytes -= estimateConfigSize(config);
     }
     return newDescribeConfigsResponse({ results: [...results.values()] });
   },
 });
 
-const NO_ROOM = refusal(
+const RESPONSE_TOO_LARGE = errorOutcome(
   ErrorCode.POLICY_VIOLATION,
   'The response has reached moldau.max.described.config.bytes. Request fewer resources at a ' + 'time, or omit the documentation.',
 );
 
 /** Returns the approximate size of the config in the response. */
-function sizeOf({ name, value, synonyms, documentation }: DescribeConfigsResourceResult): number {
+function estimateConfigSize({ name, value, synonyms, documentation }: DescribeConfigsResourceResult): number {
   let size = FIXED_CONFIG_SIZE + name.length + (value?.length ?? 0) + (documentation?.length ?? 0);
   for (const synonym of synonyms)
     size += FIXED_CONFIG_SIZE + synonym.name.length + (synonym.value?.length ?? 0);
   return size;
 }
 
-function resultOf(config: DescribedConfig, request: DescribeConfigsRequest): DescribeConfigsResourceResult {
+function toConfigResult(config: DescribedConfig, request: DescribeConfigsRequest): DescribeConfigsResourceResult {
   return newDescribeConfigsResourceResult({
     name: config.name,
     value: config.value,
@@ -86,17 +86,17 @@ function resultOf(config: DescribedConfig, request: DescribeConfigsRequest): Des
 }
 
 /** Returns the config values that are derived from command-line flags and bound ports. */
-function factsOf(services: Services): ReadonlyMap<string, string> {
+function getDerivedConfigs(services: Services): ReadonlyMap<string, string> {
   const broker = services.metadata.image.brokers.get(services.brokerId);
-  const facts = new Map([
+  const derived = new Map([
     ['node.id', String(services.brokerId)],
     ['broker.id', String(services.brokerId)],
-    ['log.dirs', services.dataFolder],
+    ['log.dirs', services.dataDirectory],
   ]);
   if (broker !== undefined) {
     const address = `PLAINTEXT://${broker.host}:${broker.port}`;
-    facts.set('advertised.listeners', address);
-    facts.set('listeners', address);
+    derived.set('advertised.listeners', address);
+    derived.set('listeners', address);
   }
-  return facts;
+  return derived;
 }

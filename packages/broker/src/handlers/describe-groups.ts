@@ -13,8 +13,8 @@ export const describeGroups = defineApi<DescribeGroupsRequest, DescribeGroupsRes
   request: describeGroupsRequest,
   response: describeGroupsResponse,
 guard: describeGroupsGuard,
-  pieces: {
-    levels: [{ asked: 'groups', answered: 'groups', by: [] }],
+  chunking: {
+    levels: [{ requestField: 'groups', responseField: 'groups', keyFields: [] }],
     size: 100,
   },
   async handle(services, context, request) {

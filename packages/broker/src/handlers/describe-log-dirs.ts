@@ -18,21 +18,21 @@ export const describeLogDirs = defineApi<DescribeLogDirsRequest, DescribeLogDirs
   response: describeLogDirsResponse,
 guard: describeLogDirsGuard,
   async handle(services, { connection }, { topics }) {
-    const wanted = topics === null ? undefined : new Map<string, ReadonlySet<number>>();
+    const requested = topics === null ? undefined : new Map<string, ReadonlySet<number>>();
     for (const { topic, partitions } of topics ?? []) {
       const indexes = new Set<number>();
-      wanted?.set(topic, indexes);
-      await services.turns.pause(connection);
-      await services.turns.each(connection, partitions, (index) => indexes.add(index));
+      requested?.set(topic, indexes);
+      await services.scheduler.yieldIfNeeded(connection);
+      await services.scheduler.forEach(connection, partitions, (index) => indexes.add(index));
     }
-    const space = await spaceOf(services);
-    const logDir = services.dataFolder;
+    const space = await getDiskSpace(services);
+    const logDir = services.dataDirectory;
     const result =
       space === undefined
         ? newDescribeLogDirsResult({ logDir, errorCode: ErrorCode.KAFKA_STORAGE_ERROR })
         : newDescribeLogDirsResult({
             logDir,
-            topics: describeTopics(services, wanted),
+            topics: describeTopics(services, requested),
             totalBytes: space.total,
             usableBytes: space.free,
           });
@@ -45,7 +45,7 @@ guard: describeLogDirsGuard,
 });
 
 /** Returns undefined if the directory is missing or unreadable. */
-async function spaceOf({ logs, logger }: Services): Promise<{ free: number; total: number } | undefined> {
+async function getDiskSpace({ logs, logger }: Services): Promise<{ free: number; total: number } | undefined> {
   try {
     return await logs.space();
   } catch (error) {
@@ -55,16 +55,16 @@ async function spaceOf({ logs, logger }: Services): Promise<{ free: number; tota
   }
 }
 
-function describeTopics(services: Services, wanted: ReadonlyMap<string, ReadonlySet<number>> | undefined) {
+function describeTopics(services: Services, requested: ReadonlyMap<string, ReadonlySet<number>> | undefined) {
   const topics = [];
   for (const topic of services.metadata.image.topics.values()) {
-    const indexes = wanted?.get(topic.name);
-    if (wanted !== undefined && indexes === undefined) continue;
+    const indexes = requested?.get(topic.name);
+    if (requested !== undefined && indexes === undefined) continue;
     const partitions = [];
     for (const [index, image] of topic.partitions.entries()) {
-      const held =
+      const isReplica =
         image.replicas.includes(services.brokerId) && (indexes === undefined || indexes.has(index));
-      const partition = held ? services.partitions.get(topic.id, index) : undefined;
+      const partition = isReplica ? services.partitions.get(topic.id, index) : undefined;
       if (partition !== undefined) {
         partitions.push(
           newDescribeLogDirsPartition({ partitionIndex: index, partitionSize: partition.log.sizeInBytes }),

@@ -29,17 +29,17 @@ const NO_LEADER = -1;
 export const describeProducers = defineApi<DescribeProducersRequest, DescribeProducersResponse>({
   ...API,
 guard: describeProducersGuard,
-  pieces: {
+  chunking: {
     levels: [
-      { asked: 'topics', answered: 'topics', by: ['name'] },
-      { asked: 'partitionIndexes', answered: 'partitions', by: [] },
+      { requestField: 'topics', responseField: 'topics', keyFields: ['name'] },
+      { requestField: 'partitionIndexes', responseField: 'partitions', keyFields: [] },
     ],
     size: 100,
   },
   async handle(services, { principal }, request) {
     const topics: TopicResponse[] = [];
     for (const { name, partitionIndexes } of request.topics) {
-      const partitions = partitionIndexes.map((index) => describe(services, name, index));
+      const partitions = partitionIndexes.map((index) => describePartitionProducers(services, name, index));
       if (principal !== BROKER_PRINCIPAL) await completeFromLeaders(services, name, partitions);
       topics.push(newTopicResponse({ name, partitions }));
     }
@@ -64,7 +64,7 @@ async function completeFromLeaders(
     if (leader === NO_LEADER || leader === brokerId) return;
     const partitionIndexes = followed.map(({ partitionIndex }) => partitionIndex);
     try {
-      const { topics } = await peers.ask(leader, API, { topics: [{ name, partitionIndexes }] });
+      const { topics } = await peers.send(leader, API, { topics: [{ name, partitionIndexes }] });
       const described = new Map(
         topics[0]?.partitions.map((partition) => [partition.partitionIndex, partition]),
       );
@@ -77,7 +77,7 @@ async function completeFromLeaders(
   await Promise.all(forwards);
 }
 
-function describe(services: Services, name: string, partitionIndex: number): PartitionResponse {
+function describePartitionProducers(services: Services, name: string, partitionIndex: number): PartitionResponse {
   const topic = services.metadata.image.topics.get(name);
   const image = topic?.partitions[partitionIndex];
   if (topic === undefined || image === undefined)

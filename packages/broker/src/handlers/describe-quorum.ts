@@ -17,72 +17,72 @@ import {
 import type { MetadataImage } from '../image/image.ts';
 import { METADATA_TOPIC } from '../settings/internal-topics.ts';
 import { describeQuorumGuard } from './access/cluster-guards.ts';
-import { controllerOf } from './metadata.ts';
+import { getControllerId } from './metadata.ts';
 import { defineApi, type Services } from './services.ts';
 
 const METADATA_PARTITION = 0;
-const FIRST_WITH_FETCH_TIMES = 1;
-const FIRST_WITH_NODES = 2;
+const FETCH_TIMESTAMPS_VERSION = 1;
+const QUORUM_NODES_VERSION = 2;
 const NOT_HOSTED = 'This server does not host this topic-partition.';
 
 export const describeQuorum = defineApi<DescribeQuorumRequest, DescribeQuorumResponse>({
   request: describeQuorumRequest,
   response: describeQuorumResponse,
 guard: describeQuorumGuard,
-  async handle(services, { apiVersion, connection }, { topics: asked }) {
-    const message = apiVersion >= FIRST_WITH_NODES ? { errorMessage: '' } : {};
+  async handle(services, { apiVersion, connection }, { topics: requested }) {
+    const message = apiVersion >= QUORUM_NODES_VERSION ? { errorMessage: '' } : {};
     // As in Kafka, a request for anything but the metadata partition fails for all partitions.
-    const [only] = asked;
+    const [only] = requested;
     const metadataOnly =
-      asked.length === 1 &&
+      requested.length === 1 &&
       only?.topicName === METADATA_TOPIC &&
       only.partitions.length === 1 &&
       only.partitions[0]?.partitionIndex === METADATA_PARTITION;
     const topics: DescribeQuorumResponseTopicData[] = [];
-    const answerOf = (partitionIndex: number) =>
+    const partitionResponse = (partitionIndex: number) =>
       metadataOnly
-        ? newDescribeQuorumResponsePartitionData({ ...message, ...quorumOf(services, apiVersion) })
+        ? newDescribeQuorumResponsePartitionData({ ...message, ...describeQuorumState(services, apiVersion) })
         : newDescribeQuorumResponsePartitionData({
-            ...(apiVersion >= FIRST_WITH_NODES ? { errorMessage: NOT_HOSTED } : {}),
+            ...(apiVersion >= QUORUM_NODES_VERSION ? { errorMessage: NOT_HOSTED } : {}),
             partitionIndex,
             errorCode: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
           });
-    for (const { topicName, partitions } of asked) {
+    for (const { topicName, partitions } of requested) {
       const topic = newDescribeQuorumResponseTopicData({ topicName, partitions: [] });
       topics.push(topic);
-      await services.turns.pause(connection);
-      await services.turns.each(connection, partitions, ({ partitionIndex }) =>
-        topic.partitions.push(answerOf(partitionIndex)),
+      await services.scheduler.yieldIfNeeded(connection);
+      await services.scheduler.forEach(connection, partitions, ({ partitionIndex }) =>
+        topic.partitions.push(partitionResponse(partitionIndex)),
       );
     }
     return newDescribeQuorumResponse({
       ...message,
       topics,
-      nodes: metadataOnly && apiVersion >= FIRST_WITH_NODES ? nodesOf(services.metadata.image) : [],
+      nodes: metadataOnly && apiVersion >= QUORUM_NODES_VERSION ? getVoterNodes(services.metadata.image) : [],
     });
   },
 });
 
-function quorumOf({ metadata: { image }, clock }: Services, apiVersion: number) {
+function describeQuorumState({ metadata: { image }, clock }: Services, apiVersion: number) {
   const now = clock.now();
   const times =
-    apiVersion >= FIRST_WITH_FETCH_TIMES ? { lastFetchTimestamp: now, lastCaughtUpTimestamp: now } : {};
-  const stateOf = (replicaId: number) =>
+    apiVersion >= FETCH_TIMESTAMPS_VERSION ? { lastFetchTimestamp: now, lastCaughtUpTimestamp: now } : {};
+  const toReplicaState = (replicaId: number) =>
     newReplicaState({ replicaId, logEndOffset: image.version, ...times });
-  const leaderId = controllerOf(image);
+  const leaderId = getControllerId(image);
   return {
     partitionIndex: METADATA_PARTITION,
     leaderId,
     leaderEpoch: image.runs,
     highWatermark: image.version,
-    currentVoters: [stateOf(leaderId)],
-    observers: [...image.brokers.keys()].filter((id) => id !== leaderId).map(stateOf),
+    currentVoters: [toReplicaState(leaderId)],
+    observers: [...image.brokers.keys()].filter((id) => id !== leaderId).map(toReplicaState),
   };
 }
 
 /** Returns the voter with its broker address, because there is no controller listener. */
-function nodesOf(image: MetadataImage) {
-  const leader = image.brokers.get(controllerOf(image));
+function getVoterNodes(image: MetadataImage) {
+  const leader = image.brokers.get(getControllerId(image));
   if (leader === undefined) return [];
   const { id, host, port } = leader;
   return [newNode({ nodeId: id, listeners: [newListener({ name: 'PLAINTEXT', host, port })] })];

@@ -12,7 +12,7 @@ import {
 } from '@moldau/protocol/generated/describe-topic-partitions.ts';
 import { uuidFromString } from '@moldau/protocol';
 import type { TopicImage } from '../image/image.ts';
-import { topicNameProblem } from '../image/topic-rules.ts';
+import { validateTopicName } from '../image/topic-rules.ts';
 import { describeTopicPartitionsGuard } from './access/topic-guards.ts';
 import { TOPIC_OPERATIONS } from './authorized-operations.ts';
 import { offlineReplicas } from './metadata.ts';
@@ -30,19 +30,19 @@ guard: describeTopicPartitionsGuard,
     const cursor = request.cursor;
     const response = newDescribeTopicPartitionsResponse();
     // As in Kafka, unknown topics do not count towards the request's limit. They count towards the broker's.
-    let capacity = services.settings.maxRequestPartitionSizeLimit;
-    let room = Math.max(
+    let capacity = services.config.maxRequestPartitionSizeLimit;
+    let remaining = Math.max(
       1,
-      Math.min(request.responsePartitionLimit, services.settings.maxRequestPartitionSizeLimit),
+      Math.min(request.responsePartitionLimit, services.config.maxRequestPartitionSizeLimit),
     );
     const names = await firstNames(
       request.topics.length === 0 ? topics.keys() : request.topics.values().map(({ name }) => name),
       cursor?.topicName ?? '',
-      Math.min(room + request.topics.length, capacity) + 1,
-      () => services.turns.pause(connection),
+      Math.min(remaining + request.topics.length, capacity) + 1,
+      () => services.scheduler.yieldIfNeeded(connection),
     );
     for (const name of names) {
-      if (room === 0) {
+      if (remaining === 0) {
         response.nextCursor = newDescribeTopicPartitionsResponseCursor({
           topicName: name,
           partitionIndex: 0,
@@ -52,18 +52,18 @@ guard: describeTopicPartitionsGuard,
       const topic = topics.get(name);
       if (topic === undefined) {
         const errorCode =
-          topicNameProblem(name) === undefined
+          validateTopicName(name) === undefined
             ? ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
             : ErrorCode.INVALID_TOPIC_EXCEPTION;
         response.topics.push(newDescribeTopicPartitionsResponseTopic({ name, errorCode }));
         capacity -= 1;
-        room = Math.min(room, capacity);
+        remaining = Math.min(remaining, capacity);
         continue;
       }
       const first = cursor !== null && cursor.topicName === name ? Math.max(0, cursor.partitionIndex) : 0;
-      const end = Math.min(topic.partitions.length, first + room);
-      response.topics.push(describe(services, topic, first, end));
-      room -= Math.max(0, end - first);
+      const end = Math.min(topic.partitions.length, first + remaining);
+      response.topics.push(describeTopicPage(services, topic, first, end));
+      remaining -= Math.max(0, end - first);
       capacity -= Math.max(0, end - first);
       if (end < topic.partitions.length) {
         response.nextCursor = newDescribeTopicPartitionsResponseCursor({
@@ -81,22 +81,22 @@ guard: describeTopicPartitionsGuard,
 async function firstNames(
   names: Iterable<string>,
   from: string,
-  most: number,
-  pause: () => Promise<void> | undefined,
+  limit: number,
+  yieldIfNeeded: () => Promise<void> | undefined,
 ): Promise<string[]> {
   let first = new Set<string>();
-  const cut = (): string[] => [...first].sort().slice(0, most);
+  const takeSmallest = (): string[] => [...first].sort().slice(0, limit);
   for (const name of names) {
     if (name < from) continue;
     first.add(name);
-    if (first.size < 2 * most) continue;
-    first = new Set(cut());
-    await pause();
+    if (first.size < 2 * limit) continue;
+    first = new Set(takeSmallest());
+    await yieldIfNeeded();
   }
-  return cut();
+  return takeSmallest();
 }
 
-function describe(services: Services, topic: TopicImage, first: number, end: number) {
+function describeTopicPage(services: Services, topic: TopicImage, first: number, end: number) {
   return newDescribeTopicPartitionsResponseTopic({
     name: topic.name,
     topicId: uuidFromString(topic.id),

@@ -11,8 +11,8 @@ export const describeTransactions = defineApi<DescribeTransactionsRequest, Descr
   request: describeTransactionsRequest,
   response: describeTransactionsResponse,
 guard: describeTransactionsGuard,
-  pieces: {
-    levels: [{ asked: 'transactionalIds', answered: 'transactionStates', by: [] }],
+  chunking: {
+    levels: [{ requestField: 'transactionalIds', responseField: 'transactionStates', keyFields: [] }],
     size: 100,
   },
   handle: (services, _context, request) => services.transactions.describeTransactions(request),

@@ -9,17 +9,17 @@ import {
 } from '@moldau/protocol/generated/describe-user-scram-credentials.ts';
 import { describeCredentials } from '../security/scram/describe-credentials.ts';
 import { AclOperation } from '../image/acl-binding.ts';
-import { needs, REFUSED } from './access/cluster-guards.ts';
+import { requireClusterOperation, CLUSTER_DENIAL } from './access/cluster-guards.ts';
 import { defineApi } from './services.ts';
 
-const describeUserScramCredentialsGuard = needs<
+const describeUserScramCredentialsGuard = requireClusterOperation<
   DescribeUserScramCredentialsRequest,
   DescribeUserScramCredentialsResponse
 >(AclOperation.DESCRIBE, () =>
   newDescribeUserScramCredentialsResponse({
-    ...REFUSED,
+    ...CLUSTER_DENIAL,
 // Kafka repeats the error in a result with an empty user name.
-results: [newDescribeUserScramCredentialsResult({ errorCode: REFUSED.errorCode })],
+results: [newDescribeUserScramCredentialsResult({ errorCode: CLUSTER_DENIAL.errorCode })],
   }),
 );
 
@@ -30,10 +30,10 @@ export const describeUserScramCredentials = defineApi<
   request: describeUserScramCredentialsRequest,
   response: describeUserScramCredentialsResponse,
 guard: describeUserScramCredentialsGuard,
-  pieces: {
-    levels: [{ asked: 'users', answered: 'results', by: ['name'] }],
+  chunking: {
+    levels: [{ requestField: 'users', responseField: 'results', keyFields: ['name'] }],
     size: 500,
-    refusesRepeated: true,
+    rejectsDuplicates: true,
   },
   handle(services, _context, request) {
     const users = request.users?.map(({ name }) => name) ?? null;

@@ -5,7 +5,7 @@ import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
 import { batchCodecId } from '@moldau/protocol/records/batch-header.ts';
 import { ConfigResourceType } from '../settings/config-resource.ts';
-import { batchOf, inOnePiece } from '../testing/batches.ts';
+import { testBatch, concatRecords } from '../testing/batches.ts';
 import { createTopic, fetch, produce, readAll } from '../testing/calls.ts';
 import { setConfig, topicResource } from '../testing/config-calls.ts';
 import type { SimulatedClient } from '../testing/simulated-client.ts';
@@ -18,7 +18,7 @@ const CHECK_MS = 1000;
 const withTopic = (
   body: (client: SimulatedClient, cluster: SimulatedCluster) => Promise<void>,
 ): Promise<void> =>
-  simulate({ settings: [`log.retention.check.interval.ms=${CHECK_MS}`] }, async (cluster) => {
+  simulate({ config: [`log.retention.check.interval.ms=${CHECK_MS}`] }, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic');
     await body(client, cluster);
@@ -28,27 +28,27 @@ const set = async (client: SimulatedClient, name: string, value: string | null, 
   assert.equal(await setConfig(client, resource, name, value), ErrorCode.NONE);
 
 /** A batch with the current time as its timestamp. */
-const recordOfNow = (cluster: SimulatedCluster, text: string): Uint8Array =>
-  batchOf([text], { timestamps: [cluster.now()] });
+const currentBatch = (cluster: SimulatedCluster, text: string): Uint8Array =>
+  testBatch([text], { timestamps: [cluster.now()] });
 
 const values = async (client: SimulatedClient): Promise<(string | null)[]> =>
   (await readAll(client, 'topic')).map(({ value }) => value);
 
 test('min.insync.replicas', () =>
   withTopic(async (client) => {
-    const all = async () => (await produce(client, 'topic', batchOf(['v']), { acks: -1 })).errorCode;
-    assert.equal(await all(), ErrorCode.NONE);
+    const produceWithAcksAll = async () => (await produce(client, 'topic', testBatch(['v']), { acks: -1 })).errorCode;
+    assert.equal(await produceWithAcksAll(), ErrorCode.NONE);
     await set(client, 'min.insync.replicas', '2');
-    assert.equal(await all(), ErrorCode.NOT_ENOUGH_REPLICAS);
+    assert.equal(await produceWithAcksAll(), ErrorCode.NOT_ENOUGH_REPLICAS);
     await set(client, 'min.insync.replicas', null);
-    assert.equal(await all(), ErrorCode.NONE);
+    assert.equal(await produceWithAcksAll(), ErrorCode.NONE);
     await set(client, 'min.insync.replicas', '2', ALL_BROKERS);
-    assert.equal(await all(), ErrorCode.NOT_ENOUGH_REPLICAS);
+    assert.equal(await produceWithAcksAll(), ErrorCode.NOT_ENOUGH_REPLICAS);
   }));
 
 test('cleanup.policy: a topic that becomes compacted requires keys', () =>
   withTopic(async (client) => {
-    const keyless = async () => (await produce(client, 'topic', batchOf(['v']))).errorCode;
+    const keyless = async () => (await produce(client, 'topic', testBatch(['v']))).errorCode;
     assert.equal(await keyless(), ErrorCode.NONE);
     await set(client, 'cleanup.policy', 'compact');
     assert.equal(await keyless(), ErrorCode.INVALID_RECORD);
@@ -63,9 +63,9 @@ for (const [name, resource] of [
   test(`${name}: records older than the new retention are deleted`, () =>
     withTopic(async (client, cluster) => {
       await set(client, 'segment.ms', '1000');
-      await produce(client, 'topic', recordOfNow(cluster, 'old'));
+      await produce(client, 'topic', currentBatch(cluster, 'old'));
       await cluster.sleep(10 * CHECK_MS);
-      await produce(client, 'topic', recordOfNow(cluster, 'new'));
+      await produce(client, 'topic', currentBatch(cluster, 'new'));
       await cluster.sleep(3 * CHECK_MS);
       assert.deepEqual(await values(client), ['old', 'new']);
       await set(client, name, String(8 * CHECK_MS), resource);
@@ -77,7 +77,7 @@ test('segment.bytes and retention.bytes: new segments are smaller and the oldest
   withTopic(async (client, cluster) => {
     const write = async (count: number) => {
       for (let i = 0; i < count; i++)
-        await produce(client, 'topic', recordOfNow(cluster, 'x'.repeat(600_000)));
+        await produce(client, 'topic', currentBatch(cluster, 'x'.repeat(600_000)));
     };
     await write(2);
     await set(client, 'retention.bytes', '1');
@@ -93,8 +93,8 @@ test('segment.bytes and retention.bytes: new segments are smaller and the oldest
 test('compression.type: batches are stored with the configured codec', () =>
   withTopic(async (client) => {
     const stored = async (): Promise<number> => {
-      const { baseOffset } = await produce(client, 'topic', batchOf(['v'.repeat(1000)]));
-      return batchCodecId(inOnePiece((await fetch(client, 'topic', baseOffset)).records), 0);
+      const { baseOffset } = await produce(client, 'topic', testBatch(['v'.repeat(1000)]));
+      return batchCodecId(concatRecords((await fetch(client, 'topic', baseOffset)).records), 0);
     };
     assert.equal(await stored(), 0);
     await set(client, 'compression.type', 'gzip');

@@ -10,29 +10,29 @@ import {
 } from '@moldau/protocol/generated/elect-leaders.ts';
 import { ElectionType, electLeaders as decideElectLeaders } from '../metadata/elect-leaders.ts';
 import { electLeadersGuard } from './access/cluster-guards.ts';
-import { refusal, type Outcome } from '../settings/outcome.ts';
+import { errorOutcome, type Outcome } from '../settings/outcome.ts';
 import { propose } from './propose.ts';
 import { defineApi } from './services.ts';
 
-const FIRST_WITH_ERROR = 1;
+const TOP_LEVEL_ERROR_VERSION = 1;
 
 /** Elects the preferred replica (KIP-183), or any replica if the partition has no leader (KIP-460). */
 export const electLeaders = defineApi<ElectLeadersRequest, ElectLeadersResponse>({
   request: electLeadersRequest,
   response: electLeadersResponse,
 guard: electLeadersGuard,
-  pieces: {
+  chunking: {
     levels: [
-      { asked: 'topicPartitions', answered: 'replicaElectionResults', by: ['topic'] },
-      { asked: 'partitions', answered: 'partitionResult', by: [] },
+      { requestField: 'topicPartitions', responseField: 'replicaElectionResults', keyFields: ['topic'] },
+      { requestField: 'partitions', responseField: 'partitionResult', keyFields: [] },
     ],
     size: 500,
   },
   async handle(services, context, request) {
     const { electionType } = request;
-    const answeredAlike = (outcome: Outcome) =>
+    const respondToAllWith = (outcome: Outcome) =>
       newElectLeadersResponse({
-        ...(context.apiVersion >= FIRST_WITH_ERROR ? { errorCode: outcome.errorCode } : {}),
+        ...(context.apiVersion >= TOP_LEVEL_ERROR_VERSION ? { errorCode: outcome.errorCode } : {}),
         replicaElectionResults: (request.topicPartitions ?? []).map(({ topic, partitions }) =>
           newReplicaElectionResult({
             topic,
@@ -41,12 +41,12 @@ guard: electLeadersGuard,
         ),
       });
     if (electionType !== ElectionType.PREFERRED && electionType !== ElectionType.UNCLEAN) {
-      return answeredAlike(refusal(ErrorCode.INVALID_REQUEST, `Unknown election type ${electionType}`));
+      return respondToAllWith(errorOutcome(ErrorCode.INVALID_REQUEST, `Unknown election type ${electionType}`));
     }
-    const { answer, failure } = await propose(services, (image) => decideElectLeaders(image, request));
-    if (failure !== undefined) return answeredAlike(failure);
+    const { result, failure } = await propose(services, (image) => decideElectLeaders(image, request));
+    if (failure !== undefined) return respondToAllWith(failure);
     return newElectLeadersResponse({
-      replicaElectionResults: answer.map(({ topic, partitionResult }) =>
+      replicaElectionResults: result.map(({ topic, partitionResult }) =>
         newReplicaElectionResult({
           topic,
           partitionResult: partitionResult.map((result) => newPartitionResult(result)),

@@ -10,22 +10,22 @@ import {
   type FetchResponse,
 } from '@moldau/protocol/generated/fetch.ts';
 import { Partition } from '../partition/partition.ts';
-import { batchOf, batchOffsetsIn, inOnePiece, recordsIn } from '../testing/batches.ts';
+import { testBatch, batchOffsetsIn, concatRecords, recordsIn } from '../testing/batches.ts';
 import {
   createTopic,
   deleteTopic,
   describeTopic,
   fetch,
-  fetchOf,
-  leaderOf,
+  buildFetchRequest,
+  findLeaderIndex,
   produce,
   sendFetch,
 } from '../testing/calls.ts';
 import type { SimulatedClient } from '../testing/simulated-client.ts';
 import { simulate, type ClusterOptions, type SimulatedCluster } from '../testing/simulated-cluster.ts';
-import { MAX_MISFITS } from './fetch/read-targets.ts';
+import { MAX_OVERSIZED_READS } from './fetch/read-targets.ts';
 
-interface Setting {
+interface Fixture {
   readonly cluster: SimulatedCluster;
   readonly consumer: SimulatedClient;
   readonly producer: SimulatedClient;
@@ -35,7 +35,7 @@ interface Setting {
  * Runs `body` against one broker with a three-partition `topic`, a consumer connection and a producer
  * connection.
  */
-function withTopic(body: (setting: Setting) => Promise<void>, options: ClusterOptions = {}): Promise<void> {
+function withTopic(body: (fixture: Fixture) => Promise<void>, options: ClusterOptions = {}): Promise<void> {
   return simulate(options, async (cluster) => {
     const producer = await cluster.connect();
     const consumer = await cluster.connect();
@@ -45,20 +45,20 @@ function withTopic(body: (setting: Setting) => Promise<void>, options: ClusterOp
 }
 
 /** The number of delayed fetches in the broker. */
-const waiting = (cluster: SimulatedCluster): number =>
-  cluster.running.brokers[0]!.services.waitingFetches.size;
+const delayedFetchCount = (cluster: SimulatedCluster): number =>
+  cluster.running.brokers[0]!.services.delayedFetches.size;
 
-const values = (answer: FetchResponse): Record<number, string[]> =>
+const values = (response: FetchResponse): Record<number, string[]> =>
   Object.fromEntries(
-    answer.responses.flatMap((topic) =>
+    response.responses.flatMap((topic) =>
       topic.partitions.map((p) => [p.partitionIndex, recordsIn(p.records).map(({ value }) => value)]),
     ),
   );
 
 test('returns the whole batch that contains the fetch offset', () =>
   withTopic(async ({ consumer, producer }) => {
-    await produce(producer, 'topic', batchOf(['a', 'b', 'c']));
-    await produce(producer, 'topic', batchOf(['d', 'e']));
+    await produce(producer, 'topic', testBatch(['a', 'b', 'c']));
+    await produce(producer, 'topic', testBatch(['d', 'e']));
     for (const [offset, batches] of [
       [0, [0, 3]],
       [2, [0, 3]],
@@ -77,8 +77,8 @@ test('returns the whole batch that contains the fetch offset', () =>
 
 test('byte limits apply at batch boundaries, and the first batch is returned regardless of size', () =>
   withTopic(async ({ consumer, producer }) => {
-    const size = batchOf(['x'.repeat(1000)]).length;
-    for (let i = 0; i < 4; i++) await produce(producer, 'topic', batchOf(['x'.repeat(1000)]));
+    const size = testBatch(['x'.repeat(1000)]).length;
+    for (let i = 0; i < 4; i++) await produce(producer, 'topic', testBatch(['x'.repeat(1000)]));
     const offsets = async (partitionMaxBytes: number, maxBytes: number) =>
       batchOffsetsIn((await fetch(consumer, 'topic', 0, { partitionMaxBytes, maxBytes })).records);
     assert.deepEqual(await offsets(1, 1_000_000), [0]);
@@ -91,7 +91,7 @@ test('byte limits apply at batch boundaries, and the first batch is returned reg
 test('only the first partition with data may exceed maxBytes', () =>
   withTopic(async ({ consumer, producer }) => {
     for (const partition of [1, 2])
-      await produce(producer, 'topic', batchOf(['x'.repeat(100)]), { partition });
+      await produce(producer, 'topic', testBatch(['x'.repeat(100)]), { partition });
     const partitions = [0, 1, 2].map((partition) =>
       newFetchPartition({ partition, fetchOffset: 0, partitionMaxBytes: 1000 }),
     );
@@ -102,16 +102,16 @@ test('only the first partition with data may exceed maxBytes', () =>
       sessionEpoch: -1,
       topics: [newFetchTopic({ topic: 'topic', partitions })],
     });
-    const answer = await sendFetch(consumer, request);
+    const response = await sendFetch(consumer, request);
     assert.deepEqual(
-      answer.responses[0]!.partitions.map((p) => inOnePiece(p.records).length > 0),
+      response.responses[0]!.partitions.map((p) => concatRecords(p.records).length > 0),
       [false, true, false],
     );
   }));
 
 test('out-of-range offsets and unknown topics or partitions fail without waiting', () =>
   withTopic(async ({ consumer, producer }) => {
-    await produce(producer, 'topic', batchOf(['a']));
+    await produce(producer, 'topic', testBatch(['a']));
     const error = async (topic: string, offset: number, partition = 0) =>
       (await fetch(consumer, topic, offset, { partition, maxWaitMs: 60_000, minBytes: 100 })).errorCode;
     assert.equal(await error('topic', 2), ErrorCode.OFFSET_OUT_OF_RANGE);
@@ -122,7 +122,7 @@ test('out-of-range offsets and unknown topics or partitions fail without waiting
 
 test('validates currentLeaderEpoch and lastFetchedEpoch', () =>
   withTopic(async ({ consumer, producer }) => {
-    await produce(producer, 'topic', batchOf(['a']));
+    await produce(producer, 'topic', testBatch(['a']));
     assert.equal((await fetch(consumer, 'topic', 0, { currentLeaderEpoch: 0 })).errorCode, ErrorCode.NONE);
     assert.equal(
       (await fetch(consumer, 'topic', 0, { currentLeaderEpoch: 1 })).errorCode,
@@ -138,26 +138,26 @@ test('validates currentLeaderEpoch and lastFetchedEpoch', () =>
 
 test('waits for minBytes and completes on the append that reaches it', () =>
   withTopic(async ({ cluster, consumer, producer }) => {
-    const one = batchOf(['a']).length;
+    const one = testBatch(['a']).length;
     const started = cluster.now();
-    const answer = fetch(consumer, 'topic', 0, { maxWaitMs: 30_000, minBytes: 2 * one });
+    const response = fetch(consumer, 'topic', 0, { maxWaitMs: 30_000, minBytes: 2 * one });
     await cluster.sleep(100);
-    assert.equal(waiting(cluster), 1);
-    await produce(producer, 'topic', batchOf(['a']));
+    assert.equal(delayedFetchCount(cluster), 1);
+    await produce(producer, 'topic', testBatch(['a']));
     await cluster.sleep(100);
-    assert.equal(waiting(cluster), 1);
-    await produce(producer, 'topic', batchOf(['b']));
+    assert.equal(delayedFetchCount(cluster), 1);
+    await produce(producer, 'topic', testBatch(['b']));
     assert.deepEqual(
-      recordsIn((await answer).records).map(({ value }) => value),
+      recordsIn((await response).records).map(({ value }) => value),
       ['a', 'b'],
     );
     assert.ok(cluster.now() - started < 1000);
-    assert.equal(waiting(cluster), 0);
+    assert.equal(delayedFetchCount(cluster), 0);
   }));
 
 test('returns the available records when maxWaitMs expires', () =>
   withTopic(async ({ cluster, consumer, producer }) => {
-    await produce(producer, 'topic', batchOf(['a']));
+    await produce(producer, 'topic', testBatch(['a']));
     const started = cluster.now();
     const data = await fetch(consumer, 'topic', 0, { maxWaitMs: 500, minBytes: 10_000 });
     assert.deepEqual(
@@ -170,7 +170,7 @@ test('returns the available records when maxWaitMs expires', () =>
 test('records are not visible before they are durable', () =>
   withTopic(async ({ cluster, consumer, producer }) => {
     cluster.disk.faults.slowDown(1000);
-    const acknowledged = produce(producer, 'topic', batchOf(['a']));
+    const acknowledged = produce(producer, 'topic', testBatch(['a']));
     await cluster.sleep(5);
     assert.deepEqual([(await fetch(consumer, 'topic', 0)).highWatermark], [0]);
     assert.equal((await acknowledged).errorCode, ErrorCode.NONE);
@@ -179,34 +179,34 @@ test('records are not visible before they are durable', () =>
 
 test('a delayed fetch fails immediately when its topic is deleted', () =>
   withTopic(async ({ cluster, consumer, producer }) => {
-    const answer = fetch(consumer, 'topic', 0, { maxWaitMs: 100_000 });
+    const response = fetch(consumer, 'topic', 0, { maxWaitMs: 100_000 });
     await cluster.sleep(50);
     const started = cluster.now();
     assert.equal(await deleteTopic(producer, 'topic'), ErrorCode.NONE);
-    assert.equal((await answer).errorCode, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
+    assert.equal((await response).errorCode, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
     assert.ok(cluster.now() - started < 1000);
-    assert.equal(waiting(cluster), 0);
+    assert.equal(delayedFetchCount(cluster), 0);
   }));
 
 test('closing the connection removes its delayed fetch, even if it closes just before the wait', () =>
   withTopic(async ({ cluster, consumer, producer }) => {
     const lost = fetch(consumer, 'topic', 0, { maxWaitMs: 100_000 });
     await cluster.sleep(50);
-    assert.equal(waiting(cluster), 1);
+    assert.equal(delayedFetchCount(cluster), 1);
     consumer.disconnect();
     await assert.rejects(lost);
     await cluster.sleep(50);
-    assert.equal(waiting(cluster), 0);
+    assert.equal(delayedFetchCount(cluster), 0);
     for (let i = 0; i < 30; i++) {
       const another = await cluster.connect();
-      const answer = fetch(another, 'topic', 0, { maxWaitMs: 100_000 });
+      const response = fetch(another, 'topic', 0, { maxWaitMs: 100_000 });
       await cluster.sleep(cluster.random.integer(40) / 20);
       another.disconnect();
-      await assert.rejects(answer);
+      await assert.rejects(response);
     }
     await cluster.sleep(50);
-    assert.equal(waiting(cluster), 0);
-    await produce(producer, 'topic', batchOf(['still served']));
+    assert.equal(delayedFetchCount(cluster), 0);
+    await produce(producer, 'topic', testBatch(['still served']));
   }));
 
 test('fetches above moldau.max.waiting.fetches complete without waiting', () =>
@@ -220,17 +220,17 @@ test('fetches above moldau.max.waiting.fetches complete without waiting', () =>
       assert.ok(cluster.now() - started < 100);
       await first;
     },
-    { settings: ['moldau.max.waiting.fetches=1'] },
+    { config: ['moldau.max.waiting.fetches=1'] },
   ));
 
 test('a graceful shutdown completes delayed fetches', () =>
   withTopic(async ({ cluster, consumer }) => {
-    const answer = fetch(consumer, 'topic', 0, { maxWaitMs: 1_000_000 }).catch((error: unknown) => error);
+    const response = fetch(consumer, 'topic', 0, { maxWaitMs: 1_000_000 }).catch((error: unknown) => error);
     await cluster.sleep(20);
     const started = cluster.now();
     await cluster.stop();
     assert.ok(cluster.now() - started < 1000);
-    await answer;
+    await response;
   }));
 
 /** Builds a session Fetch request. `offsets` maps partitions to fetch offsets. */
@@ -257,19 +257,19 @@ function inSession(
 
 test('a session remembers its partitions and returns only changes', () =>
   withTopic(async ({ consumer, producer }) => {
-    await produce(producer, 'topic', batchOf(['a']));
+    await produce(producer, 'topic', testBatch(['a']));
     const first = await sendFetch(consumer, inSession(0, 0, { 0: 0, 1: 0, 2: 0 }));
     assert.ok(first.sessionId > 0);
     assert.deepEqual(values(first), { 0: ['a'], 1: [], 2: [] });
     assert.deepEqual(values(await sendFetch(consumer, inSession(first.sessionId, 1, { 0: 1 }))), {});
-    await produce(producer, 'topic', batchOf(['b']), { partition: 2 });
+    await produce(producer, 'topic', testBatch(['b']), { partition: 2 });
     assert.deepEqual(values(await sendFetch(consumer, inSession(first.sessionId, 2, {}))), { 2: ['b'] });
     const forgottenTopicsData = [newForgottenTopic({ topic: 'topic', partitions: [2] })];
     assert.deepEqual(
       values(await sendFetch(consumer, inSession(first.sessionId, 3, {}, { forgottenTopicsData }))),
       {},
     );
-    await produce(producer, 'topic', batchOf(['c']), { partition: 1 });
+    await produce(producer, 'topic', testBatch(['c']), { partition: 1 });
     assert.deepEqual(values(await sendFetch(consumer, inSession(first.sessionId, 4, {}))), { 1: ['c'] });
   }));
 
@@ -297,25 +297,25 @@ test('no session is created if the session cache has no slots', () =>
   withTopic(
     async ({ consumer }) => assert.equal((await sendFetch(consumer, inSession(0, 0, { 0: 0 }))).sessionId, 0),
     {
-      settings: ['max.incremental.fetch.session.cache.slots=0'],
+      config: ['max.incremental.fetch.session.cache.slots=0'],
     },
   ));
 
 test('the brokers of a process divide the session memory between them', async () => {
-  const settings = ['moldau.memory.max.bytes=75000', 'socket.request.max.bytes=1000000'];
-  const given: boolean[] = [];
+  const config = ['moldau.memory.max.bytes=75000', 'socket.request.max.bytes=1000000'];
+  const hasSession: boolean[] = [];
   for (const brokers of [1, 3]) {
-    await simulate({ settings, brokers }, async (cluster) => {
-      const answer = await sendFetch(await cluster.connect(), inSession(0, 0, { 0: 0, 1: 0, 2: 0 }));
-      given.push(answer.sessionId > 0);
+    await simulate({ config, brokers }, async (cluster) => {
+      const response = await sendFetch(await cluster.connect(), inSession(0, 0, { 0: 0, 1: 0, 2: 0 }));
+      hasSession.push(response.sessionId > 0);
     });
   }
-  assert.deepEqual(given, [true, false]);
+  assert.deepEqual(hasSession, [true, false]);
 });
 
 test('v13 identifies topics by ID, and a session cannot mix IDs and names', () =>
   withTopic(async ({ consumer, producer }) => {
-    await produce(producer, 'topic', batchOf(['a']));
+    await produce(producer, 'topic', testBatch(['a']));
     const { topicId } = await describeTopic(consumer, 'topic');
     const byId = (id: Uint8Array, sessionId: number, sessionEpoch: number): FetchRequest => ({
       ...inSession(sessionId, sessionEpoch, {}),
@@ -326,11 +326,11 @@ test('v13 identifies topics by ID, and a session cannot mix IDs and names', () =
         }),
       ],
     });
-    const answer = await sendFetch(consumer, byId(topicId, 0, 0), 13);
-    assert.deepEqual(values(answer), { 0: ['a'] });
-    assert.deepEqual([...answer.responses[0]!.topicId], [...topicId]);
+    const response = await sendFetch(consumer, byId(topicId, 0, 0), 13);
+    assert.deepEqual(values(response), { 0: ['a'] });
+    assert.deepEqual([...response.responses[0]!.topicId], [...topicId]);
     assert.equal(
-      (await sendFetch(consumer, inSession(answer.sessionId, 1, {}), 12)).errorCode,
+      (await sendFetch(consumer, inSession(response.sessionId, 1, {}), 12)).errorCode,
       ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR,
     );
     const unknown = await sendFetch(consumer, byId(new Uint8Array(16).fill(3), 0, -1), 13);
@@ -339,7 +339,7 @@ test('v13 identifies topics by ID, and a session cannot mix IDs and names', () =
 
 test('a session returns UNKNOWN_TOPIC_ID for a topic that was recreated', () =>
   withTopic(async ({ cluster, consumer, producer }) => {
-    await produce(producer, 'topic', batchOf(['old']));
+    await produce(producer, 'topic', testBatch(['old']));
     const { topicId } = await describeTopic(consumer, 'topic');
     const topics = [
       newFetchTopic({ topicId, partitions: [newFetchPartition({ partition: 0, partitionMaxBytes: 100 })] }),
@@ -351,13 +351,13 @@ test('a session returns UNKNOWN_TOPIC_ID for a topic that was recreated', () =>
     );
     await deleteTopic(producer, 'topic');
     await createTopic(producer, 'topic', 3);
-    await produce(producer, 'topic', batchOf(['new']));
-    const answer = await sendFetch(
+    await produce(producer, 'topic', testBatch(['new']));
+    const response = await sendFetch(
       consumer,
       newFetchRequest({ minBytes: 1, maxBytes: 1000, sessionId, sessionEpoch: 1, topics: [] }),
       13,
     );
-    assert.equal(answer.responses[0]!.partitions[0]!.errorCode, ErrorCode.UNKNOWN_TOPIC_ID);
+    assert.equal(response.responses[0]!.partitions[0]!.errorCode, ErrorCode.UNKNOWN_TOPIC_ID);
     assert.deepEqual(
       recordsIn((await fetch(await cluster.connect(), 'topic', 0)).records).map(({ value }) => value),
       ['new'],
@@ -368,7 +368,7 @@ test('a non-leader returns NOT_LEADER_OR_FOLLOWER with the current leader', () =
   simulate({ brokers: 3 }, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic', 1, {}, 3);
-    const leader = await leaderOf(cluster, client, 'topic', 0);
+    const leader = await findLeaderIndex(cluster, client, 'topic', 0);
     const wrong = await cluster.connect((leader + 1) % 3);
     assert.equal(
       (await fetch(wrong, 'topic', 0, { maxWaitMs: 10_000 })).errorCode,
@@ -376,14 +376,14 @@ test('a non-leader returns NOT_LEADER_OR_FOLLOWER with the current leader', () =
     );
     const { topicId } = await describeTopic(client, 'topic');
     const request = {
-      ...fetchOf('', 0),
+      ...buildFetchRequest('', 0),
       topics: [newFetchTopic({ topicId, partitions: [newFetchPartition({ partition: 0 })] })],
     };
-    const answer = await sendFetch(wrong, request, 16);
+    const response = await sendFetch(wrong, request, 16);
     const { id } = cluster.running.brokers[leader]!;
-    assert.equal(answer.responses[0]!.partitions[0]!.currentLeader.leaderId, id);
+    assert.equal(response.responses[0]!.partitions[0]!.currentLeader.leaderId, id);
     assert.deepEqual(
-      answer.nodeEndpoints.map(({ nodeId }) => nodeId),
+      response.nodeEndpoints.map(({ nodeId }) => nodeId),
       [id],
     );
   }));
@@ -395,7 +395,7 @@ test('reads closed segments after a restart', () =>
     const written: string[] = [];
     for (let i = 0; i < 40; i++) {
       written.push(`${i}`.padEnd(100_000, '.'));
-      await produce(client, 'topic', batchOf([written[i]!]));
+      await produce(client, 'topic', testBatch([written[i]!]));
     }
     await cluster.stop();
     await cluster.start();
@@ -418,26 +418,26 @@ test('stops reading partitions once the response is nearly full', (t) =>
       newFetchPartition({ partition, partitionMaxBytes: 10_000 }),
     );
     for (const { partition } of partitions)
-      await produce(producer, 'wide', batchOf(['x'.repeat(1000)]), { partition });
+      await produce(producer, 'wide', testBatch(['x'.repeat(1000)]), { partition });
     const reads = t.mock.method(Partition.prototype, 'read').mock;
     const topics = [newFetchTopic({ topic: 'wide', partitions })];
-    const answer = await sendFetch(consumer, newFetchRequest({ maxBytes: 2500, topics }));
-    assert.equal(Object.values(values(answer)).flat().length, 2);
-    assert.equal(reads.callCount(), 2 + MAX_MISFITS);
+    const response = await sendFetch(consumer, newFetchRequest({ maxBytes: 2500, topics }));
+    assert.equal(Object.values(values(response)).flat().length, 2);
+    assert.equal(reads.callCount(), 2 + MAX_OVERSIZED_READS);
   }));
 
 test('read_committed does not return records that are deleted during the read', (t) =>
   withTopic(async ({ consumer, producer }) => {
-    await produce(producer, 'topic', batchOf(['gone']));
+    await produce(producer, 'topic', testBatch(['gone']));
     t.mock.method(
       Partition.prototype,
       'read',
-      async function (this: Partition, ...asked: Parameters<Partition['read']>) {
-        const slice = await this.log.read(...asked);
+      async function (this: Partition, ...args: Parameters<Partition['read']>) {
+        const slice = await this.log.read(...args);
         await this.log.deleteBefore(1);
         return slice;
       },
     );
-    const answer = await sendFetch(consumer, { ...fetchOf('topic', 0), isolationLevel: 1 });
-    assert.deepEqual(values(answer), { 0: [] });
+    const response = await sendFetch(consumer, { ...buildFetchRequest('topic', 0), isolationLevel: 1 });
+    assert.deepEqual(values(response), { 0: [] });
   }));

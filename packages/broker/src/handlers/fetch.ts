@@ -10,12 +10,12 @@ import {
 } from '@moldau/protocol/generated/fetch.ts';
 import { AclOperation, ResourceType } from '../image/acl-binding.ts';
 import type { Partition } from '../partition/partition.ts';
-import { fetchAnswer, noteAnswered } from './fetch/fetch-answer.ts';
-import { exceedsQuota, fetchableBytes } from './fetch/fetch-quota.ts';
+import { buildFetchResponse, recordResponseInSession } from './fetch/fetch-answer.ts';
+import { exceedsQuota, maxFetchBytesForQuota } from './fetch/fetch-quota.ts';
 import { FINAL_EPOCH, INITIAL_EPOCH, type FetchSession } from './fetch/fetch-session.ts';
-import { FetchTargets, TOPIC_IDS_VERSION, type Pause } from './fetch/fetch-targets.ts';
+import { FetchTargets, TOPIC_IDS_VERSION, type YieldIfNeeded } from './fetch/fetch-targets.ts';
 import {
-  NOTHING_READ,
+  EMPTY_PASS,
   readTargets,
   releasePass,
   type FetchLimits,
@@ -28,7 +28,7 @@ import { defineApi, type RequestContext, type Services } from './services.ts';
 const READ_COMMITTED = 1;
 
 /** The partitions to fetch and the fetch session, if any. */
-interface Plan {
+interface FetchContext {
   readonly targets: FetchTargets;
   readonly session: FetchSession | undefined;
   /** If true, the response includes only partitions that have changed. */
@@ -39,38 +39,38 @@ export const fetch = defineApi<FetchRequest, FetchResponse>({
   request: fetchRequest,
   response: fetchResponse,
   async handle(services, context, request) {
-    const pause = (): Promise<void> | undefined => services.turns.pause(context.connection);
-    const plan = await planOf(services, context, request, pause);
-    if (typeof plan === 'number') return newFetchResponse({ errorCode: plan });
+    const yieldIfNeeded = (): Promise<void> | undefined => services.scheduler.yieldIfNeeded(context.connection);
+    const fetchContext = await createFetchContext(services, context, request, yieldIfNeeded);
+    if (typeof fetchContext === 'number') return newFetchResponse({ errorCode: fetchContext });
     const limits: FetchLimits = {
       maxBytes: Math.min(
         request.maxBytes,
-        services.settings.fetchMaxBytes,
-        fetchableBytes(services, context),
+        services.config.fetchMaxBytes,
+        maxFetchBytesForQuota(services, context),
       ),
       readCommitted: request.isolationLevel === READ_COMMITTED,
       rack: request.rackId,
-      mayRead: (topic) => mayRead(services, context, topic),
-      pause,
+      isReadAuthorized: (topic) => authorizeRead(services, context, topic),
+      yieldIfNeeded,
     };
-    const pass = await readUntilEnough(services, context, request, plan.targets, limits);
+    const pass = await readUntilEnough(services, context, request, fetchContext.targets, limits);
     context.onSent(() => releasePass(pass));
-    const { session, incremental } = plan;
-    const response = await fetchAnswer(services, context, pass, limits, session, incremental);
-    if (exceedsQuota(services, context, response)) return nothingNow(services, plan);
-    if (session !== undefined) noteAnswered(pass, session, incremental);
+    const { session, incremental } = fetchContext;
+    const response = await buildFetchResponse(services, context, pass, limits, session, incremental);
+    if (exceedsQuota(services, context, response)) return throttledResponse(services, fetchContext);
+    if (session !== undefined) recordResponseInSession(pass, session, incremental);
     return response;
   },
 });
 
-function mayRead({ access, audit }: Services, context: RequestContext, topic: string): boolean {
-  if (access.may(context, AclOperation.READ, ResourceType.TOPIC, topic)) return true;
-  audit.refused(context, 'read', `topic ${topic}`);
+function authorizeRead({ access, audit }: Services, context: RequestContext, topic: string): boolean {
+  if (access.isAllowed(context, AclOperation.READ, ResourceType.TOPIC, topic)) return true;
+  audit.denied(context, 'read', `topic ${topic}`);
   return false;
 }
 
 /** Returns an empty response for a throttled client. Discards the session if this request created it. */
-function nothingNow({ fetchSessions }: Services, { session, incremental }: Plan): FetchResponse {
+function throttledResponse({ fetchSessions }: Services, { session, incremental }: FetchContext): FetchResponse {
   if (session === undefined) return newFetchResponse();
   if (incremental) return newFetchResponse({ sessionId: session.id });
   fetchSessions.remove(session.id);
@@ -78,21 +78,21 @@ function nothingNow({ fetchSessions }: Services, { session, incremental }: Plan)
 }
 
 /** Finds or creates the fetch session. An error code means that the client must start a new session. */
-async function planOf(
+async function createFetchContext(
   services: Services,
   context: RequestContext,
   request: FetchRequest,
-  pause: Pause,
-): Promise<Plan | ErrorCode> {
+  yieldIfNeeded: YieldIfNeeded,
+): Promise<FetchContext | ErrorCode> {
   const version = context.apiVersion;
   const nowMs = services.clock.now();
   const sessions = services.fetchSessions;
   if (request.sessionEpoch === FINAL_EPOCH || request.sessionEpoch === INITIAL_EPOCH) {
     if (request.sessionId !== 0) sessions.remove(request.sessionId);
     const targets = new FetchTargets();
-    await targets.take(request, version, pause);
-    const wanted = request.sessionEpoch === INITIAL_EPOCH && targets.size > 0;
-    const session = wanted
+    await targets.update(request, version, yieldIfNeeded);
+    const wantsSession = request.sessionEpoch === INITIAL_EPOCH && targets.size > 0;
+    const session = wantsSession
       ? sessions.create(version >= TOPIC_IDS_VERSION, targets, nowMs, context)
       : undefined;
     return { targets, session, incremental: false };
@@ -101,9 +101,9 @@ async function planOf(
   if (session === undefined) return ErrorCode.FETCH_SESSION_ID_NOT_FOUND;
   const error = session.accept(request, version, nowMs);
   if (error !== ErrorCode.NONE) return error;
-  await session.targets.take(request, version, pause);
-  await session.targets.forget(request, version, pause);
-  sessions.used(session, context);
+  await session.targets.update(request, version, yieldIfNeeded);
+  await session.targets.removeForgotten(request, version, yieldIfNeeded);
+  sessions.touch(session, context);
   return { targets: session.targets, session, incremental: true };
 }
 
@@ -115,9 +115,9 @@ async function readUntilEnough(
   limits: FetchLimits,
 ): Promise<FetchPass> {
   const read = (): Promise<FetchPass> => {
-    const room = context.answerRoom(Math.max(1, limits.maxBytes));
-    const within = (maxBytes: number) => readTargets(services, targets, { ...limits, maxBytes });
-    return typeof room === 'number' ? within(room) : room.then(within);
+    const reserved = context.reserveResponseBytes(Math.max(1, limits.maxBytes));
+    const readUpTo = (maxBytes: number) => readTargets(services, targets, { ...limits, maxBytes });
+    return typeof reserved === 'number' ? readUpTo(reserved) : reserved.then(readUpTo);
   };
   const isEnough = (pass: FetchPass): boolean =>
     pass.urgent ||
@@ -127,28 +127,28 @@ async function readUntilEnough(
   const { image } = services.metadata;
   let pass = await read();
   if (maxWaitMs <= 0 || isEnough(pass)) return pass;
-  const wait = services.waitingFetches.open(partitionsOf(pass), maxWaitMs);
+  const wait = services.delayedFetches.open(getReadPartitions(pass), maxWaitMs);
   if (wait === undefined) return pass;
-  const forget = context.onClosed(() => wait.end('closed'));
+  const unsubscribe = context.onClosed(() => wait.end('closed'));
   // Records or a leader change may have arrived between the read and the start of the wait.
   if (services.metadata.image !== image || pass.reads.some(isOutdated)) wait.wake();
   try {
     for (;;) {
       // Hold no records while waiting, because ten thousand fetches may wait at the same time.
       releasePass(pass);
-      pass = NOTHING_READ;
-      void context.answerRoom(0);
-      const isOver = (await wait.next()) !== 'records';
+      pass = EMPTY_PASS;
+      void context.reserveResponseBytes(0);
+      const isExpired = (await wait.next()) !== 'records';
       pass = await read();
-      if (isOver || isEnough(pass)) return pass;
+      if (isExpired || isEnough(pass)) return pass;
     }
   } finally {
-    forget();
+    unsubscribe();
     wait.end('closed');
   }
 }
 
-function isOutdated({ led: { partition }, highWatermark, lastStableOffset }: TargetRead): boolean {
+function isOutdated({ resolved: { partition }, highWatermark, lastStableOffset }: TargetRead): boolean {
   if (partition === undefined) return false;
   return (
     partition.closed ||
@@ -157,8 +157,8 @@ function isOutdated({ led: { partition }, highWatermark, lastStableOffset }: Tar
   );
 }
 
-function partitionsOf(pass: FetchPass): Set<Partition> {
+function getReadPartitions(pass: FetchPass): Set<Partition> {
   const partitions = new Set<Partition>();
-  for (const read of pass.reads) if (read.led.partition !== undefined) partitions.add(read.led.partition);
+  for (const read of pass.reads) if (read.resolved.partition !== undefined) partitions.add(read.resolved.partition);
   return partitions;
 }

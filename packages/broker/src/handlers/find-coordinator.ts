@@ -10,63 +10,63 @@ import {
   type FindCoordinatorRequest,
   type FindCoordinatorResponse,
 } from '@moldau/protocol/generated/find-coordinator.ts';
-import { reachedBroker } from '../image/broker-endpoint.ts';
+import { findBrokerNode } from '../image/broker-endpoint.ts';
 import {
   GROUP_METADATA_TOPIC,
   SHARE_STATE_TOPIC,
   TRANSACTION_STATE_TOPIC,
 } from '../settings/internal-topics.ts';
 import { AclOperation } from '../image/acl-binding.ts';
-import { split, type Guard } from './access/guard.ts';
-import { CLUSTER_REFUSED, GROUP_REFUSED, TRANSACTIONAL_ID_REFUSED } from './access/refusal-text.ts';
+import { splitByAccess, type Guard } from './access/guard.ts';
+import { CLUSTER_DENIED_MESSAGE, GROUP_DENIED_MESSAGE, TRANSACTIONAL_ID_DENIED_MESSAGE } from './access/refusal-text.ts';
 import { ensureInternalTopic } from './auto-create-topic.ts';
 import { defineApi, type RequestContext, type Services } from './services.ts';
 
-interface Kind {
+interface CoordinatorType {
   readonly topic: string;
-  readonly coordinatorOf: (services: Services) => { partitionFor(key: string): number };
+  readonly getCoordinator: (services: Services) => { partitionFor(key: string): number };
 }
 
 /** Indexed by `keyType`. */
-const KINDS: readonly (Kind | undefined)[] = [
-  { topic: GROUP_METADATA_TOPIC, coordinatorOf: ({ groups }) => groups },
-  { topic: TRANSACTION_STATE_TOPIC, coordinatorOf: ({ transactions }) => transactions },
-  { topic: SHARE_STATE_TOPIC, coordinatorOf: ({ shares }) => shares.coordinator },
+const COORDINATOR_TYPES: readonly (CoordinatorType | undefined)[] = [
+  { topic: GROUP_METADATA_TOPIC, getCoordinator: ({ groups }) => groups },
+  { topic: TRANSACTION_STATE_TOPIC, getCoordinator: ({ transactions }) => transactions },
+  { topic: SHARE_STATE_TOPIC, getCoordinator: ({ shares }) => shares.coordinator },
 ];
-const SHARE = 2;
+const SHARE_KEY_TYPE = 2;
 /** `groupId:topicId:partition` */
-const SHARE_KEY = /^.+:[\w-]{22}:\d+$/s;
+const SHARE_KEY_PATTERN = /^.+:[\w-]{22}:\d+$/s;
 /** From this version, a request can contain several keys. */
 const BATCHED_VERSION = 4;
 
-const GROUP = 0;
-const TRANSACTION = 1;
+const GROUP_KEY_TYPE = 0;
+const TRANSACTION_KEY_TYPE = 1;
 /** Indexed by key type. */
 const COORDINATOR_DENIED = [
-  { errorCode: ErrorCode.GROUP_AUTHORIZATION_FAILED, errorMessage: GROUP_REFUSED },
-  { errorCode: ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, errorMessage: TRANSACTIONAL_ID_REFUSED },
-  { errorCode: ErrorCode.CLUSTER_AUTHORIZATION_FAILED, errorMessage: CLUSTER_REFUSED },
+  { errorCode: ErrorCode.GROUP_AUTHORIZATION_FAILED, errorMessage: GROUP_DENIED_MESSAGE },
+  { errorCode: ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, errorMessage: TRANSACTIONAL_ID_DENIED_MESSAGE },
+  { errorCode: ErrorCode.CLUSTER_AUTHORIZATION_FAILED, errorMessage: CLUSTER_DENIED_MESSAGE },
 ] as const;
 
-const findCoordinatorGuard: Guard<FindCoordinatorRequest, FindCoordinatorResponse> = (asking, request) => {
+const findCoordinatorGuard: Guard<FindCoordinatorRequest, FindCoordinatorResponse> = (acl, request) => {
   const { keyType } = request;
-  const may = (key: string): boolean => {
-    if (keyType === GROUP) return asking.group(AclOperation.DESCRIBE, key);
-    if (keyType === TRANSACTION) return asking.transactionalId(AclOperation.DESCRIBE, key);
+  const isAllowed = (key: string): boolean => {
+    if (keyType === GROUP_KEY_TYPE) return acl.allowsGroup(AclOperation.DESCRIBE, key);
+    if (keyType === TRANSACTION_KEY_TYPE) return acl.allowsTransactionalId(AclOperation.DESCRIBE, key);
 // Only brokers use the share coordinator, and looking it up creates __share_group_state.
-return keyType !== SHARE || asking.cluster(AclOperation.CLUSTER_ACTION);
+return keyType !== SHARE_KEY_TYPE || acl.allowsCluster(AclOperation.CLUSTER_ACTION);
   };
-  const refusal = COORDINATOR_DENIED[keyType];
-  if (asking.context.apiVersion < BATCHED_VERSION) {
-    if (may(request.key)) return { allowed: request };
-    return { refused: newFindCoordinatorResponse({ ...refusal, nodeId: -1, host: '', port: -1 }) };
+  const denial = COORDINATOR_DENIED[keyType];
+  if (acl.context.apiVersion < BATCHED_VERSION) {
+    if (isAllowed(request.key)) return { allowed: request };
+    return { denied: newFindCoordinatorResponse({ ...denial, nodeId: -1, host: '', port: -1 }) };
   }
-  const { kept, refused } = split(request.coordinatorKeys, may);
+  const { allowed, denied } = splitByAccess(request.coordinatorKeys, isAllowed);
   return {
-    allowed: { ...request, coordinatorKeys: kept },
+    allowed: { ...request, coordinatorKeys: allowed },
     finish: ({ coordinators }) =>
       void coordinators.push(
-        ...refused.map((key) => newCoordinator({ ...refusal, key, nodeId: -1, host: '', port: -1 })),
+        ...denied.map((key) => newCoordinator({ ...denial, key, nodeId: -1, host: '', port: -1 })),
       ),
   };
 };
@@ -75,12 +75,12 @@ export const findCoordinator = defineApi<FindCoordinatorRequest, FindCoordinator
   request: findCoordinatorRequest,
   response: findCoordinatorResponse,
 guard: findCoordinatorGuard,
-  pieces: { levels: [{ asked: 'coordinatorKeys', answered: 'coordinators', by: [] }], size: 500 },
+  chunking: { levels: [{ requestField: 'coordinatorKeys', responseField: 'coordinators', keyFields: [] }], size: 500 },
   async handle(services, context, request) {
     const batched = context.apiVersion >= BATCHED_VERSION;
     const keys = batched ? request.coordinatorKeys : [request.key];
     const coordinators: Coordinator[] = [];
-    for (const key of keys) coordinators.push(await find(services, context, key, request.keyType));
+    for (const key of keys) coordinators.push(await findCoordinatorForKey(services, context, key, request.keyType));
     if (batched) return newFindCoordinatorResponse({ coordinators });
     const [only] = coordinators;
     return newFindCoordinatorResponse({
@@ -93,7 +93,7 @@ guard: findCoordinatorGuard,
   },
 });
 
-async function find(
+async function findCoordinatorForKey(
   services: Services,
   { connection }: RequestContext,
   key: string,
@@ -101,18 +101,18 @@ async function find(
 ): Promise<Coordinator> {
   const failed = (errorCode: ErrorCode, errorMessage: string | null) =>
     newCoordinator({ key, nodeId: -1, port: -1, errorCode, errorMessage });
-  const kind = KINDS[keyType];
-  if (kind === undefined)
+  const type = COORDINATOR_TYPES[keyType];
+  if (type === undefined)
     return failed(ErrorCode.INVALID_REQUEST, `Unknown coordinator key type ${keyType}.`);
-  if (keyType === SHARE && !SHARE_KEY.test(key))
+  if (keyType === SHARE_KEY_TYPE && !SHARE_KEY_PATTERN.test(key))
     return failed(ErrorCode.INVALID_REQUEST, `Invalid share coordinator key ${key}. Expected groupId:topicId:partition.`);
-  const { topic, coordinatorOf } = kind;
+  const { topic, getCoordinator } = type;
   const error = await ensureInternalTopic(services, topic);
   if (error !== ErrorCode.NONE)
     return failed(ErrorCode.COORDINATOR_NOT_AVAILABLE, `The topic ${topic} could not be created.`);
   const image = services.metadata.image;
-  const partition = image.topics.get(topic)?.partitions[coordinatorOf(services).partitionFor(key)];
-  const broker = partition && reachedBroker(image.brokers, partition.leader, connection.listener);
+  const partition = image.topics.get(topic)?.partitions[getCoordinator(services).partitionFor(key)];
+  const broker = partition && findBrokerNode(image.brokers, partition.leader, connection.listener);
   if (broker === undefined) return failed(ErrorCode.COORDINATOR_NOT_AVAILABLE, null);
   return newCoordinator({
     key,

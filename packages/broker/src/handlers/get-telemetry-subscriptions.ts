@@ -9,7 +9,7 @@ import {
 } from '@moldau/protocol/generated/get-telemetry-subscriptions.ts';
 import type { Random } from '@moldau/runtime';
 import { ACCEPTED_COMPRESSION_TYPES } from '../telemetry/client-metrics/client-telemetry.ts';
-import { clientIdentity } from './client-identity.ts';
+import { toClientIdentity } from './client-identity.ts';
 import { defineApi } from './services.ts';
 
 /**
@@ -23,22 +23,22 @@ export const getTelemetrySubscriptions = defineApi<
   request: getTelemetrySubscriptionsRequest,
   response: getTelemetrySubscriptionsResponse,
   handle(services, context, request) {
-    const { telemetry, random, settings } = services;
+    const { telemetry, random, config } = services;
     const clientInstanceId = isZeroUuid(request.clientInstanceId)
       ? newClientInstanceId(random)
       : request.clientInstanceId;
-    const client = clientIdentity(clientInstanceId, context);
-    const task = telemetry.ask(client);
-    if (typeof task === 'number') return newGetTelemetrySubscriptionsResponse({ errorCode: task });
-    telemetry.follow(context.connection, client, (callback) => context.onClosed(callback));
+    const client = toClientIdentity(clientInstanceId, context);
+    const subscription = telemetry.getSubscription(client);
+    if (typeof subscription === 'number') return newGetTelemetrySubscriptionsResponse({ errorCode: subscription });
+    telemetry.trackConnection(context.connection, client, (callback) => context.onClosed(callback));
     return newGetTelemetrySubscriptionsResponse({
       clientInstanceId,
-      subscriptionId: task.subscriptionId,
+      subscriptionId: subscription.subscriptionId,
       acceptedCompressionTypes: [...ACCEPTED_COMPRESSION_TYPES],
-      pushIntervalMs: task.pushIntervalMs,
-      telemetryMaxBytes: settings.telemetryMaxBytes,
+      pushIntervalMs: subscription.pushIntervalMs,
+      telemetryMaxBytes: config.telemetryMaxBytes,
       deltaTemporality: true,
-      requestedMetrics: [...task.metrics],
+      requestedMetrics: [...subscription.metrics],
     });
   },
 });

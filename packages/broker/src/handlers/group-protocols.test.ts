@@ -19,8 +19,8 @@ import {
 } from '@moldau/protocol/generated/streams-group-heartbeat.ts';
 import { updateFeaturesRequest, updateFeaturesResponse } from '@moldau/protocol/generated/update-features.ts';
 import { UpgradeType } from '../metadata/update-features.ts';
-import { brokerSettingsFrom } from '../settings/broker-settings.ts';
-import { ask } from '../testing/ask.ts';
+import { parseBrokerConfig } from '../settings/broker-settings.ts';
+import { sendRequest } from '../testing/ask.ts';
 import { createTopic } from '../testing/calls.ts';
 import { ShareMember } from '../testing/share-calls.ts';
 import { simulate } from '../testing/simulated-cluster.ts';
@@ -33,33 +33,33 @@ function assertUnsupported(...responses: readonly ({ readonly errorCode: number 
 }
 
 test('returns UNSUPPORTED_VERSION for protocols that the broker config omits', () =>
-  simulate({ settings: [`${PROTOCOLS}=classic`] }, async (cluster) => {
+  simulate({ config: [`${PROTOCOLS}=classic`] }, async (cluster) => {
     const client = await cluster.connect();
     assertUnsupported(
-      await ask(client, consumerGroupHeartbeatRequest, consumerGroupHeartbeatResponse, MEMBER),
-      await ask(client, streamsGroupHeartbeatRequest, streamsGroupHeartbeatResponse, MEMBER),
+      await sendRequest(client, consumerGroupHeartbeatRequest, consumerGroupHeartbeatResponse, MEMBER),
+      await sendRequest(client, streamsGroupHeartbeatRequest, streamsGroupHeartbeatResponse, MEMBER),
     );
   }));
 
 test('rejects a config that disables the classic protocol', () => {
-  assert.match(brokerSettingsFrom('', [`${PROTOCOLS}=consumer`]).problems.join(), /must include 'classic'/);
+  assert.match(parseBrokerConfig('', [`${PROTOCOLS}=consumer`]).errors.join(), /must include 'classic'/);
 });
 
 test('returns UNSUPPORTED_VERSION for the share APIs when share.version is 0', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'jobs');
-    await ask(client, updateFeaturesRequest, updateFeaturesResponse, {
+    await sendRequest(client, updateFeaturesRequest, updateFeaturesResponse, {
       featureUpdates: [
         { feature: 'share.version', maxVersionLevel: 0, upgradeType: UpgradeType.SAFE_DOWNGRADE },
       ],
     });
-    const member = await ShareMember.of(client, 'jobs');
+    const member = await ShareMember.create(client, 'jobs');
     assertUnsupported(
       await member.fetch(),
       await member.acknowledge([]),
-      (await ask(client, shareGroupDescribeRequest, shareGroupDescribeResponse, { groupIds: ['g'] }))
+      (await sendRequest(client, shareGroupDescribeRequest, shareGroupDescribeResponse, { groupIds: ['g'] }))
         .groups[0],
-      await ask(client, deleteShareGroupOffsetsRequest, deleteShareGroupOffsetsResponse, { groupId: 'g' }),
+      await sendRequest(client, deleteShareGroupOffsetsRequest, deleteShareGroupOffsetsResponse, { groupId: 'g' }),
     );
   }));

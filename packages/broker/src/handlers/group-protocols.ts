@@ -9,9 +9,9 @@ const FEATURES = { consumer: GROUP_VERSION, share: SHARE_VERSION, streams: STREA
  * As in Kafka, share groups need only the feature.
  */
 export function isGroupProtocolEnabled(
-  { metadata, settings }: Services,
+  { metadata, config }: Services,
   protocol: keyof typeof FEATURES,
 ): boolean {
   if (!metadata.image.features.has(FEATURES[protocol])) return false;
-  return protocol === 'share' || settings.groupRebalanceProtocols.includes(protocol);
+  return protocol === 'share' || config.groupRebalanceProtocols.includes(protocol);
 }

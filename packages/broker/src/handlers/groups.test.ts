@@ -10,14 +10,14 @@ import {
 } from '@moldau/protocol/generated/find-coordinator.ts';
 import { leaveGroupRequest, leaveGroupResponse } from '@moldau/protocol/generated/leave-group.ts';
 import { listGroupsRequest, listGroupsResponse } from '@moldau/protocol/generated/list-groups.ts';
-import { ask } from '../testing/ask.ts';
+import { sendRequest } from '../testing/ask.ts';
 import { createTopic } from '../testing/calls.ts';
 import {
   commitOffset,
   committedOffset,
   findCoordinator,
   heartbeat,
-  joinAlone,
+  joinAsOnlyMember,
   joinGroup,
   syncGroup,
 } from '../testing/group-calls.ts';
@@ -27,9 +27,9 @@ import { simulate } from '../testing/simulated-cluster.ts';
 test('DescribeGroups reports the host that a member joined from, even after it disconnects', () =>
   simulate({}, async (cluster) => {
     const [member, other] = [await cluster.connect(), await cluster.connect()];
-    await joinAlone(member, 'g');
+    await joinAsOnlyMember(member, 'g');
     member.disconnect();
-    const { groups } = await ask(other, describeGroupsRequest, describeGroupsResponse, { groups: ['g'] });
+    const { groups } = await sendRequest(other, describeGroupsRequest, describeGroupsResponse, { groups: ['g'] });
     assert.match(groups[0]?.members[0]?.clientHost ?? '', /^\/.+/);
   }));
 
@@ -40,13 +40,13 @@ test('groups work with any partition count of __consumer_offsets', () =>
     await createTopic(client, 'topic', 1);
     for (const group of ['a', 'b', 'c', 'd', 'e'])
       assert.equal(
-        await commitOffset(client, await joinAlone(client, group), 'topic', 0, 11),
+        await commitOffset(client, await joinAsOnlyMember(client, group), 'topic', 0, 11),
         ErrorCode.NONE,
       );
   }));
 
-async function stateOf(client: SimulatedClient, group: string): Promise<string> {
-  return (await ask(client, describeGroupsRequest, describeGroupsResponse, { groups: [group] })).groups[0]!
+async function getGroupState(client: SimulatedClient, group: string): Promise<string> {
+  return (await sendRequest(client, describeGroupsRequest, describeGroupsResponse, { groups: [group] })).groups[0]!
     .groupState;
 }
 
@@ -54,7 +54,7 @@ test('a group rebalances when members join and expire, keeps its offsets after a
   simulate({ seed: 5 }, async (cluster) => {
     let [one, two] = [await cluster.connect(), await cluster.connect()];
     await createTopic(one, 'topic', 2);
-    const first = await joinAlone(one, 'g');
+    const first = await joinAsOnlyMember(one, 'g');
     assert.equal(await heartbeat(one, first), ErrorCode.NONE);
     assert.equal(await commitOffset(one, first, 'topic', 0, 11), ErrorCode.NONE);
 
@@ -73,10 +73,10 @@ test('a group rebalances when members join and expire, keeps its offsets after a
       generationId,
     }));
     const waiting = syncGroup(two, members[1]!);
-    const plan = { [leader.memberId]: 'p0', [follower.memberId]: 'p1' };
-    assert.equal(Buffer.from((await syncGroup(one, members[0]!, plan)).assignment).toString(), 'p0');
+    const assignments = { [leader.memberId]: 'p0', [follower.memberId]: 'p1' };
+    assert.equal(Buffer.from((await syncGroup(one, members[0]!, assignments)).assignment).toString(), 'p0');
     assert.equal(Buffer.from((await waiting).assignment).toString(), 'p1');
-    assert.equal(await stateOf(one, 'g'), 'Stable');
+    assert.equal(await getGroupState(one, 'g'), 'Stable');
 
     // The second member stops sending heartbeats and is removed after its 10 s session timeout.
     for (let i = 0; i < 12; i++) {
@@ -84,11 +84,11 @@ test('a group rebalances when members join and expire, keeps its offsets after a
       await heartbeat(one, members[0]!);
     }
     assert.equal(await heartbeat(one, members[0]!), ErrorCode.REBALANCE_IN_PROGRESS);
-    const alone = await joinGroup(one, 'g', { memberId: leader.memberId });
-    assert.equal(alone.members.length, 1);
+    const rejoined = await joinGroup(one, 'g', { memberId: leader.memberId });
+    assert.equal(rejoined.members.length, 1);
     await syncGroup(
       one,
-      { ...members[0]!, generationId: alone.generationId },
+      { ...members[0]!, generationId: rejoined.generationId },
       { [leader.memberId]: 'p0 p1' },
     );
 
@@ -97,23 +97,23 @@ test('a group rebalances when members join and expire, keeps its offsets after a
     [one, two] = [await cluster.connect(), await cluster.connect()];
     assert.deepEqual(await committedOffset(one, 'g', 'topic', 0), { offset: 11, error: ErrorCode.NONE });
     assert.deepEqual(await committedOffset(one, 'g', 'topic', 1), { offset: -1, error: ErrorCode.NONE });
-    const still = { groupId: 'g', memberId: leader.memberId, generationId: alone.generationId };
-    assert.equal(await heartbeat(one, still), ErrorCode.NONE);
+    const survivor = { groupId: 'g', memberId: leader.memberId, generationId: rejoined.generationId };
+    assert.equal(await heartbeat(one, survivor), ErrorCode.NONE);
     assert.equal(await heartbeat(two, members[1]!), ErrorCode.UNKNOWN_MEMBER_ID);
 
-    const busy = await ask(one, deleteGroupsRequest, deleteGroupsResponse, { groupsNames: ['g'] });
+    const busy = await sendRequest(one, deleteGroupsRequest, deleteGroupsResponse, { groupsNames: ['g'] });
     assert.equal(busy.results[0]!.errorCode, ErrorCode.NON_EMPTY_GROUP);
-    const left = await ask(one, leaveGroupRequest, leaveGroupResponse, {
+    const left = await sendRequest(one, leaveGroupRequest, leaveGroupResponse, {
       groupId: 'g',
-      members: [{ memberId: still.memberId }],
+      members: [{ memberId: survivor.memberId }],
     });
     assert.equal(left.members[0]!.errorCode, ErrorCode.NONE);
-    assert.equal(await stateOf(one, 'g'), 'Empty');
+    assert.equal(await getGroupState(one, 'g'), 'Empty');
     assert.deepEqual(
-      (await ask(one, listGroupsRequest, listGroupsResponse, {})).groups.map(({ groupId }) => groupId),
+      (await sendRequest(one, listGroupsRequest, listGroupsResponse, {})).groups.map(({ groupId }) => groupId),
       ['g'],
     );
-    const deleted = await ask(one, deleteGroupsRequest, deleteGroupsResponse, { groupsNames: ['g'] });
+    const deleted = await sendRequest(one, deleteGroupsRequest, deleteGroupsResponse, { groupsNames: ['g'] });
     assert.equal(deleted.results[0]!.errorCode, ErrorCode.NONE);
     assert.deepEqual(await committedOffset(one, 'g', 'topic', 0), { offset: -1, error: ErrorCode.NONE });
   }));
@@ -123,13 +123,13 @@ test('all brokers name the same coordinator for a group, and the others return N
     const clients = await Promise.all([0, 1, 2].map((broker) => cluster.connect(broker)));
     const coordinators = new Set<number>();
     for (const group of ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h']) {
-      const named = await Promise.all(clients.map((client) => findCoordinator(client, group)));
-      assert.equal(new Set(named.map(({ nodeId }) => nodeId)).size, 1);
-      coordinators.add(named[0]!.nodeId);
-      const right = cluster.indexOf(named[0]!.nodeId);
-      assert.equal(named[0]!.port, cluster.address(right).port);
-      assert.equal((await joinGroup(clients[right]!, group)).errorCode, ErrorCode.NONE);
-      const wrong = clients[(right + 1) % 3]!;
+      const found = await Promise.all(clients.map((client) => findCoordinator(client, group)));
+      assert.equal(new Set(found.map(({ nodeId }) => nodeId)).size, 1);
+      coordinators.add(found[0]!.nodeId);
+      const coordinatorIndex = cluster.indexOf(found[0]!.nodeId);
+      assert.equal(found[0]!.port, cluster.address(coordinatorIndex).port);
+      assert.equal((await joinGroup(clients[coordinatorIndex]!, group)).errorCode, ErrorCode.NONE);
+      const wrong = clients[(coordinatorIndex + 1) % 3]!;
       assert.equal((await joinGroup(wrong, group)).errorCode, ErrorCode.NOT_COORDINATOR);
       assert.equal((await committedOffset(wrong, group, 'topic', 0)).error, ErrorCode.NOT_COORDINATOR);
     }
@@ -141,11 +141,11 @@ test('FindCoordinator rejects an invalid key or key type with a message', () =>
     const client = await cluster.connect();
     // Key type 2 (share) requires a topic ID and a partition in the key. Key type 9 does not exist.
     for (const keyType of [2, 9]) {
-      const answer = await ask(client, findCoordinatorRequest, findCoordinatorResponse, {
+      const response = await sendRequest(client, findCoordinatorRequest, findCoordinatorResponse, {
         keyType,
         coordinatorKeys: ['k'],
       });
-      assert.equal(answer.coordinators[0]!.errorCode, ErrorCode.INVALID_REQUEST);
-      assert.ok(answer.coordinators[0]!.errorMessage);
+      assert.equal(response.coordinators[0]!.errorCode, ErrorCode.INVALID_REQUEST);
+      assert.ok(response.coordinators[0]!.errorMessage);
     }
   }));

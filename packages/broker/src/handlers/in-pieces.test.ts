@@ -2,45 +2,45 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Clock } from '@moldau/runtime';
 import fc from 'fast-check';
-import { Turns } from '../fairness/turns.ts';
-import { inPieces, type Pieces } from './in-pieces.ts';
+import { CooperativeScheduler } from '../fairness/turns.ts';
+import { handleInChunks, type ChunkSpec } from './in-pieces.ts';
 
 interface Topic {
   readonly name: string;
   readonly partitions: readonly { readonly index: number; readonly value: number }[];
 }
 
-const BY_PARTITION: Pieces = {
+const BY_PARTITION: ChunkSpec = {
   levels: [
-    { asked: 'topics', answered: 'results', by: ['name'] },
-    { asked: 'partitions', answered: 'partitions', by: ['index'] },
+    { requestField: 'topics', responseField: 'results', keyFields: ['name'] },
+    { requestField: 'partitions', responseField: 'partitions', keyFields: ['index'] },
   ],
   size: 4,
 };
 
 /** A scheduler whose clock advances on every read, so that it always yields. */
-function busyTurns(): Turns {
+function alwaysYieldingScheduler(): CooperativeScheduler {
   let nowMs = 0;
   const clock = { monotonic: () => (nowMs += 10), defer: (callback: () => void) => setImmediate(callback) };
-  return new Turns(clock as unknown as Clock);
+  return new CooperativeScheduler(clock as unknown as Clock);
 }
 
 /** Runs an echo handler. Returns the chunks that it received and the merged results. */
-async function answered(pieces: Pieces, request: object) {
-  const asked: Topic[][] = [];
-  const handle = (piece: Record<string, unknown>) => {
-    const topics = piece['topics'] as Topic[];
-    asked.push(topics);
+async function runChunked(spec: ChunkSpec, request: object) {
+  const chunks: Topic[][] = [];
+  const handle = (chunk: Record<string, unknown>) => {
+    const topics = chunk['topics'] as Topic[];
+    chunks.push(topics);
     return {
       errorCode: 0,
       results: topics.map(({ name, partitions }) => ({ name, partitions: [...partitions] })),
     };
   };
-  const answer = await inPieces(pieces, request as Record<string, unknown>, handle, busyTurns(), {});
-  return { asked, results: answer?.['results'] as Topic[] };
+  const response = await handleInChunks(spec, request as Record<string, unknown>, handle, alwaysYieldingScheduler(), {});
+  return { chunks, results: response?.['results'] as Topic[] };
 }
 
-const countOf = (topics: readonly Topic[]): number =>
+const countElements = (topics: readonly Topic[]): number =>
   topics.reduce((sum, { partitions }) => sum + Math.max(1, partitions.length), 0);
 
 test('handles each element once, keeps the last duplicate, and respects the chunk size', () =>
@@ -60,7 +60,7 @@ test('handles each element once, keeps the last duplicate, and respects the chun
           expected.set(name, known);
           for (const { index, value } of partitions) known.set(index, value);
         }
-        const { asked, results } = await answered(BY_PARTITION, { topics });
+        const { chunks, results } = await runChunked(BY_PARTITION, { topics });
         const found = new Map<string, Map<number, number>>();
         for (const { name, partitions } of results) {
           const known = found.get(name) ?? new Map<number, number>();
@@ -72,24 +72,24 @@ test('handles each element once, keeps the last duplicate, and respects the chun
         }
         assert.deepEqual(found, expected);
         // A topic that continues in the next chunk is repeated there.
-        for (const piece of asked) assert.ok(countOf(piece) <= BY_PARTITION.size + 1, JSON.stringify(piece));
+        for (const chunk of chunks) assert.ok(countElements(chunk) <= BY_PARTITION.size + 1, JSON.stringify(chunk));
       },
     ),
   ));
 
 test('a small request reaches its handler unchanged', async () => {
   const topics = [{ name: 'a', partitions: [{ index: 0, value: 1 }] }];
-  const { asked } = await answered(BY_PARTITION, { topics });
-  assert.equal(asked.length, 1);
-  assert.equal(asked[0], topics);
+  const { chunks } = await runChunked(BY_PARTITION, { topics });
+  assert.equal(chunks.length, 1);
+  assert.equal(chunks[0], topics);
 });
 
 test('with rejectsDuplicates, a duplicate is passed twice in the same chunk', async () => {
-  const pieces: Pieces = { levels: BY_PARTITION.levels.slice(0, 1), size: 2, refusesRepeated: true };
+  const spec: ChunkSpec = { levels: BY_PARTITION.levels.slice(0, 1), size: 2, rejectsDuplicates: true };
   const named = ['a', 'b', 'c', 'a', 'd', 'a'].map((name) => ({ name, partitions: [] }));
-  const { asked } = await answered(pieces, { topics: named });
+  const { chunks } = await runChunked(spec, { topics: named });
   assert.deepEqual(
-    asked.map((piece) => piece.map(({ name }) => name)),
+    chunks.map((chunk) => chunk.map(({ name }) => name)),
     [
       ['a', 'a', 'b'],
       ['c', 'd'],
@@ -99,24 +99,24 @@ test('with rejectsDuplicates, a duplicate is passed twice in the same chunk', as
 
 test('yields to the event loop between chunks', async () => {
   const topics = Array.from({ length: 40 }, (_, index) => ({ name: `${index}`, partitions: [] }));
-  const pieces: Pieces = { levels: BY_PARTITION.levels.slice(0, 1), size: 10 };
-  let passes = 0;
+  const spec: ChunkSpec = { levels: BY_PARTITION.levels.slice(0, 1), size: 10 };
+  let iterations = 0;
   const count = (): void => {
-    passes += 1;
-    if (passes < 100) setImmediate(count);
+    iterations += 1;
+    if (iterations < 100) setImmediate(count);
   };
   setImmediate(count);
-  const { results } = await answered(pieces, { topics });
+  const { results } = await runChunked(spec, { topics });
   assert.equal(results.length, 40);
-  assert.ok(passes >= 4);
+  assert.ok(iterations >= 4);
 });
 
 test('elements with long inner arrays produce smaller chunks', async () => {
-  const heavy: Pieces = { ...BY_PARTITION, levels: BY_PARTITION.levels.slice(0, 1), inner: 'partitions' };
+  const heavy: ChunkSpec = { ...BY_PARTITION, levels: BY_PARTITION.levels.slice(0, 1), innerField: 'partitions' };
   const topics = (count: number) =>
     ['a', 'b', 'c'].map((name) => ({ name, partitions: Array.from({ length: count }, () => ({})) }));
   const sizes = async (count: number) =>
-    (await answered(heavy, { topics: topics(count) })).asked.map((piece) => piece.length);
+    (await runChunked(heavy, { topics: topics(count) })).chunks.map((chunk) => chunk.length);
   assert.deepEqual(await sizes(20), [3]);
   assert.deepEqual(await sizes(50), [2, 1]);
   assert.deepEqual(await sizes(1000), [1, 1, 1]);

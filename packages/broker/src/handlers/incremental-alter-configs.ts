@@ -11,8 +11,8 @@ import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { alterConfigs as decideAlterConfigs } from '../settings/alter-configs.ts';
 import { alterBrokerLogger } from '../settings/broker-logger-config.ts';
 import { ConfigResourceType } from '../settings/config-resource.ts';
-import { refusal, SUCCESS, type Outcome } from '../settings/outcome.ts';
-import { incrementalAlterConfigsGuard, deadLetterAuthorizer } from './access/config-guards.ts';
+import { errorOutcome, SUCCESS, type Outcome } from '../settings/outcome.ts';
+import { incrementalAlterConfigsGuard, createDeadLetterAuthorizer } from './access/config-guards.ts';
 import { propose } from './propose.ts';
 import { defineApi, type Services } from './services.ts';
 
@@ -23,26 +23,26 @@ export const incrementalAlterConfigs = defineApi<
   request: incrementalAlterConfigsRequest,
   response: incrementalAlterConfigsResponse,
 guard: incrementalAlterConfigsGuard,
-  pieces: {
-    levels: [{ asked: 'resources', answered: 'responses', by: ['resourceType', 'resourceName'] }],
+  chunking: {
+    levels: [{ requestField: 'resources', responseField: 'responses', keyFields: ['resourceType', 'resourceName'] }],
     size: 50,
-    inner: 'configs',
-    refusesRepeated: true,
+    innerField: 'configs',
+    rejectsDuplicates: true,
   },
   async handle(services, context, request) {
-    const { settings, brokerId } = services;
-    const authorizeDeadLetters = deadLetterAuthorizer(services, context);
+    const { config, brokerId } = services;
+    const authorizeDeadLetters = createDeadLetterAuthorizer(services, context);
     const { resources, validateOnly } = request;
     const stored = resources.filter(({ resourceType }) => resourceType !== ConfigResourceType.BROKER_LOGGER);
-    const { answer, failure } = await propose(services, (image) =>
-      decideAlterConfigs(image, stored, { settings, brokerId, mode: 'incremental', validateOnly, authorizeDeadLetters }),
+    const { result, failure } = await propose(services, (image) =>
+      decideAlterConfigs(image, stored, { config, brokerId, mode: 'incremental', validateOnly, authorizeDeadLetters }),
     );
     const outcomes = resources.map((resource) => {
       const { resourceType, resourceName } = resource;
       const outcome =
         resourceType === ConfigResourceType.BROKER_LOGGER
           ? alterLogger(services, resource, resources, validateOnly)
-          : (answer?.[stored.indexOf(resource)] ?? failure);
+          : (result?.[stored.indexOf(resource)] ?? failure);
       return { resourceType, resourceName, ...outcome };
     });
     return newIncrementalAlterConfigsResponse({
@@ -65,9 +65,9 @@ function alterLogger(
     ({ resourceType, resourceName }) =>
       resourceType === resource.resourceType && resourceName === resource.resourceName,
   );
-  if (same.length > 1) return refusal(ErrorCode.INVALID_REQUEST, 'Each resource must appear at most once.');
-  const decided = alterBrokerLogger(resource, brokerId);
-  if ('errorCode' in decided) return decided;
-  if (!validateOnly && decided.level !== undefined) logger.level = decided.level;
+  if (same.length > 1) return errorOutcome(ErrorCode.INVALID_REQUEST, 'Each resource must appear at most once.');
+  const change = alterBrokerLogger(resource, brokerId);
+  if ('errorCode' in change) return change;
+  if (!validateOnly && change.level !== undefined) logger.level = change.level;
   return SUCCESS;
 }

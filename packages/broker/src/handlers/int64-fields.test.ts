@@ -37,12 +37,12 @@ import { createTopic } from '../testing/calls.ts';
 import { committedOffset, findCoordinator } from '../testing/group-calls.ts';
 import { encodeRequest, type SimulatedClient } from '../testing/simulated-client.ts';
 import { simulate } from '../testing/simulated-cluster.ts';
-import { initialized, transactionCoordinator } from '../testing/transaction-calls.ts';
-import { errorCodesIn, wholeMessage } from '../testing/whole-message.ts';
+import { initProducerWithRetry, connectToTxnCoordinator } from '../testing/transaction-calls.ts';
+import { errorCodesIn, buildMessage } from '../testing/whole-message.ts';
 
 /** A placeholder that is replaced in the encoded request. */
-const MARK = 0x0012_3456_789a_bcde;
-const MARK_BYTES = Buffer.from('00123456789abcde', 'hex');
+const PLACEHOLDER = 0x0012_3456_789a_bcde;
+const PLACEHOLDER_BYTES = Buffer.from('00123456789abcde', 'hex');
 const LARGEST = 2n ** 63n - 1n;
 const SMALLEST = -(2n ** 63n);
 const VALUES = [LARGEST, 2n ** 53n + 1n, SMALLEST];
@@ -55,7 +55,7 @@ const REQUESTS: readonly [Codec<never>, Codec<object>, number, Record<string, un
     fetchRequest,
     fetchResponse,
     12,
-    { sessionEpoch: -1, topics: [{ topic: 't', partitions: [{ partition: 0, fetchOffset: MARK }] }] },
+    { sessionEpoch: -1, topics: [{ topic: 't', partitions: [{ partition: 0, fetchOffset: PLACEHOLDER }] }] },
     'OFFSET_OUT_OF_RANGE',
     'OFFSET_OUT_OF_RANGE',
     'OFFSET_OUT_OF_RANGE',
@@ -64,7 +64,7 @@ const REQUESTS: readonly [Codec<never>, Codec<object>, number, Record<string, un
     listOffsetsRequest,
     listOffsetsResponse,
     7,
-    { topics: [{ name: 't', partitions: [{ partitionIndex: 0, timestamp: MARK }] }] },
+    { topics: [{ name: 't', partitions: [{ partitionIndex: 0, timestamp: PLACEHOLDER }] }] },
     'NONE',
     'NONE',
     'UNSUPPORTED_VERSION',
@@ -73,7 +73,7 @@ const REQUESTS: readonly [Codec<never>, Codec<object>, number, Record<string, un
     deleteRecordsRequest,
     deleteRecordsResponse,
     2,
-    { topics: [{ name: 't', partitions: [{ partitionIndex: 0, offset: MARK }] }], timeoutMs: 1000 },
+    { topics: [{ name: 't', partitions: [{ partitionIndex: 0, offset: PLACEHOLDER }] }], timeoutMs: 1000 },
     'OFFSET_OUT_OF_RANGE',
     'OFFSET_OUT_OF_RANGE',
     'OFFSET_OUT_OF_RANGE',
@@ -82,7 +82,7 @@ const REQUESTS: readonly [Codec<never>, Codec<object>, number, Record<string, un
     offsetCommitRequest,
     offsetCommitResponse,
     9,
-    { groupId: 'g', topics: [{ name: 't', partitions: [{ partitionIndex: 0, committedOffset: MARK }] }] },
+    { groupId: 'g', topics: [{ name: 't', partitions: [{ partitionIndex: 0, committedOffset: PLACEHOLDER }] }] },
     'NONE',
     'NONE',
     'NONE',
@@ -91,7 +91,7 @@ const REQUESTS: readonly [Codec<never>, Codec<object>, number, Record<string, un
     offsetCommitRequest,
     offsetCommitResponse,
     4,
-    { groupId: 'kept', retentionTimeMs: MARK, topics: [{ name: 't', partitions: [{ partitionIndex: 0 }] }] },
+    { groupId: 'kept', retentionTimeMs: PLACEHOLDER, topics: [{ name: 't', partitions: [{ partitionIndex: 0 }] }] },
     'NONE',
     'NONE',
     'NONE',
@@ -102,9 +102,9 @@ const REQUESTS: readonly [Codec<never>, Codec<object>, number, Record<string, un
     3,
     {
       ...transaction,
-      producerId: MARK,
+      producerId: PLACEHOLDER,
       groupId: 'g',
-      topics: [{ name: 't', partitions: [{ partitionIndex: 0, committedOffset: MARK }] }],
+      topics: [{ name: 't', partitions: [{ partitionIndex: 0, committedOffset: PLACEHOLDER }] }],
     },
     'INVALID_PRODUCER_ID_MAPPING',
     'INVALID_PRODUCER_ID_MAPPING',
@@ -114,7 +114,7 @@ const REQUESTS: readonly [Codec<never>, Codec<object>, number, Record<string, un
     initProducerIdRequest,
     initProducerIdResponse,
     5,
-    { ...transaction, producerId: MARK, transactionTimeoutMs: 1000 },
+    { ...transaction, producerId: PLACEHOLDER, transactionTimeoutMs: 1000 },
     'PRODUCER_FENCED',
     'PRODUCER_FENCED',
     'PRODUCER_FENCED',
@@ -125,7 +125,7 @@ const REQUESTS: readonly [Codec<never>, Codec<object>, number, Record<string, un
     3,
     {
       v3AndBelowTransactionalId: 'x',
-      v3AndBelowProducerId: MARK,
+      v3AndBelowProducerId: PLACEHOLDER,
       v3AndBelowTopics: [{ name: 't', partitions: [0] }],
     },
     'INVALID_PRODUCER_ID_MAPPING',
@@ -136,7 +136,7 @@ const REQUESTS: readonly [Codec<never>, Codec<object>, number, Record<string, un
     addOffsetsToTxnRequest,
     addOffsetsToTxnResponse,
     4,
-    { ...transaction, producerId: MARK, groupId: 'g' },
+    { ...transaction, producerId: PLACEHOLDER, groupId: 'g' },
     'INVALID_PRODUCER_ID_MAPPING',
     'INVALID_PRODUCER_ID_MAPPING',
     'INVALID_PRODUCER_ID_MAPPING',
@@ -145,7 +145,7 @@ const REQUESTS: readonly [Codec<never>, Codec<object>, number, Record<string, un
     endTxnRequest,
     endTxnResponse,
     5,
-    { ...transaction, producerId: MARK, committed: true },
+    { ...transaction, producerId: PLACEHOLDER, committed: true },
     'INVALID_PRODUCER_ID_MAPPING',
     'INVALID_PRODUCER_ID_MAPPING',
     'INVALID_PRODUCER_ID_MAPPING',
@@ -154,7 +154,7 @@ const REQUESTS: readonly [Codec<never>, Codec<object>, number, Record<string, un
     writeTxnMarkersRequest,
     writeTxnMarkersResponse,
     1,
-    { markers: [{ producerId: MARK, topics: [{ name: 't', partitionIndexes: [0] }] }] },
+    { markers: [{ producerId: PLACEHOLDER, topics: [{ name: 't', partitionIndexes: [0] }] }] },
     'NONE',
     'NONE',
     'NONE',
@@ -163,14 +163,14 @@ const REQUESTS: readonly [Codec<never>, Codec<object>, number, Record<string, un
     listTransactionsRequest,
     listTransactionsResponse,
     1,
-    { producerIdFilters: [MARK], durationFilter: MARK },
+    { producerIdFilters: [PLACEHOLDER], durationFilter: PLACEHOLDER },
     'NONE',
     'NONE',
     'NONE',
   ],
 ] as never;
 
-async function askWith(
+async function sendWithValue(
   client: SimulatedClient,
   request: Codec<never>,
   response: Codec<object>,
@@ -178,10 +178,10 @@ async function askWith(
   fields: Record<string, unknown>,
   value: bigint,
 ): Promise<object> {
-  const frame = encodeRequest(request, wholeMessage(request.name, fields) as never, version, 7).subarray(4);
-  for (let at = frame.indexOf(MARK_BYTES); at >= 0; at = frame.indexOf(MARK_BYTES, at + 8))
+  const frame = encodeRequest(request, buildMessage(request.name, fields) as never, version, 7).subarray(4);
+  for (let at = frame.indexOf(PLACEHOLDER_BYTES); at >= 0; at = frame.indexOf(PLACEHOLDER_BYTES, at + 8))
     frame.writeBigInt64BE(value, at);
-  assert.equal(frame.indexOf(MARK_BYTES), -1);
+  assert.equal(frame.indexOf(PLACEHOLDER_BYTES), -1);
   const reader = new Reader(await client.requestBytes(frame, 7));
   if (responseHeaderVersion(request.apiKey, version) >= 1) reader.unknownTags();
   return response.decode(reader, version);
@@ -192,22 +192,22 @@ test('extreme int64 values get a response', () =>
     const client = await cluster.connect();
     await createTopic(client, 't');
     await findCoordinator(client, 'g');
-    await initialized(cluster, await transactionCoordinator(cluster, client, 'x'), 'x');
-    const answers: [string, string[]][] = [];
+    await initProducerWithRetry(cluster, await connectToTxnCoordinator(cluster, client, 'x'), 'x');
+    const actual: [string, string[]][] = [];
     for (const [request, response, version, fields] of REQUESTS) {
       const errors: string[] = [];
       for (const value of VALUES) {
-        const answer = await askWith(client, request, response, version, fields, value);
-        errors.push(errorName(Math.max(...errorCodesIn(answer))));
+        const result = await sendWithValue(client, request, response, version, fields, value);
+        errors.push(errorName(Math.max(...errorCodesIn(result))));
       }
-      answers.push([request.name, errors]);
+      actual.push([request.name, errors]);
     }
     assert.deepEqual(
-      answers,
+      actual,
       REQUESTS.map(([request, , , , ...errors]) => [request.name, errors]),
     );
     const [request, response, version, fields] = REQUESTS[3]!;
-    await askWith(client, request, response, version, fields, LARGEST);
+    await sendWithValue(client, request, response, version, fields, LARGEST);
     const { offset } = await committedOffset(client, 'g', 't', 0);
     assert.equal(offset, Number.MAX_SAFE_INTEGER, 'MAX_SAFE_INTEGER represents the largest int64');
   }));

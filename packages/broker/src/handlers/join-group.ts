@@ -13,12 +13,12 @@ import { defineApi } from './services.ts';
 export const joinGroup = defineApi<JoinGroupRequest, JoinGroupResponse>({
   request: joinGroupRequest,
   response: joinGroupResponse,
-  tooLong: newJoinGroupResponse,
+  onArrayTooLong: newJoinGroupResponse,
 guard: joinGroupGuard,
   handle(services, context, request) {
-    const answer = services.groups.joinGroup(request, context);
+    const response = services.groups.joinGroup(request, context);
     // Release the response reservation and any large-request permit while waiting for other members.
-    void context.answerRoom(0);
-    return answer;
+    void context.reserveResponseBytes(0);
+    return response;
   },
 });

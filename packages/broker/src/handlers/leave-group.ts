@@ -11,8 +11,8 @@ export const leaveGroup = defineApi<LeaveGroupRequest, LeaveGroupResponse>({
   request: leaveGroupRequest,
   response: leaveGroupResponse,
 guard: leaveGroupGuard,
-  pieces: {
-    levels: [{ asked: 'members', answered: 'members', by: ['memberId', 'groupInstanceId'] }],
+  chunking: {
+    levels: [{ requestField: 'members', responseField: 'members', keyFields: ['memberId', 'groupInstanceId'] }],
     size: 500,
   },
   handle: (services, context, request) => services.groups.leaveGroup(request, context),

@@ -4,7 +4,7 @@ import type { PartitionImage, TopicImage } from '../image/image.ts';
 import type { Partition } from '../partition/partition.ts';
 import type { Services } from './services.ts';
 
-export type LedPartition =
+export type LeaderLookup =
   | {
       readonly error: typeof ErrorCode.NONE;
       readonly partition: Partition;
@@ -20,7 +20,7 @@ export type LedPartition =
     };
 
 /** Returns the partition if this broker is its leader, else the error. */
-export function ledPartition(services: Services, name: string, index: number): LedPartition {
+export function findLeaderPartition(services: Services, name: string, index: number): LeaderLookup {
   const topic = services.metadata.image.topics.get(name);
   const image = topic?.partitions[index];
   if (topic === undefined || image === undefined) {
@@ -32,13 +32,13 @@ export function ledPartition(services: Services, name: string, index: number): L
   }
   const partition = services.partitions.get(topic.id, index);
   if (partition === undefined) return { error: ErrorCode.NOT_LEADER_OR_FOLLOWER, partition, image, topic };
-  if (partition.log.damage !== undefined)
+  if (partition.log.offlineError !== undefined)
     return { error: ErrorCode.KAFKA_STORAGE_ERROR, partition: undefined, image, topic };
   return { error: ErrorCode.NONE, partition, image, topic };
 }
 
 /** Validates the client's leader epoch (KIP-320). A negative `claimed` skips the check. */
-export function leaderEpochError(claimed: number, current: number): ErrorCode {
+export function checkLeaderEpoch(claimed: number, current: number): ErrorCode {
   if (claimed < 0 || claimed === current) return ErrorCode.NONE;
   return claimed < current ? ErrorCode.FENCED_LEADER_EPOCH : ErrorCode.UNKNOWN_LEADER_EPOCH;
 }

@@ -12,8 +12,8 @@ import { ConfigResourceType } from '../settings/config-resource.ts';
 import { listConfigResourcesGuard } from './access/cluster-guards.ts';
 import { defineApi } from './services.ts';
 
-const FIRST_WITH_TYPES = 1;
-const LISTED: ReadonlySet<number> = new Set([
+const RESOURCE_TYPES_VERSION = 1;
+const LISTABLE_RESOURCE_TYPES: ReadonlySet<number> = new Set([
   ConfigResourceType.TOPIC,
   ConfigResourceType.BROKER,
   ConfigResourceType.BROKER_LOGGER,
@@ -30,20 +30,20 @@ export const listConfigResources = defineApi<ListConfigResourcesRequest, ListCon
 guard: listConfigResourcesGuard,
   handle(services, context, request) {
     const types =
-      context.apiVersion < FIRST_WITH_TYPES
+      context.apiVersion < RESOURCE_TYPES_VERSION
         ? new Set<number>([ConfigResourceType.CLIENT_METRICS])
         : new Set(request.resourceTypes);
-    if ([...types].some((type) => !LISTED.has(type)))
+    if ([...types].some((type) => !LISTABLE_RESOURCE_TYPES.has(type)))
       return newListConfigResourcesResponse({ errorCode: ErrorCode.UNSUPPORTED_VERSION });
     const image = services.metadata.image;
-    const configResources = [...(types.size === 0 ? LISTED : types)].flatMap((resourceType) =>
-      namesOf(image, resourceType).map((resourceName) => newConfigResource({ resourceName, resourceType })),
+    const configResources = [...(types.size === 0 ? LISTABLE_RESOURCE_TYPES : types)].flatMap((resourceType) =>
+      listResourceNames(image, resourceType).map((resourceName) => newConfigResource({ resourceName, resourceType })),
     );
     return newListConfigResourcesResponse({ configResources });
   },
 });
 
-function namesOf(image: MetadataImage, type: number): string[] {
+function listResourceNames(image: MetadataImage, type: number): string[] {
   switch (type) {
     case ConfigResourceType.TOPIC:
       return [...image.topics.keys()];

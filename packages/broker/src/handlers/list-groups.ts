@@ -11,7 +11,7 @@ import { defineApi } from './services.ts';
 export const listGroups = defineApi<ListGroupsRequest, ListGroupsResponse>({
   request: listGroupsRequest,
   response: listGroupsResponse,
-  tooLong: newListGroupsResponse,
+  onArrayTooLong: newListGroupsResponse,
 guard: listGroupsGuard,
   handle: (services, context, request) => services.groups.listGroups(request, context),
 });

@@ -14,9 +14,9 @@ import {
   BATCH_RECORD_COUNT_AT,
   batchComputedCrc,
 } from '@moldau/protocol/records/batch-header.ts';
-import { ask } from '../testing/ask.ts';
-import { batchOf, SOME_TIME } from '../testing/batches.ts';
-import { createTopic, leaderOf, produce } from '../testing/calls.ts';
+import { sendRequest } from '../testing/ask.ts';
+import { testBatch, TEST_TIMESTAMP } from '../testing/batches.ts';
+import { createTopic, findLeaderIndex, produce } from '../testing/calls.ts';
 import type { SimulatedClient } from '../testing/simulated-client.ts';
 import { simulate } from '../testing/simulated-cluster.ts';
 
@@ -36,17 +36,17 @@ async function list(
     { partitionIndex: options.partition ?? 0, timestamp, currentLeaderEpoch: options.epoch ?? -1 },
   ];
   const topics = [{ name: options.topic ?? 'topic', partitions }];
-  const answer = await ask(
+  const response = await sendRequest(
     client,
     listOffsetsRequest,
     listOffsetsResponse,
     { replicaId: -1, topics },
     options.version ?? listOffsetsRequest.highestVersion,
   );
-  return answer.topics[0]!.partitions[0]!;
+  return response.topics[0]!.partitions[0]!;
 }
 
-const brief = ({ errorCode, offset, timestamp, leaderEpoch }: ListOffsetsPartitionResponse) => [
+const summarize = ({ errorCode, offset, timestamp, leaderEpoch }: ListOffsetsPartitionResponse) => [
   errorCode,
   offset,
   timestamp,
@@ -59,8 +59,8 @@ function withRecords(body: (client: SimulatedClient) => Promise<void>): Promise<
     const client = await cluster.connect();
     await createTopic(client, 'topic');
     for (const times of [[10, 30, 20], [40, 40], [5]]) {
-      const timestamps = times.map((time) => SOME_TIME - 1000 + time);
-      await produce(client, 'topic', batchOf(times.map(String), { timestamps }));
+      const timestamps = times.map((time) => TEST_TIMESTAMP - 1000 + time);
+      await produce(client, 'topic', testBatch(times.map(String), { timestamps }));
     }
     await body(client);
   });
@@ -68,19 +68,19 @@ function withRecords(body: (client: SimulatedClient) => Promise<void>): Promise<
 
 test('resolves the special timestamps', () =>
   withRecords(async (client) => {
-    assert.deepEqual(brief(await list(client, LATEST)), [0, 6, -1, 0]);
-    assert.deepEqual(brief(await list(client, EARLIEST)), [0, 0, -1, 0]);
-    assert.deepEqual(brief(await list(client, EARLIEST_LOCAL)), [0, 0, -1, 0]);
-    assert.deepEqual(brief(await list(client, MAX_TIMESTAMP)), [0, 3, SOME_TIME - 960, 0]);
-    assert.deepEqual(brief(await list(client, LATEST_TIERED)), [0, -1, -1, -1]);
-    assert.deepEqual(brief(await list(client, EARLIEST_PENDING_UPLOAD)), [0, -1, -1, -1]);
+    assert.deepEqual(summarize(await list(client, LATEST)), [0, 6, -1, 0]);
+    assert.deepEqual(summarize(await list(client, EARLIEST)), [0, 0, -1, 0]);
+    assert.deepEqual(summarize(await list(client, EARLIEST_LOCAL)), [0, 0, -1, 0]);
+    assert.deepEqual(summarize(await list(client, MAX_TIMESTAMP)), [0, 3, TEST_TIMESTAMP - 960, 0]);
+    assert.deepEqual(summarize(await list(client, LATEST_TIERED)), [0, -1, -1, -1]);
+    assert.deepEqual(summarize(await list(client, EARLIEST_PENDING_UPLOAD)), [0, -1, -1, -1]);
   }));
 
 test('returns the first record at or after the timestamp', () =>
   withRecords(async (client) => {
-    const at = async (time: number) => (await list(client, SOME_TIME - 1000 + time)).offset;
+    const at = async (time: number) => (await list(client, TEST_TIMESTAMP - 1000 + time)).offset;
     assert.deepEqual(await Promise.all([0, 10, 11, 20, 30, 31, 40, 41].map(at)), [0, 0, 1, 1, 1, 3, 3, -1]);
-    assert.deepEqual(brief(await list(client, 0)), [0, 0, SOME_TIME - 990, 0]);
+    assert.deepEqual(summarize(await list(client, 0)), [0, 0, TEST_TIMESTAMP - 990, 0]);
   }));
 
 test('rejects an unknown negative timestamp, and returns the leader epoch for an empty partition', () =>
@@ -88,8 +88,8 @@ test('rejects an unknown negative timestamp, and returns the leader epoch for an
     const client = await cluster.connect();
     await createTopic(client, 'topic');
     assert.equal((await list(client, -9)).errorCode, ErrorCode.UNSUPPORTED_VERSION);
-    assert.deepEqual(brief(await list(client, LATEST)), [0, 0, -1, 0]);
-    assert.deepEqual(brief(await list(client, EARLIEST)), [0, 0, -1, 0]);
+    assert.deepEqual(summarize(await list(client, LATEST)), [0, 0, -1, 0]);
+    assert.deepEqual(summarize(await list(client, EARLIEST)), [0, 0, -1, 0]);
   }));
 
 test('rejects special timestamps in versions that predate them', () =>
@@ -112,17 +112,17 @@ test('an empty partition has offset 0 and no timestamp matches', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic');
-    assert.deepEqual(brief(await list(client, LATEST)).slice(0, 3), [0, 0, -1]);
-    assert.deepEqual(brief(await list(client, EARLIEST)).slice(0, 3), [0, 0, -1]);
-    assert.deepEqual(brief(await list(client, MAX_TIMESTAMP)), [0, -1, -1, -1]);
-    assert.deepEqual(brief(await list(client, 0)), [0, -1, -1, -1]);
+    assert.deepEqual(summarize(await list(client, LATEST)).slice(0, 3), [0, 0, -1]);
+    assert.deepEqual(summarize(await list(client, EARLIEST)).slice(0, 3), [0, 0, -1]);
+    assert.deepEqual(summarize(await list(client, MAX_TIMESTAMP)), [0, -1, -1, -1]);
+    assert.deepEqual(summarize(await list(client, 0)), [0, -1, -1, -1]);
   }));
 
 test('returns errors for unknown partitions, wrong leader epochs, duplicates and non-leaders', () =>
   simulate({ brokers: 3 }, async (cluster) => {
     const any = await cluster.connect();
     await createTopic(any, 'topic');
-    const leader = await leaderOf(cluster, any, 'topic', 0);
+    const leader = await findLeaderIndex(cluster, any, 'topic', 0);
     const client = await cluster.connect(leader);
     assert.equal(
       (await list(client, LATEST, { topic: 'none' })).errorCode,
@@ -135,10 +135,10 @@ test('returns errors for unknown partitions, wrong leader epochs, duplicates and
     assert.equal((await list(client, LATEST, { epoch: 1 })).errorCode, ErrorCode.UNKNOWN_LEADER_EPOCH);
     assert.equal((await list(client, LATEST, { epoch: 0 })).errorCode, ErrorCode.NONE);
     const twice = { partitionIndex: 0, timestamp: LATEST };
-    const answer = await ask(client, listOffsetsRequest, listOffsetsResponse, {
+    const response = await sendRequest(client, listOffsetsRequest, listOffsetsResponse, {
       topics: [{ name: 'topic', partitions: [twice, twice] }],
     });
-    assert.ok(answer.topics[0]!.partitions.every(({ errorCode }) => errorCode === ErrorCode.INVALID_REQUEST));
+    assert.ok(response.topics[0]!.partitions.every(({ errorCode }) => errorCode === ErrorCode.INVALID_REQUEST));
     const wrong = await cluster.connect((leader + 1) % 3);
     assert.equal((await list(wrong, LATEST)).errorCode, ErrorCode.NOT_LEADER_OR_FOLLOWER);
   }));
@@ -148,32 +148,32 @@ test('falls back to the batch header if a stored batch has inconsistent records'
     const client = await cluster.connect();
     await createTopic(client, 'topic');
     const [partition] = cluster.running.brokers[0]!.services.partitions.all();
-    const batch = batchOf(['a', 'b'], { timestamps: [SOME_TIME, SOME_TIME] });
+    const batch = testBatch(['a', 'b'], { timestamps: [TEST_TIMESTAMP, TEST_TIMESTAMP] });
     const header = new DataView(batch.buffer, batch.byteOffset);
     header.setInt32(BATCH_RECORD_COUNT_AT, 3);
     header.setInt32(BATCH_LAST_OFFSET_DELTA_AT, 2);
-    header.setBigInt64(BATCH_MAX_TIMESTAMP_AT, BigInt(SOME_TIME + 10));
+    header.setBigInt64(BATCH_MAX_TIMESTAMP_AT, BigInt(TEST_TIMESTAMP + 10));
     header.setInt32(BATCH_CRC_AT, batchComputedCrc(batch, 0));
     // Bypass validation, as if a broker had accepted this batch from a producer.
-    await new Promise((resolve) => partition!.appendOwn(batch, 0, resolve));
-    const found = await list(client, SOME_TIME + 5);
-    assert.deepEqual(brief(found), [ErrorCode.NONE, 0, SOME_TIME + 10, 0]);
+    await new Promise((resolve) => partition!.appendFromCoordinator(batch, 0, resolve));
+    const found = await list(client, TEST_TIMESTAMP + 5);
+    assert.deepEqual(summarize(found), [ErrorCode.NONE, 0, TEST_TIMESTAMP + 10, 0]);
   }));
 
 test('ignores deleted records of the batch that contains the log start offset', () =>
   withRecords(async (client) => {
     const deleteBefore = (offset: number) =>
-      ask(client, deleteRecordsRequest, deleteRecordsResponse, {
+      sendRequest(client, deleteRecordsRequest, deleteRecordsResponse, {
         topics: [{ name: 'topic', partitions: [{ partitionIndex: 0, offset }] }],
       });
     const append = (...times: number[]) =>
       produce(
         client,
         'topic',
-        batchOf(times.map(String), { timestamps: times.map((time) => SOME_TIME - 1000 + time) }),
+        testBatch(times.map(String), { timestamps: times.map((time) => TEST_TIMESTAMP - 1000 + time) }),
       );
     await deleteBefore(2);
-    assert.equal((await list(client, SOME_TIME - 1000 + 25)).offset, 3, 'continues in the next batch');
+    assert.equal((await list(client, TEST_TIMESTAMP - 1000 + 25)).offset, 3, 'continues in the next batch');
     await append(90, 50, 60);
     await deleteBefore(7);
     assert.equal((await list(client, MAX_TIMESTAMP)).offset, 8, 'the largest that remains');

@@ -20,8 +20,8 @@ import {
   findOffset,
 } from '../partition/find-offset.ts';
 import { AclOperation } from '../image/acl-binding.ts';
-import { split, type Guard } from './access/guard.ts';
-import { leaderEpochError, ledPartition } from './led-partition.ts';
+import { splitByAccess, type Guard } from './access/guard.ts';
+import { checkLeaderEpoch, findLeaderPartition } from './led-partition.ts';
 import { defineApi, type RequestContext, type Services } from './services.ts';
 
 const READ_COMMITTED = 1;
@@ -31,16 +31,16 @@ const LEADER_EPOCH_VERSION = 4;
 const NOT_AVAILABLE_VERSION = 5;
 
 /** The first API version that supports each special timestamp. */
-const FIRST_VERSION: ReadonlyMap<number, number> = new Map([
+const MIN_VERSION_BY_TIMESTAMP: ReadonlyMap<number, number> = new Map([
   [MAX_TIMESTAMP, 7],
   [EARLIEST_LOCAL_TIMESTAMP, 8],
   [LATEST_TIERED_TIMESTAMP, 9],
   [EARLIEST_PENDING_UPLOAD_TIMESTAMP, 11],
 ]);
 
-const listOffsetsGuard: Guard<ListOffsetsRequest, ListOffsetsResponse> = (asking, request) => {
-  const { kept, refused } = split(request.topics, ({ name }) => asking.topic(AclOperation.DESCRIBE, name));
-  const refusals = refused.map(({ name, partitions }) =>
+const listOffsetsGuard: Guard<ListOffsetsRequest, ListOffsetsResponse> = (acl, request) => {
+  const { allowed, denied } = splitByAccess(request.topics, ({ name }) => acl.allowsTopic(AclOperation.DESCRIBE, name));
+  const denials = denied.map(({ name, partitions }) =>
     newListOffsetsTopicResponse({
       name,
       partitions: partitions.map(({ partitionIndex }) =>
@@ -49,8 +49,8 @@ const listOffsetsGuard: Guard<ListOffsetsRequest, ListOffsetsResponse> = (asking
     }),
   );
   return {
-    allowed: { ...request, topics: kept },
-    finish: ({ topics }) => void topics.push(...refusals),
+    allowed: { ...request, topics: allowed },
+    finish: ({ topics }) => void topics.push(...denials),
   };
 };
 
@@ -58,32 +58,32 @@ export const listOffsets = defineApi<ListOffsetsRequest, ListOffsetsResponse>({
   request: listOffsetsRequest,
   response: listOffsetsResponse,
 guard: listOffsetsGuard,
-  pieces: {
+  chunking: {
     levels: [
-      { asked: 'topics', answered: 'topics', by: ['name'] },
-      { asked: 'partitions', answered: 'partitions', by: ['partitionIndex'] },
+      { requestField: 'topics', responseField: 'topics', keyFields: ['name'] },
+      { requestField: 'partitions', responseField: 'partitions', keyFields: ['partitionIndex'] },
     ],
     size: 500,
-    refusesRepeated: true,
+    rejectsDuplicates: true,
   },
   async handle(services, context, request) {
     const response = newListOffsetsResponse();
     const readCommitted = request.isolationLevel === READ_COMMITTED;
     for (const topic of request.topics) {
-      const answer = newListOffsetsTopicResponse({ name: topic.name });
-      response.topics.push(answer);
+      const topicResponse = newListOffsetsTopicResponse({ name: topic.name });
+      response.topics.push(topicResponse);
       const seen = new Set<number>();
-      const repeated = new Set(
+      const duplicates = new Set(
         topic.partitions.map((p) => p.partitionIndex).filter((index) => seen.size === seen.add(index).size),
       );
-      for (const asked of topic.partitions) {
-        const tooNew = (FIRST_VERSION.get(asked.timestamp) ?? 0) > context.apiVersion;
-        answer.partitions.push(
-          repeated.has(asked.partitionIndex)
-            ? failed(asked.partitionIndex, ErrorCode.INVALID_REQUEST)
+      for (const requested of topic.partitions) {
+        const tooNew = (MIN_VERSION_BY_TIMESTAMP.get(requested.timestamp) ?? 0) > context.apiVersion;
+        topicResponse.partitions.push(
+          duplicates.has(requested.partitionIndex)
+            ? partitionError(requested.partitionIndex, ErrorCode.INVALID_REQUEST)
             : tooNew
-              ? failed(asked.partitionIndex, ErrorCode.UNSUPPORTED_VERSION)
-              : await find(services, context, topic.name, asked, readCommitted),
+              ? partitionError(requested.partitionIndex, ErrorCode.UNSUPPORTED_VERSION)
+              : await listPartitionOffset(services, context, topic.name, requested, readCommitted),
         );
       }
     }
@@ -91,28 +91,28 @@ guard: listOffsetsGuard,
   },
 });
 
-async function find(
+async function listPartitionOffset(
   services: Services,
   context: RequestContext,
   topic: string,
-  asked: ListOffsetsPartition,
+  requested: ListOffsetsPartition,
   readCommitted: boolean,
 ): Promise<ListOffsetsPartitionResponse> {
-  const led = ledPartition(services, topic, asked.partitionIndex);
-  if (led.partition === undefined) return failed(asked.partitionIndex, led.error);
-  const epochError = leaderEpochError(asked.currentLeaderEpoch, led.image.leaderEpoch);
-  if (epochError !== ErrorCode.NONE) return failed(asked.partitionIndex, epochError);
+  const resolved = findLeaderPartition(services, topic, requested.partitionIndex);
+  if (resolved.partition === undefined) return partitionError(requested.partitionIndex, resolved.error);
+  const epochError = checkLeaderEpoch(requested.currentLeaderEpoch, resolved.image.leaderEpoch);
+  if (epochError !== ErrorCode.NONE) return partitionError(requested.partitionIndex, epochError);
   // Offsets must never go backwards (KIP-207). Without the lease, another leader may have reported a higher
   // one, so the client must retry.
-  if (!services.holdsLease()) return failed(asked.partitionIndex, notAvailable(context));
+  if (!services.holdsLease()) return partitionError(requested.partitionIndex, offsetNotAvailableError(context));
   try {
-    const found = await findOffset(led.partition, asked.timestamp, readCommitted, led.image.leaderEpoch, {
-      turns: services.turns,
+    const found = await findOffset(resolved.partition, requested.timestamp, readCommitted, resolved.image.leaderEpoch, {
+      scheduler: services.scheduler,
       decompression: services.decompression,
       owner: context.connection,
     });
     return newListOffsetsPartitionResponse({
-      partitionIndex: asked.partitionIndex,
+      partitionIndex: requested.partitionIndex,
       errorCode: found.error,
       offset: found.offset,
       timestamp: found.timestamp,
@@ -121,16 +121,16 @@ async function find(
   } catch (error) {
     if (!(error instanceof LogError)) throw error;
     services.logger.error(
-      { event: 'partition.list_offsets_failed', topic, partition: asked.partitionIndex, err: error },
+      { event: 'partition.list_offsets_failed', topic, partition: requested.partitionIndex, err: error },
       'offset lookup failed',
     );
-    return failed(asked.partitionIndex, ErrorCode.KAFKA_STORAGE_ERROR);
+    return partitionError(requested.partitionIndex, ErrorCode.KAFKA_STORAGE_ERROR);
   }
 }
 
-const notAvailable = ({ apiVersion }: RequestContext): ErrorCode =>
+const offsetNotAvailableError = ({ apiVersion }: RequestContext): ErrorCode =>
   apiVersion < NOT_AVAILABLE_VERSION ? ErrorCode.LEADER_NOT_AVAILABLE : ErrorCode.OFFSET_NOT_AVAILABLE;
 
-function failed(partitionIndex: number, errorCode: ErrorCode): ListOffsetsPartitionResponse {
+function partitionError(partitionIndex: number, errorCode: ErrorCode): ListOffsetsPartitionResponse {
   return newListOffsetsPartitionResponse({ partitionIndex, errorCode });
 }

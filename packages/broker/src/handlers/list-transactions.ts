@@ -11,8 +11,8 @@ import { defineApi } from './services.ts';
 export const listTransactions = defineApi<ListTransactionsRequest, ListTransactionsResponse>({
   request: listTransactionsRequest,
   response: listTransactionsResponse,
-  tooLong: newListTransactionsResponse,
+  onArrayTooLong: newListTransactionsResponse,
 guard: listTransactionsGuard,
-  handle: ({ transactions, turns }, { connection }, request) =>
-    transactions.listTransactions(request, () => turns.pause(connection)),
+  handle: ({ transactions, scheduler }, { connection }, request) =>
+    transactions.listTransactions(request, () => scheduler.yieldIfNeeded(connection)),
 });

@@ -16,24 +16,24 @@ import { listOffsetsRequest, listOffsetsResponse } from '@moldau/protocol/genera
 import { metadataRequest, metadataResponse } from '@moldau/protocol/generated/metadata.ts';
 import { offsetFetchRequest, offsetFetchResponse } from '@moldau/protocol/generated/offset-fetch.ts';
 import { ConfigResourceType } from '../settings/config-resource.ts';
-import { ask } from '../testing/ask.ts';
+import { sendRequest } from '../testing/ask.ts';
 import { createTopic } from '../testing/calls.ts';
 import { findCoordinator } from '../testing/group-calls.ts';
 import { simulate } from '../testing/simulated-cluster.ts';
 
 /** More elements than are decoded or encoded in one step. */
 const MANY = 12_000;
-const numbers = (count: number): number[] => Array.from({ length: count }, (_, index) => index);
+const range = (count: number): number[] => Array.from({ length: count }, (_, index) => index);
 
 test('DescribeConfigs describes each resource once and limits the response size', () =>
-  simulate({ settings: ['moldau.max.described.config.bytes=20000'] }, async (cluster) => {
+  simulate({ config: ['moldau.max.described.config.bytes=20000'] }, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 't');
     const described = async (resources: { resourceType: number; resourceName: string }[]) =>
-      (await ask(client, describeConfigsRequest, describeConfigsResponse, { resources })).results;
+      (await sendRequest(client, describeConfigsRequest, describeConfigsResponse, { resources })).results;
     const topic = { resourceType: ConfigResourceType.TOPIC, resourceName: 't' };
-    assert.equal((await described(numbers(1000).map(() => topic))).length, 1);
-    const groups = numbers(1000).map((index) => ({
+    assert.equal((await described(range(1000).map(() => topic))).length, 1);
+    const groups = range(1000).map((index) => ({
       resourceType: ConfigResourceType.GROUP,
       resourceName: `g${index}`,
     }));
@@ -47,38 +47,38 @@ test('a large request gets a result for every partition, grouped by topic, while
   simulate({}, async (cluster) => {
     const [client, other] = [await cluster.connect(), await cluster.connect()];
     await createTopic(client, 't', 2);
-    const partitions = numbers(MANY).map((partitionIndex) => ({ partitionIndex, timestamp: -1 }));
-    const long = ask(client, listOffsetsRequest, listOffsetsResponse, {
+    const partitions = range(MANY).map((partitionIndex) => ({ partitionIndex, timestamp: -1 }));
+    const large = sendRequest(client, listOffsetsRequest, listOffsetsResponse, {
       topics: [
         { name: 't', partitions },
         { name: 'none', partitions: [{ partitionIndex: 0 }] },
       ],
     });
     // A later request on the same connection must wait for the large one.
-    const behind = ask(client, metadataRequest, metadataResponse, { topics: [{ name: 't' }] });
-    await ask(other, metadataRequest, metadataResponse, { topics: [{ name: 't' }] });
-    const { topics } = await long;
+    const next = sendRequest(client, metadataRequest, metadataResponse, { topics: [{ name: 't' }] });
+    await sendRequest(other, metadataRequest, metadataResponse, { topics: [{ name: 't' }] });
+    const { topics } = await large;
     assert.deepEqual(
       topics.map(({ name }) => name),
       ['t', 'none'],
     );
     assert.deepEqual(
       topics[0]!.partitions.map(({ partitionIndex }) => partitionIndex),
-      numbers(MANY),
+      range(MANY),
     );
     assert.deepEqual(
       topics[0]!.partitions.slice(0, 3).map(({ errorCode }) => errorCode),
       [ErrorCode.NONE, ErrorCode.NONE, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION],
     );
-    assert.equal((await behind).topics[0]!.name, 't');
+    assert.equal((await next).topics[0]!.name, 't');
   }));
 
 test('ListOffsets rejects a duplicated partition without repeating it for every occurrence', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 't');
-    const partitions = numbers(1000).map(() => ({ partitionIndex: 0, timestamp: -1 }));
-    const { topics } = await ask(client, listOffsetsRequest, listOffsetsResponse, {
+    const partitions = range(1000).map(() => ({ partitionIndex: 0, timestamp: -1 }));
+    const { topics } = await sendRequest(client, listOffsetsRequest, listOffsetsResponse, {
       topics: [{ name: 't', partitions }],
     });
     assert.deepEqual(
@@ -93,19 +93,19 @@ test('OffsetFetch lists topics in request order with unknown ids last, and each 
     await findCoordinator(client, 'g');
     await createTopic(client, 'a');
     await createTopic(client, 'b');
-    const { topics } = await ask(client, metadataRequest, metadataResponse, { topics: null });
-    const idOf = (wanted: string) => topics.find(({ name }) => name === wanted)!.topicId;
+    const { topics } = await sendRequest(client, metadataRequest, metadataResponse, { topics: null });
+    const findTopicId = (requested: string) => topics.find(({ name }) => name === requested)!.topicId;
     const unknown = Buffer.alloc(16, 7);
-    const ids = [unknown, idOf('b'), Buffer.alloc(16, 8), idOf('a')];
-    const answer = await ask(client, offsetFetchRequest, offsetFetchResponse, {
+    const ids = [unknown, findTopicId('b'), Buffer.alloc(16, 8), findTopicId('a')];
+    const response = await sendRequest(client, offsetFetchRequest, offsetFetchResponse, {
       groups: [{ groupId: 'g', topics: ids.map((topicId) => ({ topicId, partitionIndexes: [0, 0, 0] })) }],
     });
     assert.deepEqual(
-      answer.groups[0]!.topics.map(({ topicId }) => Buffer.from(topicId)),
+      response.groups[0]!.topics.map(({ topicId }) => Buffer.from(topicId)),
       [ids[1]!, ids[3]!, ids[0]!, ids[2]!].map((id) => Buffer.from(id)),
     );
     assert.deepEqual(
-      answer.groups[0]!.topics.map(({ partitions }) => partitions.map(({ errorCode }) => errorCode)),
+      response.groups[0]!.topics.map(({ partitions }) => partitions.map(({ errorCode }) => errorCode)),
       [[ErrorCode.NONE], [ErrorCode.NONE], [ErrorCode.UNKNOWN_TOPIC_ID], [ErrorCode.UNKNOWN_TOPIC_ID]],
     );
   }));
@@ -113,35 +113,35 @@ test('OffsetFetch lists topics in request order with unknown ids last, and each 
 test('CreateTopics rejects all topics if the request has too many partitions in total', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
-    const topics = numbers(MANY).map((index) => ({
+    const topics = range(MANY).map((index) => ({
       name: `t${index}`,
       numPartitions: 1,
       replicationFactor: 1,
     }));
-    const answer = await ask(client, createTopicsRequest, createTopicsResponse, { topics });
+    const response = await sendRequest(client, createTopicsRequest, createTopicsResponse, { topics });
     assert.deepEqual(
-      new Set(answer.topics.map(({ errorCode }) => errorCode)),
+      new Set(response.topics.map(({ errorCode }) => errorCode)),
       new Set([ErrorCode.POLICY_VIOLATION]),
     );
-    assert.equal(answer.topics.length, MANY);
-    const { topics: made } = await ask(client, metadataRequest, metadataResponse, { topics: null });
-    assert.deepEqual(made, []);
+    assert.equal(response.topics.length, MANY);
+    const { topics: created } = await sendRequest(client, metadataRequest, metadataResponse, { topics: null });
+    assert.deepEqual(created, []);
   }));
 
 test('DescribeTopicPartitions counts unknown topics towards the page size and continues after them', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'z');
-    const topics = [...numbers(5000).map((index) => ({ name: `none-${index + 10_000}` })), { name: 'z' }];
+    const topics = [...range(5000).map((index) => ({ name: `none-${index + 10_000}` })), { name: 'z' }];
     const found: string[] = [];
     const pages = async (cursor: { topicName: string; partitionIndex: number } | null): Promise<void> => {
-      const answer = await ask(client, describeTopicPartitionsRequest, describeTopicPartitionsResponse, {
+      const response = await sendRequest(client, describeTopicPartitionsRequest, describeTopicPartitionsResponse, {
         topics,
         cursor,
       });
-      assert.ok(answer.topics.length > 0 && answer.topics.length <= 2000);
-      found.push(...answer.topics.map(({ name }) => name ?? ''));
-      if (answer.nextCursor !== null) await pages(answer.nextCursor);
+      assert.ok(response.topics.length > 0 && response.topics.length <= 2000);
+      found.push(...response.topics.map(({ name }) => name ?? ''));
+      if (response.nextCursor !== null) await pages(response.nextCursor);
     };
     await pages(null);
     assert.deepEqual(

@@ -6,7 +6,7 @@ import {
   metadataResponse,
   type MetadataRequest,
 } from '@moldau/protocol/generated/metadata.ts';
-import { ask, type Fields } from '../testing/ask.ts';
+import { sendRequest, type Fields } from '../testing/ask.ts';
 import { createTopic } from '../testing/calls.ts';
 import { findCoordinator } from '../testing/group-calls.ts';
 import type { SimulatedClient } from '../testing/simulated-client.ts';
@@ -16,40 +16,40 @@ const compareText = (a: string, b: string): number => (a < b ? -1 : Number(a > b
 
 async function topics(
   client: SimulatedClient,
-  asked: Fields<MetadataRequest['topics']>,
+  requested: Fields<MetadataRequest['topics']>,
   version = metadataRequest.highestVersion,
   create = true,
 ) {
-  const answer = await ask(
+  const response = await sendRequest(
     client,
     metadataRequest,
     metadataResponse,
-    { topics: asked, allowAutoTopicCreation: create },
+    { topics: requested, allowAutoTopicCreation: create },
     version,
   );
-  return answer.topics;
+  return response.topics;
 }
 
 const named = (name: string) => [{ name }];
 
 test('returns all brokers, a controller, and a cluster ID that survives a restart', () =>
   simulate({ brokers: 3 }, async (cluster) => {
-    const ask0 = async (broker: number) =>
-      ask(await cluster.connect(broker), metadataRequest, metadataResponse, { topics: [] });
-    const answers = [await ask0(0), await ask0(1), await ask0(2)];
-    for (const answer of answers) {
-      assert.deepEqual(answer, answers[0]);
+    const fetchMetadata = async (broker: number) =>
+      sendRequest(await cluster.connect(broker), metadataRequest, metadataResponse, { topics: [] });
+    const responses = [await fetchMetadata(0), await fetchMetadata(1), await fetchMetadata(2)];
+    for (const response of responses) {
+      assert.deepEqual(response, responses[0]);
       assert.deepEqual(
-        answer.brokers.map(({ host, port }) => [host, port]),
+        response.brokers.map(({ host, port }) => [host, port]),
         [0, 1, 2].map((broker) => Object.values(cluster.address(broker))),
       );
-      assert.ok(answer.brokers.some(({ nodeId }) => nodeId === answer.controllerId));
-      assert.equal(answer.clusterId?.length, 22);
-      assert.deepEqual(answer.topics, []);
+      assert.ok(response.brokers.some(({ nodeId }) => nodeId === response.controllerId));
+      assert.equal(response.clusterId?.length, 22);
+      assert.deepEqual(response.topics, []);
     }
     await cluster.stop();
     await cluster.start();
-    assert.equal((await ask0(0)).clusterId, answers[0]!.clusterId);
+    assert.equal((await fetchMetadata(0)).clusterId, responses[0]!.clusterId);
   }));
 
 test('returns no brokers and controller -1 after the last broker has left', () =>
@@ -57,10 +57,10 @@ test('returns no brokers and controller -1 after the last broker has left', () =
     const client = await cluster.connect();
     await cluster.running.brokers[0]!.services.metadata.propose(() => ({
       changes: [{ kind: 'brokers-set', brokers: [] }],
-      answer: undefined,
+      response: undefined,
     }));
-    const answer = await ask(client, metadataRequest, metadataResponse, { topics: [] });
-    assert.deepEqual([answer.brokers, answer.controllerId], [[], -1]);
+    const response = await sendRequest(client, metadataRequest, metadataResponse, { topics: [] });
+    assert.deepEqual([response.brokers, response.controllerId], [[], -1]);
   }));
 
 test('null requests all topics, as does an empty list in v0', () =>
@@ -75,14 +75,14 @@ test('null requests all topics, as does an empty list in v0', () =>
   }));
 
 test('auto-creates a topic only if both the request and the broker allow it', async () => {
-  await simulate({ settings: ['num.partitions=3'] }, async (cluster) => {
+  await simulate({ config: ['num.partitions=3'] }, async (cluster) => {
     const client = await cluster.connect();
     assert.equal(
       (await topics(client, named('no'), 12, false))[0]!.errorCode,
       ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
     );
-    const made = (await topics(client, named('yes'), 3))[0]!;
-    assert.deepEqual([made.errorCode, made.partitions.length], [ErrorCode.NONE, 3]);
+    const created = (await topics(client, named('yes'), 3))[0]!;
+    assert.deepEqual([created.errorCode, created.partitions.length], [ErrorCode.NONE, 3]);
     assert.equal(
       (await topics(client, named('not/a/name')))[0]!.errorCode,
       ErrorCode.INVALID_TOPIC_EXCEPTION,
@@ -93,7 +93,7 @@ test('auto-creates a topic only if both the request and the broker allow it', as
       'yes',
     ]);
   });
-  await simulate({ settings: ['auto.create.topics.enable=false'] }, async (cluster) => {
+  await simulate({ config: ['auto.create.topics.enable=false'] }, async (cluster) => {
     assert.equal(
       (await topics(await cluster.connect(), named('no')))[0]!.errorCode,
       ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
@@ -104,9 +104,9 @@ test('auto-creates a topic only if both the request and the broker allow it', as
 test('concurrent requests for a missing topic create it once', () =>
   simulate({}, async (cluster) => {
     const clients = await Promise.all(Array.from({ length: 10 }, () => cluster.connect()));
-    const answers = await Promise.all(clients.map((client) => topics(client, named('topic'))));
+    const responses = await Promise.all(clients.map((client) => topics(client, named('topic'))));
     const ids = new Set(
-      answers.map(([topic]) => `${topic!.errorCode} ${Buffer.from(topic!.topicId).toString('hex')}`),
+      responses.map(([topic]) => `${topic!.errorCode} ${Buffer.from(topic!.topicId).toString('hex')}`),
     );
     assert.equal(ids.size, 1);
     assert.match([...ids][0]!, /^0 /);
@@ -146,7 +146,7 @@ test('a null topic name in v10 or v11 returns INVALID_REQUEST and keeps the conn
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     for (const version of [10, 11]) {
-      const [answer] = await topics(client, [{ name: null }], version);
-      assert.equal(answer?.errorCode, ErrorCode.INVALID_REQUEST);
+      const [response] = await topics(client, [{ name: null }], version);
+      assert.equal(response?.errorCode, ErrorCode.INVALID_REQUEST);
     }
   }));

@@ -14,7 +14,7 @@ import {
   type MetadataResponseTopic,
 } from '@moldau/protocol/generated/metadata.ts';
 import { isZeroUuid, uuidFromString, uuidToString } from '@moldau/protocol';
-import { reachedBrokers } from '../image/broker-endpoint.ts';
+import { listBrokerNodes } from '../image/broker-endpoint.ts';
 import type { MetadataImage, TopicImage } from '../image/image.ts';
 import { metadataGuard, requestedName, TOPIC_IDS_VERSION } from './access/metadata-guard.ts';
 import { CLUSTER_OPERATIONS, TOPIC_OPERATIONS } from './authorized-operations.ts';
@@ -28,19 +28,19 @@ export const metadata = defineApi<MetadataRequest, MetadataResponse>({
   request: metadataRequest,
   response: metadataResponse,
 guard: metadataGuard,
-  pieces: {
-    levels: [{ asked: 'topics', answered: 'topics', by: ['name', 'topicId'] }],
+  chunking: {
+    levels: [{ requestField: 'topics', responseField: 'topics', keyFields: ['name', 'topicId'] }],
     size: 50,
   },
   async handle(services, context, request) {
-    const topics = await describeAsked(services, context, request);
+    const topics = await describeRequestedTopics(services, context, request);
     const image = services.metadata.image;
     return newMetadataResponse({
-      brokers: reachedBrokers(image.brokers, context.connection.listener).map(({ id, host, port, rack }) =>
+      brokers: listBrokerNodes(image.brokers, context.connection.listener).map(({ id, host, port, rack }) =>
         newMetadataResponseBroker({ nodeId: id, host, port, rack }),
       ),
       clusterId: image.clusterId,
-      controllerId: controllerOf(image),
+      controllerId: getControllerId(image),
       topics,
       ...(request.includeClusterAuthorizedOperations
         ? { clusterAuthorizedOperations: CLUSTER_OPERATIONS }
@@ -49,7 +49,7 @@ guard: metadataGuard,
   },
 });
 
-async function describeAsked(
+async function describeRequestedTopics(
   services: Services,
   context: RequestContext,
   request: MetadataRequest,
@@ -59,58 +59,58 @@ async function describeAsked(
   if (all) {
     const topics: MetadataResponseTopic[] = [];
     for (const topic of services.metadata.image.topics.values()) {
-      await services.turns.pause(context.connection);
-      topics.push(describe(services, topic, request));
+      await services.scheduler.yieldIfNeeded(context.connection);
+      topics.push(describeTopic(services, topic, request));
     }
     return topics;
   }
   // Versions without this field decode it as true.
-  const mayCreate = request.allowAutoTopicCreation && services.settings.autoCreateTopicsEnable;
-  const named = request.topics ?? [];
+  const mayCreate = request.allowAutoTopicCreation && services.config.autoCreateTopicsEnable;
+  const requestedTopics = request.topics ?? [];
   if (
     context.apiVersion < TOPIC_IDS_VERSION &&
-    named.some(({ name, topicId }) => name === null || !isZeroUuid(topicId))
+    requestedTopics.some(({ name, topicId }) => name === null || !isZeroUuid(topicId))
   ) {
-    return named.map(({ name }) =>
+    return requestedTopics.map(({ name }) =>
       newMetadataResponseTopic({ errorCode: ErrorCode.INVALID_REQUEST, name: name ?? '' }),
     );
   }
   const topics: MetadataResponseTopic[] = [];
-  for (const asked of named) topics.push(await describeOne(services, context, asked, request, mayCreate));
+  for (const requested of requestedTopics) topics.push(await describeRequestedTopic(services, context, requested, request, mayCreate));
   return topics;
 }
 
-async function describeOne(
+async function describeRequestedTopic(
   services: Services,
   context: RequestContext,
-  asked: MetadataRequestTopic,
+  requested: MetadataRequestTopic,
   request: MetadataRequest,
   mayCreate: boolean,
 ): Promise<MetadataResponseTopic> {
-  const askedName = requestedName(asked);
-  if (askedName === null) {
-    const name = services.metadata.image.topicNamesById.get(uuidToString(asked.topicId));
+  const topicName = requestedName(requested);
+  if (topicName === null) {
+    const name = services.metadata.image.topicNamesById.get(uuidToString(requested.topicId));
     const topic = name === undefined ? undefined : services.metadata.image.topics.get(name);
-    if (topic !== undefined) return describe(services, topic, request);
+    if (topic !== undefined) return describeTopic(services, topic, request);
     return newMetadataResponseTopic({
       errorCode: ErrorCode.UNKNOWN_TOPIC_ID,
       name: null,
-      topicId: asked.topicId,
+      topicId: requested.topicId,
     });
   }
-  const topic = services.metadata.image.topics.get(askedName);
-  if (topic !== undefined) return describe(services, topic, request);
+  const topic = services.metadata.image.topics.get(topicName);
+  if (topic !== undefined) return describeTopic(services, topic, request);
   // The guard skips this check for a topic that exists, and the topic may have been deleted since.
-  const isAuthorized = services.access.mayCreateTopic(context, askedName);
-  const quota = services.mutationQuotas.for(context, true);
-  const error = await autoCreateTopic(services, askedName, mayCreate && isAuthorized, quota);
-  const created = services.metadata.image.topics.get(askedName);
+  const isAuthorized = services.access.canCreateTopic(context, topicName);
+  const quota = services.mutationQuotas.forRequest(context, true);
+  const error = await autoCreateTopic(services, topicName, mayCreate && isAuthorized, quota);
+  const created = services.metadata.image.topics.get(topicName);
   return created === undefined
-    ? newMetadataResponseTopic({ errorCode: error, name: askedName })
-    : describe(services, created, request);
+    ? newMetadataResponseTopic({ errorCode: error, name: topicName })
+    : describeTopic(services, created, request);
 }
 
-function describe(services: Services, topic: TopicImage, request: MetadataRequest): MetadataResponseTopic {
+function describeTopic(services: Services, topic: TopicImage, request: MetadataRequest): MetadataResponseTopic {
   return newMetadataResponseTopic({
     name: topic.name,
     topicId: uuidFromString(topic.id),
@@ -132,11 +132,11 @@ function describe(services: Services, topic: TopicImage, request: MetadataReques
 
 /** If the partition is corrupt, all replicas are offline, because they share the same files. */
 export function offlineReplicas({ partitions }: Services, topic: TopicImage, index: number): number[] {
-  const damaged = partitions.get(topic.id, index)?.log.damage !== undefined;
-  return damaged ? [...topic.partitions[index]!.replicas] : [];
+  const isCorrupt = partitions.get(topic.id, index)?.log.offlineError !== undefined;
+  return isCorrupt ? [...topic.partitions[index]!.replicas] : [];
 }
 
 /** Returns the lowest broker ID, which is reported as the controller, or -1 if no broker is registered. */
-export function controllerOf(image: MetadataImage): number {
+export function getControllerId(image: MetadataImage): number {
   return image.brokers.size === 0 ? -1 : Math.min(...image.brokers.keys());
 }

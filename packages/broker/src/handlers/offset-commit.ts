@@ -13,10 +13,10 @@ export const offsetCommit = defineApi<OffsetCommitRequest, OffsetCommitResponse>
   request: offsetCommitRequest,
   response: offsetCommitResponse,
 guard: offsetCommitGuard,
-  pieces: {
+  chunking: {
     levels: [
-      { asked: 'topics', answered: 'topics', by: ['name', 'topicId'] },
-      { asked: 'partitions', answered: 'partitions', by: ['partitionIndex'] },
+      { requestField: 'topics', responseField: 'topics', keyFields: ['name', 'topicId'] },
+      { requestField: 'partitions', responseField: 'partitions', keyFields: ['partitionIndex'] },
     ],
     size: 1000,
   },

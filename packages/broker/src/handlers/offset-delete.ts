@@ -11,10 +11,10 @@ export const offsetDelete = defineApi<OffsetDeleteRequest, OffsetDeleteResponse>
   request: offsetDeleteRequest,
   response: offsetDeleteResponse,
 guard: offsetDeleteGuard,
-  pieces: {
+  chunking: {
     levels: [
-      { asked: 'topics', answered: 'topics', by: ['name'] },
-      { asked: 'partitions', answered: 'partitions', by: ['partitionIndex'] },
+      { requestField: 'topics', responseField: 'topics', keyFields: ['name'] },
+      { requestField: 'partitions', responseField: 'partitions', keyFields: ['partitionIndex'] },
     ],
     size: 500,
   },

@@ -17,28 +17,28 @@ export const offsetFetch = defineApi<OffsetFetchRequest, OffsetFetchResponse>({
   request: offsetFetchRequest,
   response: offsetFetchResponse,
 guard: offsetFetchGuard,
-  pieces: [
+  chunking: [
     {
       levels: [
-        { asked: 'groups', answered: 'groups', by: ['groupId'] },
-        { asked: 'topics', answered: 'topics', by: ['name', 'topicId'] },
-        { asked: 'partitionIndexes', answered: 'partitions', by: [] },
+        { requestField: 'groups', responseField: 'groups', keyFields: ['groupId'] },
+        { requestField: 'topics', responseField: 'topics', keyFields: ['name', 'topicId'] },
+        { requestField: 'partitionIndexes', responseField: 'partitions', keyFields: [] },
       ],
       size: 100,
     },
     {
       levels: [
-        { asked: 'topics', answered: 'topics', by: ['name'] },
-        { asked: 'partitionIndexes', answered: 'partitions', by: [] },
+        { requestField: 'topics', responseField: 'topics', keyFields: ['name'] },
+        { requestField: 'partitionIndexes', responseField: 'partitions', keyFields: [] },
       ],
       size: 1000,
     },
   ],
   async handle(services, context, request) {
-    const answer = await services.groups.offsetFetch(request, context);
+    const response = await services.groups.offsetFetch(request, context);
     const groups = request.groups.map(({ groupId }) => groupId);
     const groupIds = groups.length > 0 ? groups : [request.groupId];
-    return (await stillCoordinates(services, groupIds)) ? answer : notCoordinator(answer);
+    return (await isStillCoordinator(services, groupIds)) ? response : toNotCoordinatorResponse(response);
   },
 });
 
@@ -47,15 +47,15 @@ guard: offsetFetchGuard,
  * consumer reprocess records. Other coordinator APIs need no such check, because they write records and are
  * fenced.
  */
-async function stillCoordinates(
+async function isStillCoordinator(
   { groups, partitions, metadata }: Services,
   groupIds: readonly string[],
 ): Promise<boolean> {
   const topic = metadata.image.topics.get(GROUP_METADATA_TOPIC);
   if (topic === undefined) return true;
   const indexes = new Set(groupIds.map((groupId) => groups.partitionFor(groupId)));
-  const asked = Array.from(indexes, async (index) => partitions.get(topic.id, index)?.log.confirm?.());
-  const confirmed = await Promise.allSettled(asked);
+  const checks = Array.from(indexes, async (index) => partitions.get(topic.id, index)?.log.confirmLeadership?.());
+  const confirmed = await Promise.allSettled(checks);
   return confirmed.every(({ status }) => status === 'fulfilled');
 }
 
@@ -63,7 +63,7 @@ async function stillCoordinates(
  * The oldest versions have only per-partition errors. Without one, the client would conclude that nothing was
  * committed.
  */
-function notCoordinator({ groups, topics }: OffsetFetchResponse): OffsetFetchResponse {
+function toNotCoordinatorResponse({ groups, topics }: OffsetFetchResponse): OffsetFetchResponse {
   const errorCode = ErrorCode.NOT_COORDINATOR;
   return newOffsetFetchResponse({
     errorCode,

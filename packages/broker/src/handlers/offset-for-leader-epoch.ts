@@ -13,29 +13,29 @@ import {
   type OffsetForLeaderPartition,
 } from '@moldau/protocol/generated/offset-for-leader-epoch.ts';
 import { AclOperation } from '../image/acl-binding.ts';
-import { split, type Guard } from './access/guard.ts';
-import { leaderEpochError, ledPartition } from './led-partition.ts';
+import { splitByAccess, type Guard } from './access/guard.ts';
+import { checkLeaderEpoch, findLeaderPartition } from './led-partition.ts';
 import { defineApi, type Services } from './services.ts';
 
 const offsetForLeaderEpochGuard: Guard<OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse> = (
-  asking,
+  acl,
   request,
 ) => {
 // In Kafka, followers send this request too, for any topic.
-const isBroker = asking.cluster(AclOperation.CLUSTER_ACTION);
-  const { kept, refused } = split(
+const isBroker = acl.allowsCluster(AclOperation.CLUSTER_ACTION);
+  const { allowed, denied } = splitByAccess(
     request.topics,
-    ({ topic }) => isBroker || asking.topic(AclOperation.DESCRIBE, topic),
+    ({ topic }) => isBroker || acl.allowsTopic(AclOperation.DESCRIBE, topic),
   );
-  const refusals = refused.map(({ topic, partitions }) =>
+  const denials = denied.map(({ topic, partitions }) =>
     newOffsetForLeaderTopicResult({
       topic,
       partitions: partitions.map(({ partition }) => newEpochEndOffset({ partition, errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED })),
     }),
   );
   return {
-    allowed: { ...request, topics: kept },
-    finish: ({ topics }) => void topics.push(...refusals),
+    allowed: { ...request, topics: allowed },
+    finish: ({ topics }) => void topics.push(...denials),
   };
 };
 
@@ -43,10 +43,10 @@ export const offsetForLeaderEpoch = defineApi<OffsetForLeaderEpochRequest, Offse
   request: offsetForLeaderEpochRequest,
   response: offsetForLeaderEpochResponse,
 guard: offsetForLeaderEpochGuard,
-  pieces: {
+  chunking: {
     levels: [
-      { asked: 'topics', answered: 'topics', by: ['topic'] },
-      { asked: 'partitions', answered: 'partitions', by: ['partition'] },
+      { requestField: 'topics', responseField: 'topics', keyFields: ['topic'] },
+      { requestField: 'partitions', responseField: 'partitions', keyFields: ['partition'] },
     ],
     size: 500,
   },
@@ -55,41 +55,41 @@ guard: offsetForLeaderEpochGuard,
       topics: request.topics.map((topic) =>
         newOffsetForLeaderTopicResult({
           topic: topic.topic,
-          partitions: topic.partitions.map((asked) => endOffset(services, topic.topic, asked)),
+          partitions: topic.partitions.map((requested) => endOffset(services, topic.topic, requested)),
         }),
       ),
     });
   },
 });
 
-function endOffset(services: Services, topic: string, asked: OffsetForLeaderPartition): EpochEndOffset {
-  const led = ledPartition(services, topic, asked.partition);
+function endOffset(services: Services, topic: string, requested: OffsetForLeaderPartition): EpochEndOffset {
+  const resolved = findLeaderPartition(services, topic, requested.partition);
   const error =
-    led.partition === undefined
-      ? led.error
-      : leaderEpochError(asked.currentLeaderEpoch, led.image.leaderEpoch);
-  if (led.partition === undefined || error !== ErrorCode.NONE)
-    return newEpochEndOffset({ partition: asked.partition, errorCode: error });
+    resolved.partition === undefined
+      ? resolved.error
+      : checkLeaderEpoch(requested.currentLeaderEpoch, resolved.image.leaderEpoch);
+  if (resolved.partition === undefined || error !== ErrorCode.NONE)
+    return newEpochEndOffset({ partition: requested.partition, errorCode: error });
   // The current epoch ends at the high watermark.
-  if (asked.leaderEpoch === led.image.leaderEpoch) {
+  if (requested.leaderEpoch === resolved.image.leaderEpoch) {
     return newEpochEndOffset({
-      partition: asked.partition,
-      leaderEpoch: asked.leaderEpoch,
-      endOffset: led.partition.highWatermark,
+      partition: requested.partition,
+      leaderEpoch: requested.leaderEpoch,
+      endOffset: resolved.partition.highWatermark,
     });
   }
-  const { log, highWatermark } = led.partition;
+  const { log, highWatermark } = resolved.partition;
   // Kafka registers an epoch when its leader is elected, whereas the log only knows epochs that have records.
   // An epoch after the last record therefore ends at the end of the log. After data loss, this is how a
   // consumer learns where the log was truncated (KIP-320).
   const isAfterLastRecord =
-    asked.leaderEpoch > (log.latestEpoch ?? -1) && asked.leaderEpoch < led.image.leaderEpoch;
-  const known = isAfterLastRecord
-    ? { epoch: log.latestEpoch ?? asked.leaderEpoch, endOffset: highWatermark }
-    : log.endOffsetOfEpoch(asked.leaderEpoch);
+    requested.leaderEpoch > (log.latestEpoch ?? -1) && requested.leaderEpoch < resolved.image.leaderEpoch;
+  const epochEnd = isAfterLastRecord
+    ? { epoch: log.latestEpoch ?? requested.leaderEpoch, endOffset: highWatermark }
+    : log.endOffsetForEpoch(requested.leaderEpoch);
   return newEpochEndOffset({
-    partition: asked.partition,
-    leaderEpoch: known?.epoch ?? -1,
-    endOffset: known?.endOffset ?? -1,
+    partition: requested.partition,
+    leaderEpoch: epochEnd?.epoch ?? -1,
+    endOffset: epochEnd?.endOffset ?? -1,
   });
 }

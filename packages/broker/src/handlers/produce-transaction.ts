@@ -12,7 +12,7 @@ import {
 } from '@moldau/protocol/records/batch-header.ts';
 import type { PartitionImage } from '../image/image.ts';
 import type { TransactionGate } from '../partition/transaction-verifications.ts';
-import { ledPartition } from './led-partition.ts';
+import { findLeaderPartition } from './led-partition.ts';
 import type { Services } from './services.ts';
 
 /** From this version, clients understand TRANSACTION_ABORTABLE. */
@@ -27,7 +27,7 @@ const ADDS_PARTITIONS_VERSION = 12;
  * Checks that transactional batches come with a transactional ID and from a single producer. Returns the
  * error for the whole request, or NONE.
  */
-export function transactionProblem(request: ProduceRequest): ErrorCode {
+export function validateTransactionalRequest(request: ProduceRequest): ErrorCode {
   let producerId: number | undefined;
   let producerEpoch = -1;
   for (const topic of request.topicData) {
@@ -49,11 +49,11 @@ export function transactionProblem(request: ProduceRequest): ErrorCode {
  * Backoff while the previous transaction completes, 127 ms in total, before the producer gets an error. Kafka
  * waits 100 ms (`add.partitions.to.txn.retry.backoff.max.ms`).
  */
-const FIRST_PAUSE_MS = 1;
-const LAST_PAUSE_MS = 64;
+const INITIAL_BACKOFF_MS = 1;
+const MAX_BACKOFF_MS = 64;
 
 /** Returns undefined if the batch needs no verification. */
-export function transactionGate(
+export function createTransactionGate(
   services: Services,
   apiVersion: number,
   transactionalId: string | null,
@@ -64,33 +64,33 @@ export function transactionGate(
   const bumpsEpochs = apiVersion >= ADDS_PARTITIONS_VERSION;
   // Verification cannot be disabled for newer clients. They rely on the broker to add the partition, and
   // otherwise it would never get a marker.
-  if (!services.settings.transactionPartitionVerification && !bumpsEpochs) return undefined;
+  if (!services.config.transactionPartitionVerification && !bumpsEpochs) return undefined;
   const { topic, index, image } = partition;
-  let pauseMs = FIRST_PAUSE_MS;
+  let backoffMs = INITIAL_BACKOFF_MS;
   return {
     bumpsEpochs,
-    pause: () => {
-      if (pauseMs > LAST_PAUSE_MS) return undefined;
-      const delayMs = pauseMs;
-      pauseMs *= 2;
+    backoff: () => {
+      if (backoffMs > MAX_BACKOFF_MS) return undefined;
+      const delayMs = backoffMs;
+      backoffMs *= 2;
       return new Promise((resolve) => {
         services.clock.setTimer(delayMs, resolve);
       });
     },
-    leads: () => {
-      const now = ledPartition(services, topic, index);
-      return now.partition !== undefined && now.image.leaderEpoch === image.leaderEpoch;
+    isLeader: () => {
+      const current = findLeaderPartition(services, topic, index);
+      return current.partition !== undefined && current.image.leaderEpoch === image.leaderEpoch;
     },
-    ask: async () => {
-      const question = {
+    verify: async () => {
+      const request = {
         transactionalId,
         producerId: batchProducerId(records, 0),
         producerEpoch: batchProducerEpoch(records, 0),
         topic,
         partition: index,
       };
-      const error = await services.partitionVerifier.ask(question, bumpsEpochs ? 'add' : 'verify');
-      return producerErrorOf(error, apiVersion);
+      const error = await services.partitionVerifier.verifyOrAdd(request, bumpsEpochs ? 'add' : 'verify');
+      return toProduceError(error, apiVersion);
     },
   };
 }
@@ -99,7 +99,7 @@ export function transactionGate(
  * Maps a coordinator error to one that this Produce version understands, and that is retriable if a retry can
  * succeed.
  */
-function producerErrorOf(error: ErrorCode, apiVersion: number): ErrorCode {
+function toProduceError(error: ErrorCode, apiVersion: number): ErrorCode {
   switch (error) {
     case ErrorCode.PRODUCER_FENCED:
       return ErrorCode.INVALID_PRODUCER_EPOCH;

@@ -19,22 +19,22 @@ import {
   type TopicProduceResponse,
 } from '@moldau/protocol/generated/produce.ts';
 import { isZeroUuid, uuidToString } from '@moldau/protocol';
-import { reachedBroker } from '../image/broker-endpoint.ts';
-import type { Turns } from '../fairness/turns.ts';
-import type { RecordProblem } from '../partition/produce-problem.ts';
-import type { AppendOutcome } from '../partition/partition.ts';
+import { findBrokerNode } from '../image/broker-endpoint.ts';
+import type { CooperativeScheduler } from '../fairness/turns.ts';
+import type { InvalidRecord } from '../partition/produce-problem.ts';
+import type { AppendResult } from '../partition/partition.ts';
 import { produceGuard } from './access/produce-guard.ts';
-import { ledPartition, type LedPartition } from './led-partition.ts';
-import { RefusedAhead, sentBatch } from './refused-ahead.ts';
-import { transactionGate, transactionProblem } from './produce-transaction.ts';
+import { findLeaderPartition, type LeaderLookup } from './led-partition.ts';
+import { RejectedBatchTracker, readBatchIdentity } from './refused-ahead.ts';
+import { createTransactionGate, validateTransactionalRequest } from './produce-transaction.ts';
 import { defineApi, type RequestContext, type Services } from './services.ts';
 
 /** From this version, topics are identified by ID. */
 const TOPIC_IDS_VERSION = 13;
 /** From this version, the response can name the current leader (KIP-951). */
-const LEADER_VERSION = 10;
+const CURRENT_LEADER_VERSION = 10;
 /** The number of topics and partitions processed between yields. */
-const PARTITIONS_AT_ONCE = 100;
+const PARTITIONS_PER_STEP = 100;
 /** acks=all */
 const ALL_REPLICAS = -1;
 
@@ -45,42 +45,42 @@ guard: produceGuard,
   handle(services, context, request) {
     // Record the quota usage before appending, so that requests queued after this one do not start if it is
     // throttled.
-    countProduced(services, context);
+    recordProduceQuota(services, context);
     // Use the same image as the guard. A topic ID that appears later has not been authorized.
     const { topicNamesById } = services.metadata.image;
     return new Promise((resolve, reject) => {
       const response = newProduceResponse();
-      const problem = transactionProblem(request);
-      let waiting = 1;
-      const settle = (): void => {
-        waiting -= 1;
-        if (waiting === 0) resolve(request.acks === 0 ? undefined : response);
+      const requestError = validateTransactionalRequest(request);
+      let pending = 1;
+      const completeOne = (): void => {
+        pending -= 1;
+        if (pending === 0) resolve(request.acks === 0 ? undefined : response);
       };
       let topicsDone = 0;
       let partitionsDone = 0;
       const appendSome = (): boolean => {
-        let left = PARTITIONS_AT_ONCE;
-        for (; topicsDone < request.topicData.length; topicsDone++, partitionsDone = 0, left--) {
-          if (left <= 0) return false;
+        let budget = PARTITIONS_PER_STEP;
+        for (; topicsDone < request.topicData.length; topicsDone++, partitionsDone = 0, budget--) {
+          if (budget <= 0) return false;
           const topic = request.topicData[topicsDone] as TopicProduceData;
           if (response.responses.length === topicsDone)
             response.responses.push(newTopicProduceResponse({ name: topic.name, topicId: topic.topicId }));
           const { partitionResponses } = response.responses[topicsDone] as TopicProduceResponse;
           const name = topicName(topicNamesById, topic, context.apiVersion);
-          for (; partitionsDone < topic.partitionData.length; partitionsDone++, left--) {
-            if (left === 0) return false;
+          for (; partitionsDone < topic.partitionData.length; partitionsDone++, budget--) {
+            if (budget === 0) return false;
             const data = topic.partitionData[partitionsDone] as PartitionProduceData;
-            const answer = newPartitionProduceResponse({ index: data.index });
-            partitionResponses.push(answer);
-            waiting += 1;
-            if (problem !== ErrorCode.NONE) refuse(answer, settle, problem, null);
-            else appendTo(services, context, request, name, data, answer, response, settle);
+            const partitionResponse = newPartitionProduceResponse({ index: data.index });
+            partitionResponses.push(partitionResponse);
+            pending += 1;
+            if (requestError !== ErrorCode.NONE) failPartition(partitionResponse, completeOne, requestError, null);
+            else appendToPartition(services, context, request, name, data, partitionResponse, response, completeOne);
           }
         }
-        settle();
+        completeOne();
         return true;
       };
-      inOrder(services.turns, context.connection, appendSome)?.catch(reject);
+      runInOrder(services.scheduler, context.connection, appendSome)?.catch(reject);
     });
   },
 });
@@ -94,24 +94,24 @@ const appending = new WeakMap<object, Promise<void>>();
  *
  * @param step does part of the work and returns true when finished
  */
-function inOrder(turns: Turns, connection: object, workOn: () => boolean): Promise<void> | undefined {
-  const before = appending.get(connection);
-  if (before === undefined && workOn()) return undefined;
-  const rest = async (): Promise<void> => {
-    await before;
-    while (!workOn()) await turns.pause(connection);
+function runInOrder(scheduler: CooperativeScheduler, connection: object, step: () => boolean): Promise<void> | undefined {
+  const earlier = appending.get(connection);
+  if (earlier === undefined && step()) return undefined;
+  const finish = async (): Promise<void> => {
+    await earlier;
+    while (!step()) await scheduler.yieldIfNeeded(connection);
   };
-  const done = rest().finally(() => {
+  const done = finish().finally(() => {
     if (appending.get(connection) === done) appending.delete(connection);
   });
   appending.set(connection, done);
   return done;
 }
 
-const refusedAhead = new RefusedAhead();
+const rejectedBatches = new RejectedBatchTracker();
 
-function countProduced({ quotas, clock }: Services, context: RequestContext): void {
-  if (quotas.active) context.throttle(quotas.produced(context, context.requestBytes, clock.monotonic()));
+function recordProduceQuota({ quotas, clock }: Services, context: RequestContext): void {
+  if (quotas.active) context.throttle(quotas.recordProduce(context, context.requestBytes, clock.monotonic()));
 }
 
 function topicName(
@@ -123,103 +123,103 @@ function topicName(
   return isZeroUuid(topic.topicId) ? undefined : names.get(uuidToString(topic.topicId));
 }
 
-function appendTo(
+function appendToPartition(
   services: Services,
   context: RequestContext,
   request: ProduceRequest,
   name: string | undefined,
   data: PartitionProduceData,
-  answer: PartitionProduceResponse,
+  partitionResponse: PartitionProduceResponse,
   response: ProduceResponse,
-  settle: () => void,
+  completeOne: () => void,
 ): void {
   const { memory, connection } = context;
   const records = data.records ?? new Uint8Array(0);
-  const batch = sentBatch(records);
+  const batch = readBatchIdentity(records);
   const partitionName = `${name}/${data.index}`;
-  const noteRefused = (error: ErrorCode): void => {
+  const recordRejection = (error: ErrorCode): void => {
     if (batch !== undefined && error !== ErrorCode.NONE)
-      refusedAhead.note(connection, partitionName, batch, error, services.clock.monotonic());
+      rejectedBatches.record(connection, partitionName, batch, error, services.clock.monotonic());
   };
-  const refused = (error: ErrorCode, message: string | null): void => {
-    noteRefused(error);
-    refuse(answer, settle, error, message);
+  const reject = (error: ErrorCode, message: string | null): void => {
+    recordRejection(error);
+    failPartition(partitionResponse, completeOne, error, message);
   };
   if (request.acks < -1 || request.acks > 1) {
-    return refused(ErrorCode.INVALID_REQUIRED_ACKS, `Invalid acks=${request.acks}. Valid values are -1 (all), 0 and 1.`);
+    return reject(ErrorCode.INVALID_REQUIRED_ACKS, `Invalid acks=${request.acks}. Valid values are -1 (all), 0 and 1.`);
   }
-  if (name === undefined) return refused(ErrorCode.UNKNOWN_TOPIC_ID, null);
-  const ahead = batch && refusedAhead.reason(connection, partitionName, batch, services.clock.monotonic());
-  if (ahead !== undefined)
-    return refuse(answer, settle, ahead, 'An earlier batch was rejected. Resend all batches in order.');
-  const led = ledPartition(services, name, data.index);
-  if (led.partition === undefined) {
-    if (context.apiVersion >= LEADER_VERSION) nameLeader(services, context, led, answer, response);
-    return refused(led.error, null);
+  if (name === undefined) return reject(ErrorCode.UNKNOWN_TOPIC_ID, null);
+  const earlierError = batch && rejectedBatches.errorToRepeat(connection, partitionName, batch, services.clock.monotonic());
+  if (earlierError !== undefined)
+    return failPartition(partitionResponse, completeOne, earlierError, 'An earlier batch was rejected. Resend all batches in order.');
+  const resolved = findLeaderPartition(services, name, data.index);
+  if (resolved.partition === undefined) {
+    if (context.apiVersion >= CURRENT_LEADER_VERSION) addCurrentLeader(services, context, resolved, partitionResponse, response);
+    return reject(resolved.error, null);
   }
-  if (led.topic?.internal) {
-    return refused(
+  if (resolved.topic?.internal) {
+    return reject(
       ErrorCode.INVALID_TOPIC_EXCEPTION,
       `Cannot produce to the internal topic ${name}.`,
     );
   }
   if (services.logs.readOnly === true)
-    return refused(ErrorCode.POLICY_VIOLATION, 'The broker runs with --read-only and accepts no records.');
-  const { partition, image } = led;
+    return reject(ErrorCode.POLICY_VIOLATION, 'The broker runs with --read-only and accepts no records.');
+  const { partition, image } = resolved;
   // Only the replica count matters. Replicas share storage, so durability does not depend on which brokers
   // are up.
   if (request.acks === ALL_REPLICAS && image.replicas.length < partition.config.minInsyncReplicas) {
-    return refused(
+    return reject(
       ErrorCode.NOT_ENOUGH_REPLICAS,
       `The partition has ${image.replicas.length} replicas, but min.insync.replicas is ` + `${partition.config.minInsyncReplicas}.`,
     );
   }
-  const gate = transactionGate(services, context.apiVersion, request.transactionalId, records, {
+  const gate = createTransactionGate(services, context.apiVersion, request.transactionalId, records, {
     topic: name,
     index: data.index,
     image,
   });
-  const done = (outcome: AppendOutcome): void => {
-    noteRefused(outcome.error);
-    answer.errorCode = outcome.error;
-    answer.errorMessage = outcome.message;
-    answer.baseOffset = outcome.baseOffset;
-    answer.logAppendTimeMs = outcome.logAppendTimeMs;
-    if (outcome.recordProblems.length > 0) answer.recordErrors = outcome.recordProblems.map(recordError);
-    answer.logStartOffset = outcome.error === ErrorCode.NONE ? partition.logStartOffset : -1;
-    settle();
+  const done = (outcome: AppendResult): void => {
+    recordRejection(outcome.error);
+    partitionResponse.errorCode = outcome.error;
+    partitionResponse.errorMessage = outcome.message;
+    partitionResponse.baseOffset = outcome.baseOffset;
+    partitionResponse.logAppendTimeMs = outcome.logAppendTimeMs;
+    if (outcome.recordErrors.length > 0) partitionResponse.recordErrors = outcome.recordErrors.map(toRecordError);
+    partitionResponse.logStartOffset = outcome.error === ErrorCode.NONE ? partition.logStartOffset : -1;
+    completeOne();
   };
   partition.append({ records, memory, leaderEpoch: image.leaderEpoch, owner: connection, done }, gate);
 }
 
-function refuse(
-  answer: PartitionProduceResponse,
-  settle: () => void,
+function failPartition(
+  partitionResponse: PartitionProduceResponse,
+  completeOne: () => void,
   error: ErrorCode,
   message: string | null,
 ): void {
-  answer.errorCode = error;
-  answer.errorMessage = message;
-  answer.baseOffset = -1;
-  settle();
+  partitionResponse.errorCode = error;
+  partitionResponse.errorMessage = message;
+  partitionResponse.baseOffset = -1;
+  completeOne();
 }
 
-function recordError({ index, message }: RecordProblem): BatchIndexAndErrorMessage {
+function toRecordError({ index, message }: InvalidRecord): BatchIndexAndErrorMessage {
   return newBatchIndexAndErrorMessage({ batchIndex: index, batchIndexErrorMessage: message });
 }
 
 /** Adds the current leader to the response, which saves the client a Metadata request (KIP-951). */
-function nameLeader(
+function addCurrentLeader(
   services: Services,
   { connection }: RequestContext,
-  led: LedPartition,
-  answer: PartitionProduceResponse,
+  resolved: LeaderLookup,
+  partitionResponse: PartitionProduceResponse,
   response: ProduceResponse,
 ): void {
-  if (led.image === undefined || led.error !== ErrorCode.NOT_LEADER_OR_FOLLOWER) return;
-  answer.currentLeader.leaderId = led.image.leader;
-  answer.currentLeader.leaderEpoch = led.image.leaderEpoch;
-  const leader = reachedBroker(services.metadata.image.brokers, led.image.leader, connection.listener);
+  if (resolved.image === undefined || resolved.error !== ErrorCode.NOT_LEADER_OR_FOLLOWER) return;
+  partitionResponse.currentLeader.leaderId = resolved.image.leader;
+  partitionResponse.currentLeader.leaderEpoch = resolved.image.leaderEpoch;
+  const leader = findBrokerNode(services.metadata.image.brokers, resolved.image.leader, connection.listener);
   if (leader === undefined) return;
   if (response.nodeEndpoints.some((endpoint) => endpoint.nodeId === leader.id)) return;
   const { id: nodeId, host, port, rack } = leader;

@@ -12,33 +12,33 @@ import {
   batchComputedCrc,
   RECORD_BATCH_OVERHEAD,
 } from '@moldau/protocol/records/batch-header.ts';
-import { batchOf } from '../testing/batches.ts';
+import { testBatch } from '../testing/batches.ts';
 import { createTopic, produce, readAll } from '../testing/calls.ts';
 import { simulate } from '../testing/simulated-cluster.ts';
 
-type Change = (header: DataView) => void;
+type Mutation = (header: DataView) => void;
 
-const counted =
-  (count: number): Change =>
+const withRecordCount =
+  (count: number): Mutation =>
   (header) => {
     header.setInt32(BATCH_RECORD_COUNT_AT, count);
     header.setInt32(BATCH_LAST_OFFSET_DELTA_AT, count - 1);
   };
 
-const LIES: Readonly<Record<string, Change>> = {
-  'record count too high': counted(3),
-  'two billion records': counted(2 ** 31 - 1),
-  'record count too low': counted(1),
+const INVALID_BATCHES: Readonly<Record<string, Mutation>> = {
+  'record count too high': withRecordCount(3),
+  'two billion records': withRecordCount(2 ** 31 - 1),
+  'record count too low': withRecordCount(1),
   'garbage instead of records': (batch) => {
     for (let at = RECORD_BATCH_OVERHEAD; at < batch.byteLength; at++) batch.setUint8(at, 0x55);
   },
 };
 
 /** Builds a two-record batch, mutates it and recomputes its CRC. */
-function changed(codec: CodecName, change: Change): Uint8Array {
-  const bytes = batchOf(['one', 'two'], { codec });
+function mutatedBatch(codec: CodecName, mutate: Mutation): Uint8Array {
+  const bytes = testBatch(['one', 'two'], { codec });
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  change(view);
+  mutate(view);
   view.setInt32(BATCH_CRC_AT, batchComputedCrc(bytes, 0));
   return bytes;
 }
@@ -48,13 +48,13 @@ for (const codec of CODEC_NAMES) {
     simulate({}, async (cluster) => {
       const client = await cluster.connect();
       await createTopic(client, 'topic', 1, {});
-      for (const [lie, change] of Object.entries(LIES)) {
-        const answer = await produce(client, 'topic', changed(codec, change));
-        assert.equal(answer.errorCode, ErrorCode.INVALID_RECORD, lie);
-        assert.deepEqual(answer.recordErrors, [], lie);
+      for (const [description, mutate] of Object.entries(INVALID_BATCHES)) {
+        const response = await produce(client, 'topic', mutatedBatch(codec, mutate));
+        assert.equal(response.errorCode, ErrorCode.INVALID_RECORD, description);
+        assert.deepEqual(response.recordErrors, [], description);
       }
-      const answer = await produce(client, 'topic', batchOf(['true'], { codec }));
-      assert.deepEqual([answer.errorCode, answer.baseOffset], [ErrorCode.NONE, 0]);
+      const response = await produce(client, 'topic', testBatch(['true'], { codec }));
+      assert.deepEqual([response.errorCode, response.baseOffset], [ErrorCode.NONE, 0]);
       assert.deepEqual(
         (await readAll(client, 'topic')).map(({ value }) => value),
         ['true'],
@@ -66,7 +66,7 @@ test('a base timestamp above 2^53 is rejected, and such a max timestamp is corre
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic', 1, {});
-    const at = (place: number) => changed('none', (header) => header.setBigInt64(place, 2n ** 60n));
+    const at = (position: number) => mutatedBatch('none', (header) => header.setBigInt64(position, 2n ** 60n));
     const base = await produce(client, 'topic', at(BATCH_BASE_TIMESTAMP_AT));
     assert.equal(base.errorCode, ErrorCode.INVALID_TIMESTAMP);
     assert.equal((await produce(client, 'topic', at(BATCH_MAX_TIMESTAMP_AT))).errorCode, ErrorCode.NONE);
@@ -75,7 +75,7 @@ test('a base timestamp above 2^53 is rejected, and such a max timestamp is corre
 
 for (const codec of CODEC_NAMES) {
   test(`${codec}: max.decompressed.message.bytes limits each record of a compressed batch`, () =>
-    simulate({ settings: ['max.decompressed.message.bytes=100'] }, async (cluster) => {
+    simulate({ config: ['max.decompressed.message.bytes=100'] }, async (cluster) => {
       const client = await cluster.connect();
       await createTopic(client, 'default', 1, {});
       await createTopic(client, 'larger', 1, { 'max.decompressed.message.bytes': '200007' });
@@ -84,7 +84,7 @@ for (const codec of CODEC_NAMES) {
           await produce(
             client,
             topic,
-            batchOf(
+            testBatch(
               sizes.map((size) => 'v'.repeat(size)),
               { codec },
             ),

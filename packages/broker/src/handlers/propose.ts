@@ -3,33 +3,33 @@ import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { MetadataChange } from '../image/change.ts';
 import type { MetadataImage } from '../image/image.ts';
 import { MetadataError } from '../metadata/metadata-store.ts';
-import { refusal, type Outcome } from '../settings/outcome.ts';
+import { errorOutcome, type Outcome } from '../settings/outcome.ts';
 import type { Services } from './services.ts';
 
-export type Proposed<Answer> =
-  | { readonly answer: Answer; readonly failure: undefined }
+export type ProposalResult<Result> =
+  | { readonly result: Result; readonly failure: undefined }
   /**
    * The change could not be stored and nothing has changed. The error is retriable unless the metadata is
    * full.
    */
-  | { readonly answer: undefined; readonly failure: Outcome };
+  | { readonly result: undefined; readonly failure: Outcome };
 
 /**
  * Proposes a change. Waits until it is durable, new partitions are open and deleted partitions are removed.
  */
-export async function propose<Answer>(
+export async function propose<Result>(
   services: Services,
-  decide: (image: MetadataImage) => { readonly changes: readonly MetadataChange[]; readonly answer: Answer },
-): Promise<Proposed<Answer>> {
+  decide: (image: MetadataImage) => { readonly changes: readonly MetadataChange[]; readonly response: Result },
+): Promise<ProposalResult<Result>> {
   try {
-    const answer = await services.metadata.propose(decide);
-    await services.partitions.settled();
-    return { answer, failure: undefined };
+    const response = await services.metadata.propose(decide);
+    await services.partitions.whenIdle();
+    return { result: response, failure: undefined };
   } catch (error) {
     if (!(error instanceof MetadataError)) throw error;
     if (error.code === 'FULL')
-      return { answer: undefined, failure: refusal(ErrorCode.POLICY_VIOLATION, error.message) };
+      return { result: undefined, failure: errorOutcome(ErrorCode.POLICY_VIOLATION, error.message) };
     services.logger.error({ event: 'metadata.write_failed', err: error }, 'failed to store a metadata change');
-    return { answer: undefined, failure: refusal(ErrorCode.KAFKA_STORAGE_ERROR, error.message) };
+    return { result: undefined, failure: errorOutcome(ErrorCode.KAFKA_STORAGE_ERROR, error.message) };
   }
 }

@@ -7,7 +7,7 @@ import {
   type PushTelemetryResponse,
 } from '@moldau/protocol/generated/push-telemetry.ts';
 import { UUID_LENGTH } from '@moldau/protocol/uuid.ts';
-import { clientIdentity } from './client-identity.ts';
+import { toClientIdentity } from './client-identity.ts';
 import { defineApi } from './services.ts';
 
 /** Kafka reserves the UUIDs from zero up to this number. */
@@ -20,9 +20,9 @@ export const pushTelemetry = defineApi<PushTelemetryRequest, PushTelemetryRespon
     const { clientInstanceId } = request;
     if (isReserved(clientInstanceId))
       return newPushTelemetryResponse({ errorCode: ErrorCode.INVALID_REQUEST });
-    const client = clientIdentity(clientInstanceId, context);
-    services.telemetry.follow(context.connection, client, (callback) => context.onClosed(callback));
-    const { telemetryMaxBytes } = services.settings;
+    const client = toClientIdentity(clientInstanceId, context);
+    services.telemetry.trackConnection(context.connection, client, (callback) => context.onClosed(callback));
+    const { telemetryMaxBytes } = services.config;
     return newPushTelemetryResponse({
       errorCode: await services.telemetry.push(client, request, telemetryMaxBytes),
     });

@@ -17,29 +17,29 @@ import {
 } from '@moldau/protocol/generated/describe-log-dirs.ts';
 import { electLeadersRequest, electLeadersResponse } from '@moldau/protocol/generated/elect-leaders.ts';
 import { produceRequest, produceResponse } from '@moldau/protocol/generated/produce.ts';
-import { ask } from '../testing/ask.ts';
-import { batchOf, sequenced } from '../testing/batches.ts';
+import { sendRequest } from '../testing/ask.ts';
+import { testBatch, idempotentBatch } from '../testing/batches.ts';
 import {
   createTopic,
   describeTopic,
   fetch,
-  fetchOf,
-  leaderOf,
+  buildFetchRequest,
+  findLeaderIndex,
   newProducerId,
   produce,
   PRODUCE_BY_NAME,
-  produceTo,
+  buildProduceRequest,
   readAll,
   sendFetch,
 } from '../testing/calls.ts';
-import { commitOffset, committedOffset, findCoordinator, joinAlone } from '../testing/group-calls.ts';
+import { commitOffset, committedOffset, findCoordinator, joinAsOnlyMember } from '../testing/group-calls.ts';
 import {
   addPartitions,
-  consumed,
+  consumedValues,
   endTransaction,
-  initialized,
+  initProducerWithRetry,
   transactional,
-  transactionCoordinator,
+  connectToTxnCoordinator,
   type TestProducer,
 } from '../testing/transaction-calls.ts';
 import type { SimulatedClient } from '../testing/simulated-client.ts';
@@ -48,18 +48,18 @@ import { simulate, type SimulatedCluster } from '../testing/simulated-cluster.ts
 const READ_COMMITTED = 1;
 
 /** Produces to partition 0 within the producer's transaction. */
-async function produceWithin(
+async function produceTransactional(
   client: SimulatedClient,
   producer: TestProducer,
   value: string,
   sequence: number,
 ): Promise<string> {
   const message = {
-    ...produceTo('topic', 0, transactional([value], producer, sequence)),
+    ...buildProduceRequest('topic', 0, transactional([value], producer, sequence)),
     transactionalId: producer.transactionalId,
   };
-  const answer = await client.request(produceRequest, produceResponse, message, PRODUCE_BY_NAME);
-  return errorName(answer.responses[0]!.partitionResponses[0]!.errorCode);
+  const response = await client.request(produceRequest, produceResponse, message, PRODUCE_BY_NAME);
+  return errorName(response.responses[0]!.partitionResponses[0]!.errorCode);
 }
 
 async function reassign(
@@ -68,20 +68,20 @@ async function reassign(
   replicas: number[] | null,
   partitionIndex = 0,
 ): Promise<string> {
-  const answer = await ask(client, alterPartitionReassignmentsRequest, alterPartitionReassignmentsResponse, {
+  const response = await sendRequest(client, alterPartitionReassignmentsRequest, alterPartitionReassignmentsResponse, {
     timeoutMs: 1000,
     topics: [{ name: topic, partitions: [{ partitionIndex, replicas }] }],
   });
-  return errorName(answer.responses[0]!.partitions[0]!.errorCode);
+  return errorName(response.responses[0]!.partitions[0]!.errorCode);
 }
 
 const values = async (client: SimulatedClient): Promise<(string | null)[]> =>
   (await readAll(client, 'topic')).map(({ value }) => value);
 
 /** Returns clients of the current leader and of another broker, and that other broker's ID. */
-async function twoLeaders(cluster: SimulatedCluster) {
+async function connectToOldAndNewLeader(cluster: SimulatedCluster) {
   const any = await cluster.connect();
-  const from = await leaderOf(cluster, any, 'topic', 0);
+  const from = await findLeaderIndex(cluster, any, 'topic', 0);
   const to = (from + 1) % 3;
   const ids = cluster.running.brokers.map(({ id }) => id);
   return {
@@ -94,28 +94,28 @@ async function twoLeaders(cluster: SimulatedCluster) {
 test('the new leader has all records acknowledged before, during and after a reassignment', () =>
   simulate({ brokers: 3 }, async (cluster) => {
     await createTopic(await cluster.connect(), 'topic');
-    const { before, after, target } = await twoLeaders(cluster);
-    await produce(before, 'topic', batchOf(['before']));
+    const { before, after, target } = await connectToOldAndNewLeader(cluster);
+    await produce(before, 'topic', testBatch(['before']));
     // Sent concurrently with the reassignment, so some succeed and some get NOT_LEADER_OR_FOLLOWER.
-    const during = Array.from({ length: 8 }, (_, i) => produce(before, 'topic', batchOf([`during-${i}`])));
-    const [moved, ...answers] = await Promise.all([reassign(after, 'topic', [target]), ...during]);
+    const during = Array.from({ length: 8 }, (_, i) => produce(before, 'topic', testBatch([`during-${i}`])));
+    const [moved, ...responses] = await Promise.all([reassign(after, 'topic', [target]), ...during]);
     assert.equal(moved, 'NONE');
-    const taken = answers.flatMap(({ errorCode }, i) =>
+    const accepted = responses.flatMap(({ errorCode }, i) =>
       errorCode === ErrorCode.NONE ? [`during-${i}`] : [],
     );
-    for (const { errorCode } of answers)
+    for (const { errorCode } of responses)
       assert.match(errorName(errorCode), /^(NONE|NOT_LEADER_OR_FOLLOWER)$/);
     assert.equal(
-      (await produce(before, 'topic', batchOf(['late']))).errorCode,
+      (await produce(before, 'topic', testBatch(['late']))).errorCode,
       ErrorCode.NOT_LEADER_OR_FOLLOWER,
     );
-    assert.equal((await produce(after, 'topic', batchOf(['after']))).errorCode, ErrorCode.NONE);
-    assert.deepEqual(await values(after), ['before', ...taken, 'after']);
+    assert.equal((await produce(after, 'topic', testBatch(['after']))).errorCode, ErrorCode.NONE);
+    assert.deepEqual(await values(after), ['before', ...accepted, 'after']);
     cluster.powerCut();
     await cluster.start();
     assert.deepEqual(await values(await cluster.connect(cluster.indexOf(target))), [
       'before',
-      ...taken,
+      ...accepted,
       'after',
     ]);
   }));
@@ -123,8 +123,8 @@ test('the new leader has all records acknowledged before, during and after a rea
 test('a delayed fetch on the old leader fails immediately with NOT_LEADER_OR_FOLLOWER', () =>
   simulate({ brokers: 3 }, async (cluster) => {
     await createTopic(await cluster.connect(), 'topic');
-    const { before, after, target } = await twoLeaders(cluster);
-    const waiting = sendFetch(before, fetchOf('topic', 0, { maxWaitMs: 60_000 }));
+    const { before, after, target } = await connectToOldAndNewLeader(cluster);
+    const waiting = sendFetch(before, buildFetchRequest('topic', 0, { maxWaitMs: 60_000 }));
     await cluster.sleep(100);
     const start = cluster.now();
     assert.equal(await reassign(after, 'topic', [target]), 'NONE');
@@ -137,14 +137,14 @@ test('a delayed fetch on the old leader fails immediately with NOT_LEADER_OR_FOL
 test('an idempotent producer continues on the new leader without duplicates or gaps', () =>
   simulate({ brokers: 3 }, async (cluster) => {
     await createTopic(await cluster.connect(), 'topic');
-    const { before, after, target } = await twoLeaders(cluster);
+    const { before, after, target } = await connectToOldAndNewLeader(cluster);
     const producerId = await newProducerId(before);
-    await produce(before, 'topic', sequenced(['a'], producerId, 0));
+    await produce(before, 'topic', idempotentBatch(['a'], producerId, 0));
     await reassign(after, 'topic', [target]);
-    assert.equal((await produce(after, 'topic', sequenced(['a'], producerId, 0))).baseOffset, 0);
-    const gap = await produce(after, 'topic', sequenced(['c'], producerId, 2));
+    assert.equal((await produce(after, 'topic', idempotentBatch(['a'], producerId, 0))).baseOffset, 0);
+    const gap = await produce(after, 'topic', idempotentBatch(['c'], producerId, 2));
     assert.equal(gap.errorCode, ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER);
-    assert.equal((await produce(after, 'topic', sequenced(['b'], producerId, 1))).baseOffset, 1);
+    assert.equal((await produce(after, 'topic', idempotentBatch(['b'], producerId, 1))).baseOffset, 1);
     assert.deepEqual(await values(after), ['a', 'b']);
   }));
 
@@ -153,36 +153,36 @@ test('the group coordinator moves with its partition of __consumer_offsets', () 
     const any = await cluster.connect();
     await createTopic(any, 'topic');
     const { nodeId } = await findCoordinator(any, 'group');
-    const old = await cluster.connect(cluster.indexOf(nodeId));
-    const member = await joinAlone(old, 'group');
-    assert.equal(await commitOffset(old, member, 'topic', 0, 7), ErrorCode.NONE);
+    const oldCoordinator = await cluster.connect(cluster.indexOf(nodeId));
+    const member = await joinAsOnlyMember(oldCoordinator, 'group');
+    assert.equal(await commitOffset(oldCoordinator, member, 'topic', 0, 7), ErrorCode.NONE);
     const target = cluster.running.brokers.map(({ id }) => id).find((id) => id !== nodeId) as number;
     const { partitions } = await describeTopic(any, '__consumer_offsets');
     for (const { partitionIndex, leaderId } of partitions)
       if (leaderId === nodeId)
         assert.equal(await reassign(any, '__consumer_offsets', [target], partitionIndex), 'NONE');
     assert.equal((await findCoordinator(any, 'group')).nodeId, target);
-    const now = await cluster.connect(cluster.indexOf(target));
+    const newCoordinator = await cluster.connect(cluster.indexOf(target));
     await cluster.sleep(100);
-    assert.equal(await commitOffset(old, member, 'topic', 0, 8), ErrorCode.NOT_COORDINATOR);
-    assert.deepEqual(await committedOffset(now, 'group', 'topic', 0), { offset: 7, error: ErrorCode.NONE });
-    assert.equal(await commitOffset(now, member, 'topic', 0, 8), ErrorCode.NONE);
+    assert.equal(await commitOffset(oldCoordinator, member, 'topic', 0, 8), ErrorCode.NOT_COORDINATOR);
+    assert.deepEqual(await committedOffset(newCoordinator, 'group', 'topic', 0), { offset: 7, error: ErrorCode.NONE });
+    assert.equal(await commitOffset(newCoordinator, member, 'topic', 0, 8), ErrorCode.NONE);
   }));
 
 test('a transaction commits after both its partition and its coordinator have moved', () =>
-  simulate({ brokers: 3, settings: ['transaction.state.log.num.partitions=4'] }, async (cluster) => {
+  simulate({ brokers: 3, config: ['transaction.state.log.num.partitions=4'] }, async (cluster) => {
     const any = await cluster.connect();
     await createTopic(any, 'topic');
-    const { before, after, target } = await twoLeaders(cluster);
-    const old = await transactionCoordinator(cluster, any, 'tx');
-    const producer = await initialized(cluster, old, 'tx');
-    assert.equal(await addPartitions(old, producer, 'topic', [0]), 'NONE');
-    assert.equal(await produceWithin(before, producer, 'a', 0), 'NONE');
+    const { before, after, target } = await connectToOldAndNewLeader(cluster);
+    const oldCoordinator = await connectToTxnCoordinator(cluster, any, 'tx');
+    const producer = await initProducerWithRetry(cluster, oldCoordinator, 'tx');
+    assert.equal(await addPartitions(oldCoordinator, producer, 'topic', [0]), 'NONE');
+    assert.equal(await produceTransactional(before, producer, 'a', 0), 'NONE');
     assert.equal(await reassign(any, 'topic', [target]), 'NONE');
-    assert.equal(await produceWithin(before, producer, 'b', 1), 'NOT_LEADER_OR_FOLLOWER');
-    assert.equal(await produceWithin(after, producer, 'b', 1), 'NONE');
+    assert.equal(await produceTransactional(before, producer, 'b', 1), 'NOT_LEADER_OR_FOLLOWER');
+    assert.equal(await produceTransactional(after, producer, 'b', 1), 'NONE');
     const committed = async (): Promise<string[]> =>
-      consumed(await fetch(after, 'topic', 0, { isolationLevel: READ_COMMITTED }));
+      consumedValues(await fetch(after, 'topic', 0, { isolationLevel: READ_COMMITTED }));
     assert.deepEqual(await committed(), []);
 
     const { partitions } = await describeTopic(any, '__transaction_state');
@@ -191,9 +191,9 @@ test('a transaction commits after both its partition and its coordinator have mo
       const other = ids.find((id) => id !== leaderId) as number;
       assert.equal(await reassign(any, '__transaction_state', [other], partitionIndex), 'NONE');
     }
-    const now = await transactionCoordinator(cluster, any, 'tx');
-    assert.equal((await endTransaction(old, producer, true)).error, 'NOT_COORDINATOR');
-    assert.equal((await endTransaction(now, producer, true)).error, 'NONE');
+    const newCoordinator = await connectToTxnCoordinator(cluster, any, 'tx');
+    assert.equal((await endTransaction(oldCoordinator, producer, true)).error, 'NOT_COORDINATOR');
+    assert.equal((await endTransaction(newCoordinator, producer, true)).error, 'NONE');
     await cluster.sleep(1000);
     assert.deepEqual(await committed(), ['a', 'b']);
   }));
@@ -204,16 +204,16 @@ test('reordering the replicas keeps the leader until a preferred election', () =
     await createTopic(client, 'topic', 1, {}, 3);
     const described = async () => (await describeTopic(client, 'topic')).partitions[0]!;
     const start = await described();
-    const turned = start.replicaNodes.toReversed();
-    assert.equal(await reassign(client, 'topic', turned), 'NONE');
+    const reversed = start.replicaNodes.toReversed();
+    assert.equal(await reassign(client, 'topic', reversed), 'NONE');
     const after = await described();
     assert.deepEqual([after.leaderId, after.leaderEpoch], [start.leaderId, start.leaderEpoch]);
-    assert.deepEqual([after.replicaNodes, after.isrNodes], [turned, turned]);
-    await ask(client, electLeadersRequest, electLeadersResponse, {
+    assert.deepEqual([after.replicaNodes, after.isrNodes], [reversed, reversed]);
+    await sendRequest(client, electLeadersRequest, electLeadersResponse, {
       topicPartitions: [{ topic: 'topic', partitions: [0] }],
       timeoutMs: 100,
     });
-    assert.equal((await described()).leaderId, turned[0]);
+    assert.equal((await described()).leaderId, reversed[0]);
     assert.equal(await reassign(client, 'topic', null), 'NO_REASSIGNMENT_IN_PROGRESS');
   }));
 
@@ -225,7 +225,7 @@ test('AlterReplicaLogDirs accepts only the current log directory', () =>
     await createTopic(client, 'topic', 2);
     await reassign(client, 'topic', [here], 0);
     await reassign(client, 'topic', [elsewhere], 1);
-    const described = await ask(client, describeLogDirsRequest, describeLogDirsResponse, { topics: null });
+    const described = await sendRequest(client, describeLogDirsRequest, describeLogDirsResponse, { topics: null });
     const [dir] = described.results;
     assert.deepEqual(
       dir!.topics.flatMap(({ name, partitions }) => partitions.map((p) => `${name}-${p.partitionIndex}`)),
@@ -236,7 +236,7 @@ test('AlterReplicaLogDirs accepts only the current log directory', () =>
         { name: 'topic', partitions: [0, 1, 9] },
         { name: 'none', partitions: [0] },
       ];
-      const { results } = await ask(client, alterReplicaLogDirsRequest, alterReplicaLogDirsResponse, {
+      const { results } = await sendRequest(client, alterReplicaLogDirsRequest, alterReplicaLogDirsResponse, {
         dirs: [{ path, topics }],
       });
       return results.flatMap(({ partitions }) => partitions.map(({ errorCode }) => errorName(errorCode)));

@@ -12,8 +12,8 @@ import {
 } from '@moldau/protocol/records/batch-header.ts';
 import { batchPositions } from '@moldau/protocol/records/batch-positions.ts';
 import { buildBatch } from '@moldau/protocol/records/record-writer.ts';
-import { batchOf, inOnePiece, recordsIn, sequenced } from '../testing/batches.ts';
-import { createTopic, fetch, fetchOf, newProducerId, produce, readAll, sendFetch } from '../testing/calls.ts';
+import { testBatch, concatRecords, recordsIn, idempotentBatch } from '../testing/batches.ts';
+import { createTopic, fetch, buildFetchRequest, newProducerId, produce, readAll, sendFetch } from '../testing/calls.ts';
 import type { SimulatedClient } from '../testing/simulated-client.ts';
 import { simulate, type SimulatedCluster } from '../testing/simulated-cluster.ts';
 
@@ -30,14 +30,14 @@ function withTopic(
 }
 
 /** Recomputes the CRC of a modified batch. */
-function resealed(batch: Uint8Array): Uint8Array {
+function withValidCrc(batch: Uint8Array): Uint8Array {
   new DataView(batch.buffer, batch.byteOffset).setInt32(BATCH_CRC_AT, batchComputedCrc(batch, 0));
   return batch;
 }
 
 async function codecs(client: SimulatedClient): Promise<CodecName[]> {
   const { records } = await fetch(client, 'topic', 0);
-  const bytes = inOnePiece(records);
+  const bytes = concatRecords(records);
   return [...batchPositions(bytes)].map((at) => CODEC_NAMES[batchCodecId(bytes, at)]!);
 }
 
@@ -45,8 +45,8 @@ for (const type of ['uncompressed', 'gzip', 'snappy', 'lz4', 'zstd']) {
   test(`compression.type=${type}: batches of every codec are converted and survive a power failure`, () =>
     withTopic({ 'compression.type': type }, async (client, cluster) => {
       for (const codec of CODEC_NAMES) {
-        const answer = await produce(client, 'topic', batchOf([`from ${codec}`, 'two'], { codec }));
-        assert.equal(answer.errorCode, ErrorCode.NONE);
+        const response = await produce(client, 'topic', testBatch([`from ${codec}`, 'two'], { codec }));
+        assert.equal(response.errorCode, ErrorCode.NONE);
       }
       cluster.powerCut();
       await cluster.start();
@@ -63,11 +63,11 @@ for (const type of ['uncompressed', 'gzip', 'snappy', 'lz4', 'zstd']) {
 test('sequence checks and deduplication work with recompression', () =>
   withTopic({ 'compression.type': 'zstd' }, async (client) => {
     const id = await newProducerId(client);
-    const first = await produce(client, 'topic', sequenced(['a', 'b'], id, 0));
-    assert.equal((await produce(client, 'topic', sequenced(['a', 'b'], id, 0))).baseOffset, first.baseOffset);
-    const gap = await produce(client, 'topic', sequenced(['x'], id, 9));
+    const first = await produce(client, 'topic', idempotentBatch(['a', 'b'], id, 0));
+    assert.equal((await produce(client, 'topic', idempotentBatch(['a', 'b'], id, 0))).baseOffset, first.baseOffset);
+    const gap = await produce(client, 'topic', idempotentBatch(['x'], id, 9));
     assert.equal(gap.errorCode, ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER);
-    assert.equal((await produce(client, 'topic', sequenced(['c'], id, 2))).baseOffset, 2);
+    assert.equal((await produce(client, 'topic', idempotentBatch(['c'], id, 2))).baseOffset, 2);
     assert.deepEqual(
       (await readAll(client, 'topic')).map(({ value }) => value),
       ['a', 'b', 'c'],
@@ -76,81 +76,81 @@ test('sequence checks and deduplication work with recompression', () =>
 
 test('LogAppendTime applies to a recompressed batch', () =>
   withTopic({ 'compression.type': 'gzip', 'message.timestamp.type': 'LogAppendTime' }, async (client) => {
-    const answer = await produce(client, 'topic', batchOf(['a', 'b'], { timestamps: [1, 2] }));
+    const response = await produce(client, 'topic', testBatch(['a', 'b'], { timestamps: [1, 2] }));
     const { records } = await fetch(client, 'topic', 0);
-    assert.equal(batchTimestampType(inOnePiece(records), 0), 'LogAppendTime');
-    assert.ok(recordsIn(records).every(({ timestamp }) => timestamp === answer.logAppendTimeMs));
+    assert.equal(batchTimestampType(concatRecords(records), 0), 'LogAppendTime');
+    assert.ok(recordsIn(records).every(({ timestamp }) => timestamp === response.logAppendTimeMs));
   }));
 
 test('a change of compression.type applies from the next batch', () =>
   withTopic({ 'compression.type': 'snappy' }, async (client, cluster) => {
-    await produce(client, 'topic', batchOf(['a']));
+    await produce(client, 'topic', testBatch(['a']));
     const { topicConfigs } = cluster.running.brokers[0]!.services.metadata.image;
     assert.equal(topicConfigs.get('topic')?.get('compression.type'), 'snappy');
     await cluster.running.brokers[0]!.services.metadata.propose(() => ({
       changes: [
         { kind: 'configs-changed', resource: 'topic', name: 'topic', configs: { 'compression.type': null } },
       ],
-      answer: undefined,
+      response: undefined,
     }));
-    await produce(client, 'topic', batchOf(['b'], { codec: 'gzip' }));
+    await produce(client, 'topic', testBatch(['b'], { codec: 'gzip' }));
     assert.deepEqual(await codecs(client), ['snappy', 'gzip']);
   }));
 
 test('a batch that cannot be decompressed or parsed gets INVALID_RECORD and is not stored', () =>
   withTopic({ 'compression.type': 'gzip' }, async (client) => {
-    const damaged = buildBatch({
+    const corrupt = buildBatch({
       codec: 'zstd',
       records: [{ timestamp: 1, value: Buffer.alloc(300, 'abc') }],
     });
-    const counted = buildBatch({ records: [{ timestamp: 1, value: Buffer.from('one') }] });
-    damaged.fill(0xff, 70, 80);
+    const overlong = buildBatch({ records: [{ timestamp: 1, value: Buffer.from('one') }] });
+    corrupt.fill(0xff, 70, 80);
     // Make the record's length exceed the batch.
-    counted[61] = 0x7e;
-    for (const batch of [resealed(damaged), resealed(counted)]) {
-      const answer = await produce(client, 'topic', batch);
-      assert.equal(answer.errorCode, ErrorCode.INVALID_RECORD);
-      assert.match(answer.errorMessage ?? '', /cannot be read/);
-      assert.deepEqual(answer.recordErrors, []);
+    overlong[61] = 0x7e;
+    for (const batch of [withValidCrc(corrupt), withValidCrc(overlong)]) {
+      const response = await produce(client, 'topic', batch);
+      assert.equal(response.errorCode, ErrorCode.INVALID_RECORD);
+      assert.match(response.errorMessage ?? '', /cannot be read/);
+      assert.deepEqual(response.recordErrors, []);
     }
     assert.deepEqual(await readAll(client, 'topic'), []);
   }));
 
 /** Builds a batch of exactly this size. */
-function sized(bytes: number): Uint8Array {
+function batchOfSize(bytes: number): Uint8Array {
   for (let size = bytes; ; size -= 1) {
-    const made = buildBatch({ records: [{ timestamp: 1, value: Buffer.alloc(size, 1) }] });
-    if (made.length === bytes) return made;
+    const created = buildBatch({ records: [{ timestamp: 1, value: Buffer.alloc(size, 1) }] });
+    if (created.length === bytes) return created;
     assert.ok(size > 0);
   }
 }
 
 test('max.message.bytes is an inclusive limit, checked before and after recompression', () =>
   withTopic({ 'max.message.bytes': '1000' }, async (client) => {
-    assert.equal((await produce(client, 'topic', sized(1000))).errorCode, ErrorCode.NONE);
-    assert.equal((await produce(client, 'topic', sized(1001))).errorCode, ErrorCode.MESSAGE_TOO_LARGE);
+    assert.equal((await produce(client, 'topic', batchOfSize(1000))).errorCode, ErrorCode.NONE);
+    assert.equal((await produce(client, 'topic', batchOfSize(1001))).errorCode, ErrorCode.MESSAGE_TOO_LARGE);
     await createTopic(client, 'plain', 1, {
       'max.message.bytes': '1000',
       'compression.type': 'uncompressed',
     });
-    const packed = batchOf(['x'.repeat(2000)], { codec: 'gzip' });
-    assert.ok(packed.length < 1000);
-    assert.equal((await produce(client, 'plain', packed)).errorCode, ErrorCode.MESSAGE_TOO_LARGE);
+    const compressed = testBatch(['x'.repeat(2000)], { codec: 'gzip' });
+    assert.ok(compressed.length < 1000);
+    assert.equal((await produce(client, 'plain', compressed)).errorCode, ErrorCode.MESSAGE_TOO_LARGE);
     await createTopic(client, 'packed', 1, { 'max.message.bytes': '1000', 'compression.type': 'gzip' });
-    const loose = await produce(client, 'packed', batchOf(['x'.repeat(2000)]));
-    assert.equal(loose.errorCode, ErrorCode.MESSAGE_TOO_LARGE, 'rejected even though it would fit after compression, as in Kafka');
+    const uncompressed = await produce(client, 'packed', testBatch(['x'.repeat(2000)]));
+    assert.equal(uncompressed.errorCode, ErrorCode.MESSAGE_TOO_LARGE, 'rejected even though it would fit after compression, as in Kafka');
   }));
 
 test('a batch larger than a segment gets RECORD_LIST_TOO_LARGE', () =>
   withTopic({ 'internal.segment.bytes': '3000' }, async (client) => {
-    assert.equal((await produce(client, 'topic', sized(3000))).errorCode, ErrorCode.NONE);
-    assert.equal((await produce(client, 'topic', sized(3001))).errorCode, ErrorCode.RECORD_LIST_TOO_LARGE);
+    assert.equal((await produce(client, 'topic', batchOfSize(3000))).errorCode, ErrorCode.NONE);
+    assert.equal((await produce(client, 'topic', batchOfSize(3001))).errorCode, ErrorCode.RECORD_LIST_TOO_LARGE);
   }));
 
 test('a batch with a non-zero base offset gets INVALID_RECORD', () =>
   withTopic({}, async (client) => {
     assert.equal(
-      (await produce(client, 'topic', batchOf(['a'], { baseOffset: 7 }))).errorCode,
+      (await produce(client, 'topic', testBatch(['a'], { baseOffset: 7 }))).errorCode,
       ErrorCode.INVALID_RECORD,
     );
   }));
@@ -160,18 +160,18 @@ test('a fetch returns whole batches: the first regardless of size, and more up t
     {},
     async (client) => {
       const SIZE = 1000;
-      for (const partition of [0, 0, 1]) await produce(client, 'topic', sized(SIZE), { partition });
+      for (const partition of [0, 0, 1]) await produce(client, 'topic', batchOfSize(SIZE), { partition });
       const read = async (
         limits: { partitionMaxBytes?: number; maxBytes?: number },
         order: readonly number[] = [0],
       ): Promise<number[]> => {
-        const request = fetchOf('topic', 0, limits);
+        const request = buildFetchRequest('topic', 0, limits);
         const [topic] = request.topics;
         const [partition] = topic!.partitions;
         topic!.partitions = order.map((index) => ({ ...partition!, partition: index }));
-        const answer = await sendFetch(client, request);
-        return answer.responses[0]!.partitions.map(({ records }) => {
-          const bytes = inOnePiece(records);
+        const response = await sendFetch(client, request);
+        return response.responses[0]!.partitions.map(({ records }) => {
+          const bytes = concatRecords(records);
           return [...batchPositions(bytes)].filter((at) => batchSizeInBytes(bytes, at) === SIZE).length;
         });
       };

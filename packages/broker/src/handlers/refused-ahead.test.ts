@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
-import { sequenced } from '../testing/batches.ts';
+import { idempotentBatch } from '../testing/batches.ts';
 import { createTopic, newProducerId, produce } from '../testing/calls.ts';
 import { setConfig, topicResource } from '../testing/config-calls.ts';
 import { simulate } from '../testing/simulated-cluster.ts';
-import { RefusedAhead, sentBatch } from './refused-ahead.ts';
+import { RejectedBatchTracker, readBatchIdentity } from './refused-ahead.ts';
 
 const { NONE, NOT_ENOUGH_REPLICAS, NOT_LEADER_OR_FOLLOWER, MESSAGE_TOO_LARGE } = ErrorCode;
 
@@ -15,7 +15,7 @@ test('batches after a rejected batch get the same error until that batch is rese
     await createTopic(client, 'topic', 1, { 'min.insync.replicas': '2' });
     const id = await newProducerId(client);
     const send = async (sequence: number) =>
-      (await produce(client, 'topic', sequenced([`${sequence}`], id, sequence), { acks: -1 })).errorCode;
+      (await produce(client, 'topic', idempotentBatch([`${sequence}`], id, sequence), { acks: -1 })).errorCode;
     assert.equal(await send(0), NOT_ENOUGH_REPLICAS);
     await setConfig(client, topicResource('topic'), 'min.insync.replicas', '1');
     assert.equal(await send(1), NOT_ENOUGH_REPLICAS, 'without the tracker, an unknown producer could start at sequence 1');
@@ -26,10 +26,10 @@ test('repeats only retriable errors, for up to four batches of the same partitio
   const connection = {};
   const batch = (sequence: number, epoch = 0) => ({ producerId: 7, epoch, sequence });
   const after = (error: ErrorCode) => {
-    const refused = new RefusedAhead();
-    refused.note(connection, 'a/0', batch(5), error, 1000);
+    const tracker = new RejectedBatchTracker();
+    tracker.record(connection, 'a/0', batch(5), error, 1000);
     return (sequence: number, { partition = 'a/0', epoch = 0, nowMs = 1001, from = connection } = {}) =>
-      refused.reason(from, partition, batch(sequence, epoch), nowMs);
+      tracker.errorToRepeat(from, partition, batch(sequence, epoch), nowMs);
   };
   assert.equal(after(MESSAGE_TOO_LARGE)(6), undefined);
   assert.equal(after(NOT_LEADER_OR_FOLLOWER)(6), NOT_LEADER_OR_FOLLOWER);
@@ -46,22 +46,22 @@ test('repeats only retriable errors, for up to four batches of the same partitio
 });
 
 test('a wrapped sequence counts as later', () => {
-  const refused = new RefusedAhead();
+  const tracker = new RejectedBatchTracker();
   const last = { producerId: 7, epoch: 0, sequence: 0x7fff_ffff };
-  refused.note(refused, 'a/0', last, NOT_LEADER_OR_FOLLOWER, 0);
-  const reason = refused.reason(refused, 'a/0', { ...last, sequence: 0 }, 1);
+  tracker.record(tracker, 'a/0', last, NOT_LEADER_OR_FOLLOWER, 0);
+  const reason = tracker.errorToRepeat(tracker, 'a/0', { ...last, sequence: 0 }, 1);
   assert.equal(reason, NOT_LEADER_OR_FOLLOWER);
 });
 
 test('a truncated batch or one without a producer ID has no identity', () => {
-  assert.equal(sentBatch(new Uint8Array(10)), undefined);
-  assert.equal(sentBatch(sequenced(['a'], -1, -1)), undefined);
-  assert.deepEqual(sentBatch(sequenced(['a'], 3, 9, 2)), { producerId: 3, epoch: 2, sequence: 9 });
+  assert.equal(readBatchIdentity(new Uint8Array(10)), undefined);
+  assert.equal(readBatchIdentity(idempotentBatch(['a'], -1, -1)), undefined);
+  assert.deepEqual(readBatchIdentity(idempotentBatch(['a'], 3, 9, 2)), { producerId: 3, epoch: 2, sequence: 9 });
 });
 
 test('an overlong topic name is not tracked', () => {
-  const refused = new RefusedAhead();
+  const tracker = new RejectedBatchTracker();
   const [name, batch] = ['x'.repeat(30_000), { producerId: 7, epoch: 0, sequence: 0 }];
-  refused.note(refused, name, batch, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, 0);
-  assert.equal(refused.reason(refused, name, { ...batch, sequence: 1 }, 1), undefined);
+  tracker.record(tracker, name, batch, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, 0);
+  assert.equal(tracker.errorToRepeat(tracker, name, { ...batch, sequence: 1 }, 1), undefined);
 });

@@ -17,74 +17,74 @@ import {
   batchProducerEpoch,
   batchProducerId,
 } from '@moldau/protocol/records/batch-header.ts';
-import { PRODUCER_WINDOW } from '../partition/producer-state.ts';
+import { NUM_BATCHES_TO_RETAIN } from '../partition/producer-state.ts';
 
 /**
  * Long enough to cover batches already in flight, and shorter than a client takes to try another leader and
  * return.
  */
-const ON_ITS_WAY_MS = 500;
+const IN_FLIGHT_WINDOW_MS = 500;
 /** Per connection. Beyond this the oldest entry is evicted, and its partition behaves as in Kafka. */
 const MAX_PARTITIONS = 1000;
 /** For `topic/partition`. No valid name is longer, and a thousand invalid ones could take megabytes. */
 const MAX_NAME_LENGTH = 300;
-const SEQUENCES = 0x8000_0000;
+const SEQUENCE_MODULUS = 0x8000_0000;
 
 /** Identifies a batch from an idempotent producer. */
-export interface SentBatch {
+export interface BatchIdentity {
   readonly producerId: number;
   readonly epoch: number;
   readonly sequence: number;
 }
 
-interface Refused extends SentBatch {
+interface RejectedBatch extends BatchIdentity {
   readonly error: ErrorCode;
   readonly untilMs: number;
   /** How many more batches may be in flight after this one. */
-  left: number;
+  remaining: number;
 }
 
 /** Identifies the first batch in `records`. Returns undefined if it is truncated or has no producer ID. */
-export function sentBatch(records: Uint8Array): SentBatch | undefined {
+export function readBatchIdentity(records: Uint8Array): BatchIdentity | undefined {
   if (records.length < RECORD_BATCH_OVERHEAD) return undefined;
   const producerId = batchProducerId(records, 0);
   if (producerId < 0) return undefined;
   return { producerId, epoch: batchProducerEpoch(records, 0), sequence: batchBaseSequence(records, 0) };
 }
 
-export class RefusedAhead {
-  readonly #byConnection = new WeakMap<object, Map<string, Refused>>();
+export class RejectedBatchTracker {
+  readonly #byConnection = new WeakMap<object, Map<string, RejectedBatch>>();
 
   /** Records that `batch` failed with `error`. */
-  note(connection: object, partition: string, batch: SentBatch, error: ErrorCode, nowMs: number): void {
+  record(connection: object, partition: string, batch: BatchIdentity, error: ErrorCode, nowMs: number): void {
     if (!isRetriable(error) || partition.length > MAX_NAME_LENGTH) return;
-    let refused = this.#byConnection.get(connection);
-    if (refused === undefined) this.#byConnection.set(connection, (refused = new Map()));
-    const known = refused.get(partition);
-    if (known !== undefined && isBehind(batch, known)) return;
-    refused.delete(partition);
-    if (refused.size >= MAX_PARTITIONS) refused.delete(refused.keys().next().value as string);
-    refused.set(partition, { ...batch, error, untilMs: nowMs + ON_ITS_WAY_MS, left: PRODUCER_WINDOW - 1 });
+    let byPartition = this.#byConnection.get(connection);
+    if (byPartition === undefined) this.#byConnection.set(connection, (byPartition = new Map()));
+    const earlier = byPartition.get(partition);
+    if (earlier !== undefined && isLaterSequence(batch, earlier)) return;
+    byPartition.delete(partition);
+    if (byPartition.size >= MAX_PARTITIONS) byPartition.delete(byPartition.keys().next().value as string);
+    byPartition.set(partition, { ...batch, error, untilMs: nowMs + IN_FLIGHT_WINDOW_MS, remaining: NUM_BATCHES_TO_RETAIN - 1 });
   }
 
   /** Returns the error to repeat for this batch, or undefined if the batch may be appended. */
-  reason(connection: object, partition: string, batch: SentBatch, nowMs: number): ErrorCode | undefined {
-    const refused = this.#byConnection.get(connection);
-    const ahead = refused?.get(partition);
-    if (refused === undefined || ahead === undefined) return undefined;
-    if (isBehind(batch, ahead) && ahead.left > 0 && nowMs < ahead.untilMs) {
-      ahead.left -= 1;
-      return ahead.error;
+  errorToRepeat(connection: object, partition: string, batch: BatchIdentity, nowMs: number): ErrorCode | undefined {
+    const byPartition = this.#byConnection.get(connection);
+    const earlier = byPartition?.get(partition);
+    if (byPartition === undefined || earlier === undefined) return undefined;
+    if (isLaterSequence(batch, earlier) && earlier.remaining > 0 && nowMs < earlier.untilMs) {
+      earlier.remaining -= 1;
+      return earlier.error;
     }
-    refused.delete(partition);
-    if (refused.size === 0) this.#byConnection.delete(connection);
+    byPartition.delete(partition);
+    if (byPartition.size === 0) this.#byConnection.delete(connection);
     return undefined;
   }
 }
 
 /** Sequence numbers wrap from 2^31 - 1 to 0. */
-function isBehind(batch: SentBatch, before: SentBatch): boolean {
-  if (batch.producerId !== before.producerId || batch.epoch !== before.epoch) return false;
-  const distance = (batch.sequence - before.sequence + SEQUENCES) % SEQUENCES;
-  return distance > 0 && distance < SEQUENCES / 2;
+function isLaterSequence(batch: BatchIdentity, earlier: BatchIdentity): boolean {
+  if (batch.producerId !== earlier.producerId || batch.epoch !== earlier.epoch) return false;
+  const distance = (batch.sequence - earlier.sequence + SEQUENCE_MODULUS) % SEQUENCE_MODULUS;
+  return distance > 0 && distance < SEQUENCE_MODULUS / 2;
 }

@@ -10,8 +10,8 @@ import { defineApi } from './services.ts';
 export const saslAuthenticate = defineApi<SaslAuthenticateRequest, SaslAuthenticateResponse>({
   request: saslAuthenticateRequest,
   response: saslAuthenticateResponse,
-  async handle(_services, { connection: { login } }, { authBytes }) {
-    const { errorCode, errorMessage, message, lifetimeMs } = await login.authenticate(authBytes);
+  async handle(_services, { connection: { authenticator } }, { authBytes }) {
+    const { errorCode, errorMessage, message, lifetimeMs } = await authenticator.authenticate(authBytes);
     return newSaslAuthenticateResponse({
       errorCode,
       errorMessage,

@@ -16,9 +16,9 @@ const FRAMED_VERSION = 1;
 export const saslHandshake = defineApi<SaslHandshakeRequest, SaslHandshakeResponse>({
   request: saslHandshakeRequest,
   response: saslHandshakeResponse,
-  async handle(_services, { apiVersion, connection: { login } }, { mechanism }) {
-    const { errorCode } = await login.handshake(mechanism, apiVersion >= FRAMED_VERSION);
-    const mechanisms = errorCode === ErrorCode.ILLEGAL_SASL_STATE ? [] : login.offered;
+  async handle(_services, { apiVersion, connection: { authenticator } }, { mechanism }) {
+    const { errorCode } = await authenticator.handshake(mechanism, apiVersion >= FRAMED_VERSION);
+    const mechanisms = errorCode === ErrorCode.ILLEGAL_SASL_STATE ? [] : authenticator.advertisedMechanisms;
     return newSaslHandshakeResponse({ errorCode, mechanisms });
   },
 });

@@ -5,39 +5,39 @@ import type { Clock, Random } from '@moldau/runtime';
 import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts';
 import type { PartitionVerifier } from '../coordinator/transaction/partition-verifier.ts';
 import type { TransactionCoordinator } from '../coordinator/transaction/transaction-coordinator.ts';
-import type { Decompression } from '../fairness/decompression.ts';
-import type { Turns } from '../fairness/turns.ts';
-import type { BatchMemory } from '../log/batch-memory.ts';
+import type { Decompressor } from '../fairness/decompression.ts';
+import type { CooperativeScheduler } from '../fairness/turns.ts';
+import type { PooledBuffer } from '../log/batch-memory.ts';
 import type { LogStore } from '../log/partition-log.ts';
 import type { MetadataStore } from '../metadata/metadata-store.ts';
-import type { Partitions } from '../partition/partitions.ts';
+import type { PartitionManager } from '../partition/partitions.ts';
 import type { Peers } from '../peers/peers.ts';
-import type { Access } from '../security/acls/access.ts';
+import type { AccessControl } from '../security/acls/access.ts';
 import type { ClientQuotas } from '../security/quotas/client-quotas.ts';
 import type { MutationQuotas } from '../security/quotas/mutation-quotas.ts';
-import type { Login } from '../security/sasl/login.ts';
-import type { BrokerSettings } from '../settings/broker-settings.ts';
-import type { Shares } from '../share/shares.ts';
-import type { Audit } from '../telemetry/audit.ts';
+import type { SaslAuthenticator } from '../security/sasl/login.ts';
+import type { BrokerConfig } from '../settings/broker-settings.ts';
+import type { ShareGroupServices } from '../share/shares.ts';
+import type { AuditLog } from '../telemetry/audit.ts';
 import type { ClientTelemetry } from '../telemetry/client-metrics/client-telemetry.ts';
 import type { Logger } from '../telemetry/logger.ts';
-import { guarded, type Guard } from './access/guard.ts';
-import { answeredInPieces, type Pieces } from './in-pieces.ts';
+import { withGuard, type Guard } from './access/guard.ts';
+import { withChunking, type ChunkSpec } from './in-pieces.ts';
 import type { FetchSessionCache } from './fetch/fetch-session-cache.ts';
-import type { WaitingFetches } from './fetch/waiting-fetches.ts';
+import type { DelayedFetches } from './fetch/waiting-fetches.ts';
 import type { Outcome } from '../settings/outcome.ts';
-import { lengthRefusal } from './as-a-whole.ts';
+import { checkArrayLengths } from './as-a-whole.ts';
 
 export interface Services {
   readonly brokerId: number;
   readonly clock: Clock;
   readonly random: Random;
-  readonly settings: BrokerSettings;
+  readonly config: BrokerConfig;
   readonly metadata: MetadataStore;
-  readonly partitions: Partitions;
+  readonly partitions: PartitionManager;
   readonly logs: LogStore;
   /** The data directory, as shown to administrators. */
-  readonly dataFolder: string;
+  readonly dataDirectory: string;
   /**
    * Returns false if the broker's lease may have expired. Another broker may then lead its partitions and
    * have appended to them.
@@ -46,16 +46,16 @@ export interface Services {
   readonly groups: GroupCoordinator;
   readonly transactions: TransactionCoordinator;
   /** Share partitions, share sessions and the share coordinator. */
-  readonly shares: Shares;
+  readonly shares: ShareGroupServices;
   /** Verifies transactions with their coordinators, local or remote. */
   readonly partitionVerifier: PartitionVerifier;
   /** Sends requests to other brokers. */
   readonly peers: Peers;
   readonly fetchSessions: FetchSessionCache;
-  readonly waitingFetches: WaitingFetches;
+  readonly delayedFetches: DelayedFetches;
   /** ACL checks. */
-  readonly access: Access;
-  readonly audit: Audit;
+  readonly access: AccessControl;
+  readonly audit: AuditLog;
   readonly quotas: ClientQuotas;
   /** Shared by all brokers of the process. */
   readonly mutationQuotas: MutationQuotas;
@@ -65,9 +65,9 @@ export interface Services {
    * Shared by all brokers of the process. A long-running handler yields through it, with `context.connection`
    * as the owner.
    */
-  readonly turns: Turns;
+  readonly scheduler: CooperativeScheduler;
   /** Shared by all brokers of the process. */
-  readonly decompression: Decompression;
+  readonly decompression: Decompressor;
   readonly logger: Logger;
 }
 
@@ -78,7 +78,7 @@ export interface ClientConnection {
   /** The name of the listener that accepted the connection. */
   readonly listener: string;
   /** The connection's SASL state. */
-  readonly login: Login;
+  readonly authenticator: SaslAuthenticator;
   /** From ApiVersions (KIP-511). Undefined before that request, and for older clients. */
   software: { readonly name: string; readonly version: string } | undefined;
 }
@@ -94,7 +94,7 @@ export interface RequestContext {
   readonly clientHost: string;
   readonly connection: ClientConnection;
   /** The pooled buffer that holds a Produce request. Code that keeps views of the request must retain it. */
-  readonly memory: BatchMemory | undefined;
+  readonly memory: PooledBuffer | undefined;
   /**
    * Sets the response's throttle time and mutes the connection for that long. If called more than once, the
    * longest time wins.
@@ -112,7 +112,7 @@ export interface RequestContext {
    *
    * Pass 0 before waiting for something else. That releases the reservation and any large-request permit.
    */
-  answerRoom(wanted: number): number | Promise<number>;
+  reserveResponseBytes(requestedBytes: number): number | Promise<number>;
   /** Calls back once when the connection closes. Returns a function that unsubscribes. */
   onClosed(callback: () => void): () => void;
   /**
@@ -132,9 +132,9 @@ export interface Api<Request, Response> {
    */
   readonly guard?: Guard<Request, Response>;
   /** How to split a large request into chunks. The guard and the handler run once per chunk. */
-  readonly pieces?: Pieces | readonly Pieces[];
+  readonly chunking?: ChunkSpec | readonly ChunkSpec[];
   /** For a request that cannot be chunked: builds the error response if one of its arrays is too long. */
-  readonly tooLong?: (refusal: Outcome) => Response;
+  readonly onArrayTooLong?: (error: Outcome) => Response;
   /**
    * Handles the request. Returns undefined if the client expects no response. Kafka errors belong in the
    * response. An exception is treated as a bug and closes the connection.
@@ -147,19 +147,19 @@ export interface Api<Request, Response> {
 }
 
 /** An Api with its types erased, as the dispatcher uses it. */
-export type AnyApi = Omit<Api<unknown, unknown>, 'guard' | 'pieces' | 'tooLong'>;
+export type AnyApi = Omit<Api<unknown, unknown>, 'guard' | 'chunking' | 'onArrayTooLong'>;
 
 /** Wraps an API's handler with its guard and its chunking or length check, and erases its types. */
 export function defineApi<Request, Response>(api: Api<Request, Response>): AnyApi {
-  const { guard, pieces, tooLong } = api;
-  const guardedApi: AnyApi = guard === undefined ? api : guarded(api, guard);
-  if (pieces !== undefined) return answeredInPieces(guardedApi, [pieces].flat());
-  if (tooLong === undefined) return guardedApi;
+  const { guard, chunking, onArrayTooLong } = api;
+  const guardedApi: AnyApi = guard === undefined ? api : withGuard(api, guard);
+  if (chunking !== undefined) return withChunking(guardedApi, [chunking].flat());
+  if (onArrayTooLong === undefined) return guardedApi;
   return {
     ...guardedApi,
     handle(services, context, request) {
-      const refusal = lengthRefusal(request as object);
-      return refusal === undefined ? guardedApi.handle(services, context, request) : tooLong(refusal);
+      const error = checkArrayLengths(request as object);
+      return error === undefined ? guardedApi.handle(services, context, request) : onArrayTooLong(error);
     },
   };
 }

@@ -10,13 +10,13 @@ import {
   type ShareAcknowledgeRequest,
   type ShareAcknowledgeResponse,
 } from '@moldau/protocol/generated/share-acknowledge.ts';
-import { reachedBroker } from '../image/broker-endpoint.ts';
+import { findBrokerNode } from '../image/broker-endpoint.ts';
 import { uuidFromString } from '@moldau/protocol/uuid.ts';
 import { FINAL_EPOCH } from '../share/share-sessions.ts';
 import { shareAcknowledgeGuard } from './access/share-guards.ts';
 import { isGroupProtocolEnabled } from './group-protocols.ts';
 import { defineApi, type RequestContext, type Services } from './services.ts';
-import { acknowledge, askedPartitions, sessionOf, type Acknowledged } from './share/share-session-request.ts';
+import { acknowledge, listRequestedPartitions, resolveShareSession, type AcknowledgeResult } from './share/share-session-request.ts';
 
 export const shareAcknowledge = defineApi<ShareAcknowledgeRequest, ShareAcknowledgeResponse>({
   request: shareAcknowledgeRequest,
@@ -31,35 +31,35 @@ guard: shareAcknowledgeGuard,
         errorCode: ErrorCode.INVALID_REQUEST,
         errorMessage: 'The group ID and member ID are required.',
       });
-    const session = sessionOf(services, context, { groupId, memberId, shareSessionEpoch }, false);
+    const session = resolveShareSession(services, context, { groupId, memberId, shareSessionEpoch }, false);
     if (typeof session === 'number') return newShareAcknowledgeResponse({ errorCode: session });
-    const { recordLockDurationMs } = services.shares.configOf(groupId);
-    const asked = await askedPartitions(services, context, request.topics);
-    const acknowledged = await acknowledge(services, context, session, asked, request.isRenewAck);
+    const { recordLockDurationMs } = services.shares.getConfig(groupId);
+    const requested = await listRequestedPartitions(services, context, request.topics);
+    const acknowledged = await acknowledge(services, context, session, requested, request.isRenewAck);
     if (shareSessionEpoch === FINAL_EPOCH) services.shares.sessions.end(session);
     await session.released;
-    return responseOf(services, context, acknowledged, recordLockDurationMs);
+    return buildAcknowledgeResponse(services, context, acknowledged, recordLockDurationMs);
   },
 });
 
-function responseOf(
+function buildAcknowledgeResponse(
   services: Services,
   { connection: { listener } }: RequestContext,
-  acknowledged: readonly Acknowledged[],
+  acknowledged: readonly AcknowledgeResult[],
   acquisitionLockTimeoutMs: number,
 ): ShareAcknowledgeResponse {
   const response = newShareAcknowledgeResponse({ acquisitionLockTimeoutMs });
   for (const [topicId, partitions] of Map.groupBy(acknowledged, ({ partition }) => partition.topicId))
     response.responses.push({
       topicId: uuidFromString(topicId),
-      partitions: partitions.map(({ partition, refusal, image }) => {
+      partitions: partitions.map(({ partition, failure, image }) => {
         const data = newPartitionData({
           partitionIndex: partition.partition,
-          errorCode: refusal?.error ?? ErrorCode.NONE,
-          errorMessage: refusal?.message ?? null,
+          errorCode: failure?.error ?? ErrorCode.NONE,
+          errorMessage: failure?.message ?? null,
         });
         if (data.errorCode !== ErrorCode.NOT_LEADER_OR_FOLLOWER || image === undefined) return data;
-        const broker = reachedBroker(services.metadata.image.brokers, image.leader, listener);
+        const broker = findBrokerNode(services.metadata.image.brokers, image.leader, listener);
         if (broker !== undefined && !response.nodeEndpoints.some(({ nodeId }) => nodeId === broker.id))
           response.nodeEndpoints.push(
             newNodeEndpoint({ nodeId: broker.id, host: broker.host, port: broker.port, rack: broker.rack }),

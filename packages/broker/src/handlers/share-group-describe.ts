@@ -16,7 +16,7 @@ export const shareGroupDescribe = defineApi<ShareGroupDescribeRequest, ShareGrou
   request: shareGroupDescribeRequest,
   response: shareGroupDescribeResponse,
 guard: shareGroupDescribeGuard,
-  pieces: { levels: [{ asked: 'groupIds', answered: 'groups', by: [] }], size: 100 },
+  chunking: { levels: [{ requestField: 'groupIds', responseField: 'groups', keyFields: [] }], size: 100 },
   async handle(services, _context, request) {
     if (!isGroupProtocolEnabled(services, 'share')) {
       const errorCode = ErrorCode.UNSUPPORTED_VERSION;

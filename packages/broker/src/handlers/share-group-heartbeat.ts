@@ -14,7 +14,7 @@ import { defineApi } from './services.ts';
 export const shareGroupHeartbeat = defineApi<ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse>({
   request: shareGroupHeartbeatRequest,
   response: shareGroupHeartbeatResponse,
-  tooLong: newShareGroupHeartbeatResponse,
+  onArrayTooLong: newShareGroupHeartbeatResponse,
 guard: shareGroupHeartbeatGuard,
   handle: (services, context, request) =>
     isGroupProtocolEnabled(services, 'share')

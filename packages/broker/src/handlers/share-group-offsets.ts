@@ -28,14 +28,14 @@ import {
   deleteShareGroupOffsetsGuard,
   describeShareGroupOffsetsGuard,
 } from './access/share-offset-guards.ts';
-import type { Level } from './in-pieces.ts';
+import type { ChunkLevel } from './in-pieces.ts';
 import { isGroupProtocolEnabled } from './group-protocols.ts';
 import { defineApi } from './services.ts';
 
 /** Existing partitions are queried sequentially regardless of the chunk size. See `shares-of-broker.ts`. */
-const SIZE = 1000;
+const CHUNK_SIZE = 1000;
 const DISABLED = { errorCode: ErrorCode.UNSUPPORTED_VERSION };
-const TOPIC: Omit<Level, 'answered'> = { asked: 'topics', by: ['topicName'] };
+const TOPIC_LEVEL: Omit<ChunkLevel, 'responseField'> = { requestField: 'topics', keyFields: ['topicName'] };
 
 export const describeShareGroupOffsets = defineApi<
   DescribeShareGroupOffsetsRequest,
@@ -44,13 +44,13 @@ export const describeShareGroupOffsets = defineApi<
   request: describeShareGroupOffsetsRequest,
   response: describeShareGroupOffsetsResponse,
   guard: describeShareGroupOffsetsGuard,
-  pieces: {
+  chunking: {
     levels: [
-      { asked: 'groups', answered: 'groups', by: ['groupId'] },
-      { ...TOPIC, answered: 'topics' },
-      { asked: 'partitions', answered: 'partitions', by: [] },
+      { requestField: 'groups', responseField: 'groups', keyFields: ['groupId'] },
+      { ...TOPIC_LEVEL, responseField: 'topics' },
+      { requestField: 'partitions', responseField: 'partitions', keyFields: [] },
     ],
-    size: SIZE,
+    size: CHUNK_SIZE,
   },
   handle: (services, _context, request) =>
     isGroupProtocolEnabled(services, 'share')
@@ -69,12 +69,12 @@ export const alterShareGroupOffsets = defineApi<
   request: alterShareGroupOffsetsRequest,
   response: alterShareGroupOffsetsResponse,
   guard: alterShareGroupOffsetsGuard,
-  pieces: {
+  chunking: {
     levels: [
-      { ...TOPIC, answered: 'responses' },
-      { asked: 'partitions', answered: 'partitions', by: ['partitionIndex'] },
+      { ...TOPIC_LEVEL, responseField: 'responses' },
+      { requestField: 'partitions', responseField: 'partitions', keyFields: ['partitionIndex'] },
     ],
-    size: SIZE,
+    size: CHUNK_SIZE,
   },
   handle: (services, _context, request) =>
     isGroupProtocolEnabled(services, 'share')
@@ -89,7 +89,7 @@ export const deleteShareGroupOffsets = defineApi<
   request: deleteShareGroupOffsetsRequest,
   response: deleteShareGroupOffsetsResponse,
   guard: deleteShareGroupOffsetsGuard,
-  pieces: { levels: [{ ...TOPIC, answered: 'responses' }], size: SIZE },
+  chunking: { levels: [{ ...TOPIC_LEVEL, responseField: 'responses' }], size: CHUNK_SIZE },
   handle: (services, _context, request) =>
     isGroupProtocolEnabled(services, 'share')
       ? services.groups.deleteShareGroupOffsets(request)

@@ -30,15 +30,15 @@ import {
   type WriteShareGroupStateRequest,
   type WriteShareGroupStateResponse,
 } from '@moldau/protocol/generated/write-share-group-state.ts';
-import { betweenBrokers } from './access/share-guards.ts';
-import type { Pieces } from './in-pieces.ts';
+import { shareStateGuard } from './access/share-guards.ts';
+import type { ChunkSpec } from './in-pieces.ts';
 import { defineApi } from './services.ts';
 
 /** Chunks are small because each partition requires a decision and a record. */
-const pieces: Pieces = {
+const chunking: ChunkSpec = {
   levels: [
-    { asked: 'topics', answered: 'results', by: ['topicId'] },
-    { asked: 'partitions', answered: 'partitions', by: ['partition'] },
+    { requestField: 'topics', responseField: 'results', keyFields: ['topicId'] },
+    { requestField: 'partitions', responseField: 'partitions', keyFields: ['partition'] },
   ],
   size: 50,
 };
@@ -49,32 +49,32 @@ export const initializeShareGroupState = defineApi<
 >({
   request: initializeShareGroupStateRequest,
   response: initializeShareGroupStateResponse,
-  guard: betweenBrokers,
-  pieces,
+  guard: shareStateGuard,
+  chunking,
   handle: ({ shares }, _context, request) => shares.coordinator.initialize(request),
 });
 
 export const readShareGroupState = defineApi<ReadShareGroupStateRequest, ReadShareGroupStateResponse>({
   request: readShareGroupStateRequest,
   response: readShareGroupStateResponse,
-  guard: betweenBrokers,
-  pieces,
+  guard: shareStateGuard,
+  chunking,
   handle: ({ shares }, _context, request) => shares.coordinator.read(request),
 });
 
 export const writeShareGroupState = defineApi<WriteShareGroupStateRequest, WriteShareGroupStateResponse>({
   request: writeShareGroupStateRequest,
   response: writeShareGroupStateResponse,
-  guard: betweenBrokers,
-  pieces: { ...pieces, inner: 'stateBatches' },
+  guard: shareStateGuard,
+  chunking: { ...chunking, innerField: 'stateBatches' },
   handle: ({ shares }, _context, request) => shares.coordinator.write(request),
 });
 
 export const deleteShareGroupState = defineApi<DeleteShareGroupStateRequest, DeleteShareGroupStateResponse>({
   request: deleteShareGroupStateRequest,
   response: deleteShareGroupStateResponse,
-  guard: betweenBrokers,
-  pieces,
+  guard: shareStateGuard,
+  chunking,
   handle: ({ shares }, _context, request) => shares.coordinator.delete(request),
 });
 
@@ -84,7 +84,7 @@ export const readShareGroupStateSummary = defineApi<
 >({
   request: readShareGroupStateSummaryRequest,
   response: readShareGroupStateSummaryResponse,
-  guard: betweenBrokers,
-  pieces,
+  guard: shareStateGuard,
+  chunking,
   handle: ({ shares }, _context, request) => shares.coordinator.readSummary(request),
 });

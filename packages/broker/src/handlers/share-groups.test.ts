@@ -24,10 +24,10 @@ import {
   shareGroupHeartbeatRequest,
   shareGroupHeartbeatResponse,
 } from '@moldau/protocol/generated/share-group-heartbeat.ts';
-import { batchOf } from '../testing/batches.ts';
+import { testBatch } from '../testing/batches.ts';
 import { createTopic, deleteTopic, produce } from '../testing/calls.ts';
 import { findCoordinator } from '../testing/group-calls.ts';
-import { said, ShareMember } from '../testing/share-calls.ts';
+import { parseAcks, ShareMember } from '../testing/share-calls.ts';
 import type { SimulatedClient } from '../testing/simulated-client.ts';
 import { simulate } from '../testing/simulated-cluster.ts';
 
@@ -35,28 +35,28 @@ const GROUP = 'group';
 const byNumber = (one: number, other: number): number => one - other;
 
 /** Returns `epoch N: PARTITIONS` (without partitions if the assignment is unchanged), or the error name. */
-async function beat(
+async function sendHeartbeat(
   client: SimulatedClient,
   memberId: string,
   memberEpoch: number,
   topics?: string[],
 ): Promise<string> {
   const subscribedTopicNames = topics ?? (memberEpoch === 0 ? ['jobs'] : null);
-  const answer = await client.request(
+  const response = await client.request(
     shareGroupHeartbeatRequest,
     shareGroupHeartbeatResponse,
     newShareGroupHeartbeatRequest({ groupId: GROUP, memberId, memberEpoch, subscribedTopicNames }),
   );
-  if (answer.errorCode !== 0) return errorName(answer.errorCode);
-  const assigned = answer.assignment?.topicPartitions.flatMap(({ partitions }) => partitions);
-  return `epoch ${answer.memberEpoch}${assigned === undefined ? '' : `: ${assigned.toSorted(byNumber).join(' ')}`}`;
+  if (response.errorCode !== 0) return errorName(response.errorCode);
+  const assigned = response.assignment?.topicPartitions.flatMap(({ partitions }) => partitions);
+  return `epoch ${response.memberEpoch}${assigned === undefined ? '' : `: ${assigned.toSorted(byNumber).join(' ')}`}`;
 }
 
 /** Returns the group's state and members from ShareGroupDescribe. */
 async function describe(client: SimulatedClient): Promise<string> {
   const message = { groupIds: [GROUP], includeAuthorizedOperations: false };
-  const answer = await client.request(shareGroupDescribeRequest, shareGroupDescribeResponse, message);
-  const [group] = answer.groups;
+  const response = await client.request(shareGroupDescribeRequest, shareGroupDescribeResponse, message);
+  const [group] = response.groups;
   const members = group?.members.map(({ memberId, assignment }) => {
     const [topic] = assignment.topicPartitions;
     return `${memberId} ${topic?.topicName ?? ''} ${topic?.partitions.toSorted(byNumber).join(' ') ?? ''}`.trim();
@@ -69,24 +69,24 @@ test('members join, share partitions, leave and expire, and membership survives 
     let client = await cluster.connect();
     await createTopic(client, 'jobs', 2);
     await findCoordinator(client, GROUP);
-    assert.equal(await beat(client, 'a', 5), 'GROUP_ID_NOT_FOUND');
-    assert.equal(await beat(client, 'a', 0), 'epoch 3: 0 1', 'assigned in the first heartbeat');
-    assert.equal(await beat(client, 'a', 3), 'epoch 3');
-    assert.equal(await beat(client, 'a', 9), 'FENCED_MEMBER_EPOCH');
+    assert.equal(await sendHeartbeat(client, 'a', 5), 'GROUP_ID_NOT_FOUND');
+    assert.equal(await sendHeartbeat(client, 'a', 0), 'epoch 3: 0 1', 'assigned in the first heartbeat');
+    assert.equal(await sendHeartbeat(client, 'a', 3), 'epoch 3');
+    assert.equal(await sendHeartbeat(client, 'a', 9), 'FENCED_MEMBER_EPOCH');
     await cluster.sleep(1_000);
-    assert.equal(await beat(client, 'b', 0), 'epoch 4: 1');
-    assert.equal(await beat(client, 'a', 3), 'epoch 4: 0');
-    assert.equal(await beat(client, 'a', 3), 'epoch 4: 0', 'a retry after a lost response gets the same assignment');
+    assert.equal(await sendHeartbeat(client, 'b', 0), 'epoch 4: 1');
+    assert.equal(await sendHeartbeat(client, 'a', 3), 'epoch 4: 0');
+    assert.equal(await sendHeartbeat(client, 'a', 3), 'epoch 4: 0', 'a retry after a lost response gets the same assignment');
     assert.equal(await describe(client), 'Stable, a jobs 0, b jobs 1');
     cluster.processCrash();
     await cluster.start();
     client = await cluster.connect();
     assert.equal(await describe(client), 'Stable, a jobs 0, b jobs 1');
-    assert.equal(await beat(client, 'b', -1), 'epoch -1');
-    assert.equal(await beat(client, 'a', 4), 'epoch 5: 0 1');
+    assert.equal(await sendHeartbeat(client, 'b', -1), 'epoch -1');
+    assert.equal(await sendHeartbeat(client, 'a', 4), 'epoch 5: 0 1');
     await cluster.sleep(46_000);
     assert.equal(await describe(client), 'Empty');
-    assert.equal(await beat(client, 'a', 5), 'UNKNOWN_MEMBER_ID');
+    assert.equal(await sendHeartbeat(client, 'a', 5), 'UNKNOWN_MEMBER_ID');
   }));
 
 test('a recreated topic is treated as a new topic', () =>
@@ -94,18 +94,18 @@ test('a recreated topic is treated as a new topic', () =>
     const client = await cluster.connect();
     await createTopic(client, 'jobs', 2);
     await findCoordinator(client, GROUP);
-    assert.equal(await beat(client, 'a', 0), 'epoch 3: 0 1');
+    assert.equal(await sendHeartbeat(client, 'a', 0), 'epoch 3: 0 1');
     await deleteTopic(client, 'jobs');
     await cluster.sleep(1_000);
-    assert.equal(await beat(client, 'a', 3), 'epoch 4: ');
+    assert.equal(await sendHeartbeat(client, 'a', 3), 'epoch 4: ');
     await createTopic(client, 'jobs', 3);
     await cluster.sleep(1_000);
-    assert.equal(await beat(client, 'a', 4), 'epoch 6: 0 1 2');
-    const asked = { groups: [{ groupId: GROUP, topics: null }] };
+    assert.equal(await sendHeartbeat(client, 'a', 4), 'epoch 6: 0 1 2');
+    const request = { groups: [{ groupId: GROUP, topics: null }] };
     const offsets = await client.request(
       describeShareGroupOffsetsRequest,
       describeShareGroupOffsetsResponse,
-      asked,
+      request,
     );
     assert.equal(offsets.groups[0]?.topics.length, 1);
   }));
@@ -115,15 +115,15 @@ test('offsets can be set for a group that has never had members', () =>
     const client = await cluster.connect();
     await createTopic(client, 'jobs');
     await findCoordinator(client, GROUP);
-    await produce(client, 'jobs', batchOf(['a', 'b', 'c']));
+    await produce(client, 'jobs', testBatch(['a', 'b', 'c']));
     const partitions = [{ partitionIndex: 0, startOffset: 1 }];
-    const move = { groupId: GROUP, topics: [{ topicName: 'jobs', partitions }] };
-    const moved = await client.request(alterShareGroupOffsetsRequest, alterShareGroupOffsetsResponse, move);
+    const alterRequest = { groupId: GROUP, topics: [{ topicName: 'jobs', partitions }] };
+    const moved = await client.request(alterShareGroupOffsetsRequest, alterShareGroupOffsetsResponse, alterRequest);
     assert.equal(moved.errorCode, ErrorCode.NONE);
     assert.equal(moved.responses[0]?.partitions[0]?.errorCode, ErrorCode.NONE);
-    await beat(client, 'a', 0);
-    const member = await ShareMember.of(await cluster.connect(), 'jobs');
-    assert.equal(await member.take([], { maxRecords: 1, shareAcquireMode: 1 }), 'b x1');
+    await sendHeartbeat(client, 'a', 0);
+    const member = await ShareMember.create(await cluster.connect(), 'jobs');
+    assert.equal(await member.fetchSummary([], { maxRecords: 1, shareAcquireMode: 1 }), 'b x1');
   }));
 
 test('a share group can be listed, and once empty can have its offsets altered and be deleted', () =>
@@ -131,28 +131,28 @@ test('a share group can be listed, and once empty can have its offsets altered a
     const client = await cluster.connect();
     await createTopic(client, 'jobs');
     await findCoordinator(client, GROUP);
-    await beat(client, 'a', 0);
+    await sendHeartbeat(client, 'a', 0);
     const listed = await client.request(listGroupsRequest, listGroupsResponse, newListGroupsRequest());
     assert.deepEqual(
       listed.groups.map(({ groupId, groupType, groupState }) => [groupId, groupType, groupState]),
       [[GROUP, 'share', 'Stable']],
     );
-    await produce(client, 'jobs', batchOf(['a', 'b', 'c']));
-    const member = await ShareMember.of(await cluster.connect(), 'jobs');
+    await produce(client, 'jobs', testBatch(['a', 'b', 'c']));
+    const member = await ShareMember.create(await cluster.connect(), 'jobs');
     const partitions = [{ partitionIndex: 0, startOffset: 1 }];
-    const move = { groupId: GROUP, topics: [{ topicName: 'jobs', partitions }] };
+    const alterRequest = { groupId: GROUP, topics: [{ topicName: 'jobs', partitions }] };
     const moved = async (): Promise<number> =>
-      (await client.request(alterShareGroupOffsetsRequest, alterShareGroupOffsetsResponse, move)).errorCode;
+      (await client.request(alterShareGroupOffsetsRequest, alterShareGroupOffsetsResponse, alterRequest)).errorCode;
     assert.equal(await moved(), ErrorCode.NON_EMPTY_GROUP);
-    await beat(client, 'a', -1);
+    await sendHeartbeat(client, 'a', -1);
     assert.equal(await moved(), ErrorCode.NONE);
-    assert.equal(await member.take([], { maxRecords: 1, shareAcquireMode: 1 }), 'b x1');
-    await member.acknowledge(said('1 1 1'));
-    const asked = { groups: [{ groupId: GROUP, topics: null }] };
+    assert.equal(await member.fetchSummary([], { maxRecords: 1, shareAcquireMode: 1 }), 'b x1');
+    await member.acknowledge(parseAcks('1 1 1'));
+    const request = { groups: [{ groupId: GROUP, topics: null }] };
     const offsets = await client.request(
       describeShareGroupOffsetsRequest,
       describeShareGroupOffsetsResponse,
-      asked,
+      request,
     );
     assert.equal(offsets.groups[0]?.topics[0]?.partitions[0]?.lag, 1);
     const message = { groupsNames: [GROUP] };
@@ -160,7 +160,7 @@ test('a share group can be listed, and once empty can have its offsets altered a
     assert.equal(deleted.results[0]?.errorCode, ErrorCode.NONE);
     assert.equal(await describe(client), 'none');
     // The deleted group starts again from scratch, at the end of the log.
-    assert.equal(await beat(client, 'a', 0), 'epoch 3: 0');
+    assert.equal(await sendHeartbeat(client, 'a', 0), 'epoch 3: 0');
   }));
 
 test('reports no start offset until a record arrives, but keeps the start across a restart', () =>
@@ -168,7 +168,7 @@ test('reports no start offset until a record arrives, but keeps the start across
     let client = await cluster.connect();
     await createTopic(client, 'jobs');
     await findCoordinator(client, GROUP);
-    await beat(client, 'a', 0);
+    await sendHeartbeat(client, 'a', 0);
     const position = async (): Promise<unknown[]> => {
       const request = { groups: [{ groupId: GROUP, topics: null }] };
       const { groups } = await client.request(
@@ -179,12 +179,12 @@ test('reports no start offset until a record arrives, but keeps the start across
       const partition = groups[0]?.topics[0]?.partitions[0];
       return [partition?.startOffset, partition?.lag];
     };
-    await (await ShareMember.of(client, 'jobs')).take();
+    await (await ShareMember.create(client, 'jobs')).fetchSummary();
     assert.deepEqual(await position(), [-1, -1]);
-    await produce(client, 'jobs', batchOf(['a']));
+    await produce(client, 'jobs', testBatch(['a']));
     assert.deepEqual(await position(), [0, 1]);
     cluster.processCrash();
     await cluster.start();
     client = await cluster.connect();
-    assert.equal(await (await ShareMember.of(client, 'jobs')).take(), 'a x1');
+    assert.equal(await (await ShareMember.create(client, 'jobs')).fetchSummary(), 'a x1');
   }));

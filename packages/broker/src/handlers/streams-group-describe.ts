@@ -16,7 +16,7 @@ export const streamsGroupDescribe = defineApi<StreamsGroupDescribeRequest, Strea
   request: streamsGroupDescribeRequest,
   response: streamsGroupDescribeResponse,
 guard: streamsGroupDescribeGuard,
-  pieces: { levels: [{ asked: 'groupIds', answered: 'groups', by: [] }], size: 100 },
+  chunking: { levels: [{ requestField: 'groupIds', responseField: 'groups', keyFields: [] }], size: 100 },
   async handle(services, _context, request) {
     if (!isGroupProtocolEnabled(services, 'streams')) {
       const errorCode = ErrorCode.UNSUPPORTED_VERSION;

@@ -12,21 +12,21 @@ import { isMissingInternalTopics } from '../coordinator/group/streams/streams-st
 import { streamsGroupHeartbeatGuard } from './access/streams-guards.ts';
 import { isGroupProtocolEnabled } from './group-protocols.ts';
 import { defineApi } from './services.ts';
-import { makeStreamsTopics } from './streams-internal-topics.ts';
+import { createStreamsInternalTopics } from './streams-internal-topics.ts';
 
 export const streamsGroupHeartbeat = defineApi<StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse>({
   request: streamsGroupHeartbeatRequest,
   response: streamsGroupHeartbeatResponse,
-  tooLong: newStreamsGroupHeartbeatResponse,
+  onArrayTooLong: newStreamsGroupHeartbeatResponse,
 guard: streamsGroupHeartbeatGuard,
   async handle(services, context, request) {
     if (!isGroupProtocolEnabled(services, 'streams'))
       return newStreamsGroupHeartbeatResponse({ errorCode: ErrorCode.UNSUPPORTED_VERSION });
     const { response, missing } = await services.groups.streamsGroupHeartbeat(request, context);
     if (missing.length === 0) return response;
-    const problem = await makeStreamsTopics(services, context, missing);
+    const error = await createStreamsInternalTopics(services, context, missing);
     const status = response.status?.find(isMissingInternalTopics);
-    if (problem !== undefined && status !== undefined) status.statusDetail += `; ${problem}`;
+    if (error !== undefined && status !== undefined) status.statusDetail += `; ${error}`;
     return response;
   },
 });

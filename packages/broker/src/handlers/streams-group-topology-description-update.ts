@@ -15,10 +15,10 @@ export const streamsGroupTopologyDescriptionUpdate = defineApi<StreamsGroupTopol
   response: streamsGroupTopologyDescriptionUpdateResponse,
 guard: streamsGroupTopologyDescriptionUpdateGuard,
   handle(services, _context, request) {
-    const { groups, settings } = services;
+    const { groups, config } = services;
     const errorCode = ErrorCode.UNSUPPORTED_VERSION;
     if (!isGroupProtocolEnabled(services, 'streams')) return newStreamsGroupTopologyDescriptionUpdateResponse({ errorCode });
-    if (!settings.streams.storesDescriptions)
+    if (!config.streams.storesDescriptions)
       return newStreamsGroupTopologyDescriptionUpdateResponse({
         errorCode,
         errorMessage: 'The broker has no streams group topology description plugin configured.',

@@ -13,7 +13,7 @@ import {
   type StreamsGroupHeartbeatRequest,
 } from '@moldau/protocol/generated/streams-group-heartbeat.ts';
 import { AclOperation, PatternType, PermissionType, ResourceType } from '../image/acl-binding.ts';
-import { ask } from '../testing/ask.ts';
+import { sendRequest } from '../testing/ask.ts';
 import { createTopic } from '../testing/calls.ts';
 import { findCoordinator } from '../testing/group-calls.ts';
 import type { SimulatedClient } from '../testing/simulated-client.ts';
@@ -21,10 +21,10 @@ import { simulate, type SimulatedCluster } from '../testing/simulated-cluster.ts
 
 const GROUP = 'program';
 const CHANGELOG = 'program-counts-changelog';
-const SETTINGS = ['group.streams.initial.rebalance.delay.ms=0', 'group.streams.assignment.interval.ms=0'];
+const CONFIG = ['group.streams.initial.rebalance.delay.ms=0', 'group.streams.assignment.interval.ms=0'];
 
 /** Returns `epoch N: TASKS; STATUS`, or the error name. */
-async function beat(
+async function sendHeartbeat(
   client: SimulatedClient,
   memberEpoch: number,
   config = { key: 'cleanup.policy', value: 'compact' },
@@ -51,36 +51,36 @@ async function beat(
     memberEpoch,
     ...(memberEpoch === 0 ? joining : {}),
   });
-  const answer = await client.request(streamsGroupHeartbeatRequest, streamsGroupHeartbeatResponse, request);
-  if (answer.errorCode !== 0) return errorName(answer.errorCode);
-  const tasks = answer.activeTasks?.flatMap(({ partitions }) => partitions).join(' ');
-  const why = answer.status?.map(({ statusDetail }) => statusDetail) ?? [];
-  return [`epoch ${answer.memberEpoch}${tasks === undefined ? '' : `: ${tasks}`}`, ...why].join('; ');
+  const response = await client.request(streamsGroupHeartbeatRequest, streamsGroupHeartbeatResponse, request);
+  if (response.errorCode !== 0) return errorName(response.errorCode);
+  const tasks = response.activeTasks?.flatMap(({ partitions }) => partitions).join(' ');
+  const details = response.status?.map(({ statusDetail }) => statusDetail) ?? [];
+  return [`epoch ${response.memberEpoch}${tasks === undefined ? '' : `: ${tasks}`}`, ...details].join('; ');
 }
 
-const imageOf = (cluster: SimulatedCluster) => cluster.running.brokers[0]!.services.metadata.image;
+const currentImage = (cluster: SimulatedCluster) => cluster.running.brokers[0]!.services.metadata.image;
 
 test('creates the internal topics, then assigns tasks, and keeps them after a crash', () =>
-  simulate({ settings: SETTINGS }, async (cluster) => {
+  simulate({ config: CONFIG }, async (cluster) => {
     let client = await cluster.connect();
     await createTopic(client, 'lines', 2);
     await findCoordinator(client, GROUP);
-    assert.equal(await beat(client, 0), `epoch 2: ; Internal topics are missing: ${CHANGELOG}`);
-    const { topics, topicConfigs } = imageOf(cluster);
+    assert.equal(await sendHeartbeat(client, 0), `epoch 2: ; Internal topics are missing: ${CHANGELOG}`);
+    const { topics, topicConfigs } = currentImage(cluster);
     assert.equal(topics.get(CHANGELOG)?.partitions.length, 2);
     assert.equal(topicConfigs.get(CHANGELOG)?.get('cleanup.policy'), 'compact');
-    assert.equal(await beat(client, 2), 'epoch 3: 0 1');
+    assert.equal(await sendHeartbeat(client, 2), 'epoch 3: 0 1');
     cluster.processCrash();
     await cluster.start();
     client = await cluster.connect();
-    assert.equal(await beat(client, 3), 'epoch 3');
+    assert.equal(await sendHeartbeat(client, 3), 'epoch 3');
   }));
 
 test('a version 1 heartbeat returns the group configs and reports missing client tags', () =>
   simulate(
     {
-      settings: [
-        ...SETTINGS,
+      config: [
+        ...CONFIG,
         'group.streams.rack.aware.assignment.tags=zone,rack',
         'group.streams.acceptable.recovery.lag=7',
         'group.streams.task.offset.interval.ms=20000',
@@ -90,7 +90,7 @@ test('a version 1 heartbeat returns the group configs and reports missing client
       const client = await cluster.connect();
       await createTopic(client, 'lines');
       await findCoordinator(client, GROUP);
-      await beat(client, 0);
+      await sendHeartbeat(client, 0);
       const send = (version: number, memberEpoch: number) => {
         const fields = {
           groupId: GROUP,
@@ -98,7 +98,7 @@ test('a version 1 heartbeat returns the group configs and reports missing client
           memberEpoch,
           clientTags: [{ key: 'zone', value: 'a' }],
         };
-        return ask(client, streamsGroupHeartbeatRequest, streamsGroupHeartbeatResponse, fields, version);
+        return sendRequest(client, streamsGroupHeartbeatRequest, streamsGroupHeartbeatResponse, fields, version);
       };
       assert.deepEqual((await send(0, 2)).status, []);
       const { status, acceptableRecoveryLag, taskOffsetIntervalMs, memberEpoch } = await send(1, 3);
@@ -109,22 +109,22 @@ test('a version 1 heartbeat returns the group configs and reports missing client
   ));
 
 test('reports an internal topic that cannot be created in the status', () =>
-  simulate({ settings: SETTINGS }, async (cluster) => {
+  simulate({ config: CONFIG }, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'lines');
     await findCoordinator(client, GROUP);
     assert.match(
-      await beat(client, 0, { key: 'cleanup.policy', value: 'nonsense' }),
+      await sendHeartbeat(client, 0, { key: 'cleanup.policy', value: 'nonsense' }),
       /missing: program-counts-changelog; Creation failed: program-counts-changelog \(.*nonsense.*\)\.$/,
     );
-    assert.equal(imageOf(cluster).topics.get(CHANGELOG), undefined);
+    assert.equal(currentImage(cluster).topics.get(CHANGELOG), undefined);
   }));
 
 test('requires CREATE on internal topics and DESCRIBE on all topics', () =>
   simulate(
     {
-      settings: [
-        ...SETTINGS,
+      config: [
+        ...CONFIG,
         'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
         'allow.everyone.if.no.acl.found=true',
       ],
@@ -133,7 +133,7 @@ test('requires CREATE on internal topics and DESCRIBE on all topics', () =>
       const client = await cluster.connect();
       await createTopic(client, 'lines');
       await findCoordinator(client, GROUP);
-      const rule = async (
+      const createAcl = async (
         operation: number,
         resourceType: number,
         resourceName: string,
@@ -148,15 +148,15 @@ test('requires CREATE on internal topics and DESCRIBE on all topics', () =>
           operation,
           permissionType,
         };
-        await ask(client, createAclsRequest, createAclsResponse, { creations: [creation] });
+        await sendRequest(client, createAclsRequest, createAclsResponse, { creations: [creation] });
       };
-      await rule(AclOperation.ALTER, ResourceType.CLUSTER, 'kafka-cluster', PermissionType.ALLOW);
-      await rule(AclOperation.CREATE, ResourceType.CLUSTER, 'kafka-cluster');
-      await rule(AclOperation.CREATE, ResourceType.TOPIC, CHANGELOG);
-      await rule(AclOperation.DESCRIBE, ResourceType.TOPIC, CHANGELOG, PermissionType.ALLOW);
-      assert.match(await beat(client, 0), /; Unauthorized to CREATE on topics program-counts-changelog\.$/);
-      assert.equal(imageOf(cluster).topics.get(CHANGELOG), undefined);
-      await rule(AclOperation.DESCRIBE, ResourceType.TOPIC, 'lines');
-      assert.equal(await beat(client, 0), 'TOPIC_AUTHORIZATION_FAILED');
+      await createAcl(AclOperation.ALTER, ResourceType.CLUSTER, 'kafka-cluster', PermissionType.ALLOW);
+      await createAcl(AclOperation.CREATE, ResourceType.CLUSTER, 'kafka-cluster');
+      await createAcl(AclOperation.CREATE, ResourceType.TOPIC, CHANGELOG);
+      await createAcl(AclOperation.DESCRIBE, ResourceType.TOPIC, CHANGELOG, PermissionType.ALLOW);
+      assert.match(await sendHeartbeat(client, 0), /; Unauthorized to CREATE on topics program-counts-changelog\.$/);
+      assert.equal(currentImage(cluster).topics.get(CHANGELOG), undefined);
+      await createAcl(AclOperation.DESCRIBE, ResourceType.TOPIC, 'lines');
+      assert.equal(await sendHeartbeat(client, 0), 'TOPIC_AUTHORIZATION_FAILED');
     },
   ));

@@ -11,12 +11,12 @@ import { defineApi } from './services.ts';
 export const syncGroup = defineApi<SyncGroupRequest, SyncGroupResponse>({
   request: syncGroupRequest,
   response: syncGroupResponse,
-  tooLong: newSyncGroupResponse,
+  onArrayTooLong: newSyncGroupResponse,
 guard: syncGroupGuard,
   handle(services, context, request) {
-    const answer = services.groups.syncGroup(request, context);
+    const response = services.groups.syncGroup(request, context);
     // Release the response reservation and any large-request permit while waiting for other members.
-    void context.answerRoom(0);
-    return answer;
+    void context.reserveResponseBytes(0);
+    return response;
   },
 });

@@ -4,51 +4,51 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { produceRequest, produceResponse } from '@moldau/protocol/generated/produce.ts';
-import { batchOf } from '../testing/batches.ts';
-import { createTopic, deleteTopic, fetch, produce, PRODUCE_BY_NAME, produceTo } from '../testing/calls.ts';
+import { testBatch } from '../testing/batches.ts';
+import { createTopic, deleteTopic, fetch, produce, PRODUCE_BY_NAME, buildProduceRequest } from '../testing/calls.ts';
 import type { SimulatedClient } from '../testing/simulated-client.ts';
 import { simulate } from '../testing/simulated-cluster.ts';
 import {
-  consumed,
+  consumedValues,
   endTransaction,
-  initialized,
+  initProducerWithRetry,
   transactional,
-  transactionCoordinator,
+  connectToTxnCoordinator,
   transactionState,
   type TestProducer,
 } from '../testing/transaction-calls.ts';
 
 const READ_COMMITTED = 1;
 const ROUNDS = 12;
-const PATIENCE_MS = 5_000;
+const TIMEOUT_MS = 5_000;
 
 async function write(client: SimulatedClient, topic: string, producer: TestProducer, value: string) {
   const { transactionalId } = producer;
-  const message = { ...produceTo(topic, 0, transactional([value], producer)), transactionalId };
-  const answer = await client.request(produceRequest, produceResponse, message, PRODUCE_BY_NAME);
-  assert.equal(answer.responses[0]!.partitionResponses[0]!.errorCode, ErrorCode.NONE);
+  const message = { ...buildProduceRequest(topic, 0, transactional([value], producer)), transactionalId };
+  const response = await client.request(produceRequest, produceResponse, message, PRODUCE_BY_NAME);
+  assert.equal(response.responses[0]!.partitionResponses[0]!.errorCode, ErrorCode.NONE);
 }
 
 for (const seed of [1, 2, 3, 4]) {
   test(`a transaction completes while one of its topics is being deleted, seed ${seed}`, () =>
-    simulate({ seed, settings: ['transaction.state.log.num.partitions=1'] }, async (cluster) => {
+    simulate({ seed, config: ['transaction.state.log.num.partitions=1'] }, async (cluster) => {
       const random = cluster.random.fork();
       const client = await cluster.connect();
       const other = await cluster.connect();
       await createTopic(client, 'kept');
       await createTopic(client, 'deleted');
-      const coordinator = await transactionCoordinator(cluster, client, 'x');
-      let producer = await initialized(cluster, coordinator, 'x');
+      const coordinator = await connectToTxnCoordinator(cluster, client, 'x');
+      let producer = await initProducerWithRetry(cluster, coordinator, 'x');
       const values: string[] = [];
       // Keep a slow group commit in flight at all times, so that appends queue up.
       await createTopic(client, 'busy');
       cluster.disk.faults.slowDown(20);
-      const rounds = { over: false };
-      const busy = [1, 2, 3].map(async (each) => {
+      const rounds = { done: false };
+      const busy = [1, 2, 3].map(async (writer) => {
         const connection = await cluster.connect();
-        while (!rounds.over) {
-          await produce(connection, 'busy', batchOf([`${each}`]));
-          await produce(connection, 'deleted', batchOf([`${each}`]));
+        while (!rounds.done) {
+          await produce(connection, 'busy', testBatch([`${writer}`]));
+          await produce(connection, 'deleted', testBatch([`${writer}`]));
         }
       });
       for (let round = 0; round < ROUNDS; round++) {
@@ -60,16 +60,16 @@ for (const seed of [1, 2, 3, 4]) {
         const ended = await endTransaction(coordinator, producer, true);
         assert.equal(ended.error, 'NONE');
         assert.equal(await deleted, ErrorCode.NONE);
-        const endMs = cluster.scheduler.clock.monotonic() + PATIENCE_MS;
+        const deadlineMs = cluster.scheduler.clock.monotonic() + TIMEOUT_MS;
         while ((await transactionState(coordinator, 'x')) !== 'CompleteCommit') {
-          assert(cluster.scheduler.clock.monotonic() < endMs, `round ${round}: the transaction did not complete`);
+          assert(cluster.scheduler.clock.monotonic() < deadlineMs, `round ${round}: the transaction did not complete`);
           await cluster.sleep(10);
         }
         await createTopic(client, 'deleted');
         producer = ended.producer;
       }
-      rounds.over = true;
+      rounds.done = true;
       await Promise.all(busy);
-      assert.deepEqual(consumed(await fetch(client, 'kept', 0, { isolationLevel: READ_COMMITTED })), values);
+      assert.deepEqual(consumedValues(await fetch(client, 'kept', 0, { isolationLevel: READ_COMMITTED })), values);
     }));
 }

@@ -11,10 +11,10 @@ export const txnOffsetCommit = defineApi<TxnOffsetCommitRequest, TxnOffsetCommit
   request: txnOffsetCommitRequest,
   response: txnOffsetCommitResponse,
 guard: txnOffsetCommitGuard,
-  pieces: {
+  chunking: {
     levels: [
-      { asked: 'topics', answered: 'topics', by: ['name', 'topicId'] },
-      { asked: 'partitions', answered: 'partitions', by: ['partitionIndex'] },
+      { requestField: 'topics', responseField: 'topics', keyFields: ['name', 'topicId'] },
+      { requestField: 'partitions', responseField: 'partitions', keyFields: ['partitionIndex'] },
     ],
     size: 500,
   },

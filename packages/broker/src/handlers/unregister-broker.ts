@@ -15,7 +15,7 @@ export const unregisterBroker = defineApi<UnregisterBrokerRequest, UnregisterBro
   response: unregisterBrokerResponse,
 guard: unregisterBrokerGuard,
   async handle(services, _context, { brokerId }) {
-    const { answer, failure } = await propose(services, (image) => decideUnregisterBroker(image, brokerId));
-    return newUnregisterBrokerResponse(answer ?? failure);
+    const { result, failure } = await propose(services, (image) => decideUnregisterBroker(image, brokerId));
+    return newUnregisterBrokerResponse(result ?? failure);
   },
 });

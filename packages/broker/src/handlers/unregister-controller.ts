@@ -12,7 +12,7 @@ import {
   type UnregisterControllerResponse,
 } from '@moldau/protocol/generated/unregister-controller.ts';
 import { unregisterControllerGuard } from './access/cluster-guards.ts';
-import { controllerOf } from './metadata.ts';
+import { getControllerId } from './metadata.ts';
 import { defineApi } from './services.ts';
 
 export const unregisterController = defineApi<UnregisterControllerRequest, UnregisterControllerResponse>({
@@ -21,7 +21,7 @@ export const unregisterController = defineApi<UnregisterControllerRequest, Unreg
 guard: unregisterControllerGuard,
   handle: ({ metadata }, _context, { controllerId }) =>
     newUnregisterControllerResponse(
-      controllerId === controllerOf(metadata.image)
+      controllerId === getControllerId(metadata.image)
         ? {
             errorCode: ErrorCode.INVALID_REQUEST,
             errorMessage: 'Controller cannot unregister itself while it is active.',

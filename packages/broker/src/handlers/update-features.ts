@@ -14,38 +14,38 @@ import { updateFeaturesGuard } from './access/cluster-guards.ts';
 import { propose } from './propose.ts';
 import { defineApi } from './services.ts';
 
-const FIRST_WITH_UPGRADE_TYPE = 1;
+const UPGRADE_TYPE_VERSION = 1;
 /** From this version, a successful response has no per-feature results. */
-const FIRST_WITHOUT_RESULTS = 2;
+const NO_FEATURE_RESULTS_VERSION = 2;
 
 export const updateFeatures = defineApi<UpdateFeaturesRequest, UpdateFeaturesResponse>({
   request: updateFeaturesRequest,
   response: updateFeaturesResponse,
-  tooLong: newUpdateFeaturesResponse,
+  onArrayTooLong: newUpdateFeaturesResponse,
 guard: updateFeaturesGuard,
   async handle(services, { apiVersion }, { featureUpdates, validateOnly }) {
     const updates = featureUpdates.map((update) => ({
       feature: update.feature,
       maxVersionLevel: update.maxVersionLevel,
-      upgradeType: upgradeTypeOf(update, apiVersion),
+      upgradeType: getUpgradeType(update, apiVersion),
     }));
     const { brokerId } = services;
-    const { answer, failure } = await propose(services, (image) =>
+    const { result, failure } = await propose(services, (image) =>
       decideUpdateFeatures(image, updates, { brokerId, validateOnly }),
     );
-    const { errorCode, errorMessage } = answer ?? failure;
-    const listed = errorCode === ErrorCode.NONE && apiVersion < FIRST_WITHOUT_RESULTS;
+    const { errorCode, errorMessage } = result ?? failure;
+    const listsResults = errorCode === ErrorCode.NONE && apiVersion < NO_FEATURE_RESULTS_VERSION;
     return newUpdateFeaturesResponse({
       errorCode,
       errorMessage,
-      results: listed
+      results: listsResults
         ? updates.map(({ feature }) => newUpdatableFeatureResult({ feature, errorMessage: 'NONE' }))
         : [],
     });
   },
 });
 
-function upgradeTypeOf({ allowDowngrade, upgradeType }: FeatureUpdateKey, apiVersion: number): number {
-  if (apiVersion >= FIRST_WITH_UPGRADE_TYPE) return upgradeType;
+function getUpgradeType({ allowDowngrade, upgradeType }: FeatureUpdateKey, apiVersion: number): number {
+  if (apiVersion >= UPGRADE_TYPE_VERSION) return upgradeType;
   return allowDowngrade ? UpgradeType.SAFE_DOWNGRADE : UpgradeType.UPGRADE;
 }

@@ -20,48 +20,48 @@ import {
 import { GROUP_METADATA_TOPIC } from '../settings/internal-topics.ts';
 import type { TransactionMarker } from '../partition/transaction-marker.ts';
 import { writeTxnMarkersGuard } from './access/transaction-guards.ts';
-import { ledPartition } from './led-partition.ts';
+import { findLeaderPartition } from './led-partition.ts';
 import { defineApi, type Services } from './services.ts';
 
 export const writeTxnMarkers = defineApi<WriteTxnMarkersRequest, WriteTxnMarkersResponse>({
   request: writeTxnMarkersRequest,
   response: writeTxnMarkersResponse,
 guard: writeTxnMarkersGuard,
-  pieces: {
+  chunking: {
     levels: [
       {
-        asked: 'markers',
-        answered: 'markers',
-        by: ['producerId', 'producerEpoch', 'coordinatorEpoch', 'transactionResult', 'transactionVersion'],
-        answeredBy: ['producerId'],
+        requestField: 'markers',
+        responseField: 'markers',
+        keyFields: ['producerId', 'producerEpoch', 'coordinatorEpoch', 'transactionResult', 'transactionVersion'],
+        responseKeyFields: ['producerId'],
       },
-      { asked: 'topics', answered: 'topics', by: ['name'] },
-      { asked: 'partitionIndexes', answered: 'partitions', by: [] },
+      { requestField: 'topics', responseField: 'topics', keyFields: ['name'] },
+      { requestField: 'partitionIndexes', responseField: 'partitions', keyFields: [] },
     ],
     size: 100,
   },
   async handle(services, _context, request) {
     const markers = await Promise.all(request.markers.map((marker) => writeMarker(services, marker)));
-    return newWriteTxnMarkersResponse({ markers: byProducer(markers) });
+    return newWriteTxnMarkersResponse({ markers: mergeByProducer(markers) });
   },
 });
 
-async function writeMarker(services: Services, asked: WritableTxnMarker): Promise<WritableTxnMarkerResult> {
+async function writeMarker(services: Services, requested: WritableTxnMarker): Promise<WritableTxnMarkerResult> {
   const marker: TransactionMarker = {
-    producerId: asked.producerId,
-    producerEpoch: asked.producerEpoch,
-    coordinatorEpoch: asked.coordinatorEpoch,
-    committed: asked.transactionResult,
-    transactionVersion: asked.transactionVersion,
+    producerId: requested.producerId,
+    producerEpoch: requested.producerEpoch,
+    coordinatorEpoch: requested.coordinatorEpoch,
+    committed: requested.transactionResult,
+    transactionVersion: requested.transactionVersion,
   };
-  const topics = asked.topics.map(async ({ name, partitionIndexes }) => {
+  const topics = requested.topics.map(async ({ name, partitionIndexes }) => {
     const partitions = partitionIndexes.map(async (partitionIndex) => {
       const errorCode = await appendMarker(services, name, partitionIndex, marker);
       return newWritableTxnMarkerPartitionResult({ partitionIndex, errorCode });
     });
     return newWritableTxnMarkerTopicResult({ name, partitions: await Promise.all(partitions) });
   });
-  return newWritableTxnMarkerResult({ producerId: asked.producerId, topics: await Promise.all(topics) });
+  return newWritableTxnMarkerResult({ producerId: requested.producerId, topics: await Promise.all(topics) });
 }
 
 function appendMarker(
@@ -70,11 +70,11 @@ function appendMarker(
   index: number,
   marker: TransactionMarker,
 ): Promise<ErrorCode> {
-  const led = ledPartition(services, topic, index);
-  if (led.partition === undefined) return Promise.resolve(leaderless(led.error));
+  const resolved = findLeaderPartition(services, topic, index);
+  if (resolved.partition === undefined) return Promise.resolve(toMarkerError(resolved.error));
   if (topic === GROUP_METADATA_TOPIC)
-    return services.groups.completeTransaction(index, marker).then(leaderless);
-  const { partition, image } = led;
+    return services.groups.completeTransaction(index, marker).then(toMarkerError);
+  const { partition, image } = resolved;
   return new Promise((resolve) => {
     partition.appendMarker(marker, image.leaderEpoch, ({ error }) => resolve(error));
   });
@@ -84,7 +84,7 @@ function appendMarker(
  * Maps errors to NOT_LEADER_OR_FOLLOWER, on which the transaction coordinator looks up the leader again. It
  * does not expect group coordinator errors.
  */
-function leaderless(error: ErrorCode): ErrorCode {
+function toMarkerError(error: ErrorCode): ErrorCode {
   switch (error) {
     case ErrorCode.LEADER_NOT_AVAILABLE:
     case ErrorCode.NOT_COORDINATOR:
@@ -100,12 +100,12 @@ function leaderless(error: ErrorCode): ErrorCode {
  * Merges the results into one per producer, as Kafka does. A request can contain several markers for one
  * producer.
  */
-function byProducer(results: readonly WritableTxnMarkerResult[]): WritableTxnMarkerResult[] {
+function mergeByProducer(results: readonly WritableTxnMarkerResult[]): WritableTxnMarkerResult[] {
   const merged = new Map<number, WritableTxnMarkerResult>();
   for (const result of results) {
-    const known = merged.get(result.producerId);
-    if (known === undefined) merged.set(result.producerId, result);
-    else known.topics.push(...result.topics);
+    const existing = merged.get(result.producerId);
+    if (existing === undefined) merged.set(result.producerId, result);
+    else existing.topics.push(...result.topics);
   }
   return [...merged.values()];
 }

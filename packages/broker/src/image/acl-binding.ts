@@ -47,7 +47,7 @@ export const CLUSTER_NAME = 'kafka-cluster';
 /** As a literal resource name, matches every resource of the type. As a host, matches every host. */
 export const WILDCARD = '*';
 /** Matches every principal. */
-export const EVERYONE = 'User:*';
+export const WILDCARD_PRINCIPAL = 'User:*';
 
 export interface AclBinding {
   readonly resourceType: number;

@@ -115,7 +115,7 @@ describe('applying a metadata change', () => {
     assert.equal(removed.brokerConfigs.size, 0);
   });
 
-  const impossible: readonly [string, MetadataChange][] = [
+  const invalidChanges: readonly [string, MetadataChange][] = [
     ['a topic that already exists', topic('a')],
     [
       'a topic id that is in use',
@@ -139,8 +139,8 @@ describe('applying a metadata change', () => {
     ],
     ['a change kind from a later version', { kind: 'from-the-future' } as unknown as MetadataChange],
   ];
-  for (const [what, change] of impossible) {
-    it(`rejects ${what}`, () => {
+  for (const [description, change] of invalidChanges) {
+    it(`rejects ${description}`, () => {
       const image = applyChanges(emptyImage(), [
         { kind: 'cluster-created', clusterId: 'x' },
         topic('a'),

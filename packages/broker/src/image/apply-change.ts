@@ -24,10 +24,10 @@ import type {
   PartitionImage,
   TopicImage,
 } from './image.ts';
-import { nextMap } from './image-map.ts';
+import { forkMap } from './image-map.ts';
 import { scramKey, type ScramCredential } from './scram-credential.ts';
 import { unifiedName } from './topic-rules.ts';
-import { countPartitions, topicTotals } from './topic-totals.ts';
+import { countPartitions, buildTopicIndexes } from './topic-totals.ts';
 
 /**
  * Returns the image before the first change: version 0, no cluster id, and only the default feature levels.
@@ -39,7 +39,7 @@ export function emptyImage(): MetadataImage {
     brokers: new Map(),
     topics: new Map(),
     topicNamesById: new Map(),
-    ...topicTotals([]),
+    ...buildTopicIndexes([]),
     topicConfigs: new Map(),
     brokerConfigs: new Map(),
     groupConfigs: new Map(),
@@ -93,7 +93,7 @@ export class ImageDraft {
   readonly #scramCredentials: DraftMap<string, ScramCredential>;
   readonly #delegationTokens: DraftMap<string, DelegationToken>;
   /** Partition lists that this draft has copied. Only these may be modified in place. */
-  readonly #ownPartitions = new Map<string, PartitionImage[]>();
+  readonly #copiedPartitions = new Map<string, PartitionImage[]>();
 
   constructor(image: MetadataImage) {
     this.#version = image.version;
@@ -145,26 +145,26 @@ export class ImageDraft {
         const unified = unifiedName(change.name);
         if (unified !== undefined) this.#topicNamesByUnified.writable().delete(unified);
         countPartitions(this.#partitionsByLeader, topic.partitions, -1);
-        this.#ownPartitions.delete(change.name);
+        this.#copiedPartitions.delete(change.name);
         if (this.#configs.topic.current.has(change.name)) {
           this.#configs.topic.writable().delete(change.name);
         }
         break;
       }
       case 'partitions-added':
-        this.#partitionsOf(change.topic).push(...change.partitions);
+        this.#writablePartitions(change.topic).push(...change.partitions);
         countPartitions(this.#partitionsByLeader, change.partitions, 1);
         break;
       case 'partition-changed': {
-        const partitions = this.#partitionsOf(change.topic);
-        const before = partitions[change.partition];
-        assert(before !== undefined, `topic ${change.topic} has no partition ${change.partition}`);
+        const partitions = this.#writablePartitions(change.topic);
+        const previous = partitions[change.partition];
+        assert(previous !== undefined, `topic ${change.topic} has no partition ${change.partition}`);
         assert(
-          change.state.leaderEpoch >= before.leaderEpoch,
-          `the leader epoch of ${change.topic}-${change.partition} would decrease from ` + `${before.leaderEpoch} to ${change.state.leaderEpoch}`,
+          change.state.leaderEpoch >= previous.leaderEpoch,
+          `the leader epoch of ${change.topic}-${change.partition} would decrease from ` + `${previous.leaderEpoch} to ${change.state.leaderEpoch}`,
         );
         partitions[change.partition] = change.state;
-        countPartitions(this.#partitionsByLeader, [before], -1);
+        countPartitions(this.#partitionsByLeader, [previous], -1);
         countPartitions(this.#partitionsByLeader, [change.state], 1);
         break;
       }
@@ -300,15 +300,15 @@ export class ImageDraft {
   }
 
   /** Returns the topic's partition list for modification, copying it on first use. */
-  #partitionsOf(name: string): PartitionImage[] {
-    const own = this.#ownPartitions.get(name);
-    if (own !== undefined) {
-      return own;
+  #writablePartitions(name: string): PartitionImage[] {
+    const copy = this.#copiedPartitions.get(name);
+    if (copy !== undefined) {
+      return copy;
     }
     const topic = this.#topic(name);
     const partitions = [...topic.partitions];
     this.#topics.writable().set(name, { ...topic, partitions });
-    this.#ownPartitions.set(name, partitions);
+    this.#copiedPartitions.set(name, partitions);
     return partitions;
   }
 }
@@ -316,7 +316,7 @@ export class ImageDraft {
 /** A copy-on-write map. It shares the previous image's map until the first write. */
 class DraftMap<Key, Value> {
   #current: ReadonlyMap<Key, Value>;
-  #own: ReturnType<typeof nextMap<Key, Value>> | undefined;
+  #copy: ReturnType<typeof forkMap<Key, Value>> | undefined;
 
   constructor(shared: ReadonlyMap<Key, Value>) {
     this.#current = shared;
@@ -326,9 +326,9 @@ class DraftMap<Key, Value> {
     return this.#current;
   }
 
-  writable(): ReturnType<typeof nextMap<Key, Value>> {
-    this.#own ??= nextMap(this.#current);
-    this.#current = this.#own;
-    return this.#own;
+  writable(): ReturnType<typeof forkMap<Key, Value>> {
+    this.#copy ??= forkMap(this.#current);
+    this.#current = this.#copy;
+    return this.#copy;
   }
 }

@@ -8,13 +8,13 @@ export type QuotaEntityType = 'user' | 'client-id' | 'ip';
 /** Maps each entity type to a name, or to null for the default. Unused types are absent. */
 export type QuotaEntity = Readonly<Partial<Record<QuotaEntityType, string | null>>>;
 
-const TYPES: readonly QuotaEntityType[] = ['user', 'client-id', 'ip'];
+const QUOTA_ENTITY_TYPES: readonly QuotaEntityType[] = ['user', 'client-id', 'ip'];
 
 export function isQuotaEntityType(type: string): type is QuotaEntityType {
-  return (TYPES as readonly string[]).includes(type);
+  return (QUOTA_ENTITY_TYPES as readonly string[]).includes(type);
 }
 
 /** Returns a string that uniquely identifies the entity. */
 export function quotaEntityKey(entity: QuotaEntity): string {
-  return JSON.stringify(TYPES.flatMap((type) => (entity[type] === undefined ? [] : [[type, entity[type]]])));
+  return JSON.stringify(QUOTA_ENTITY_TYPES.flatMap((type) => (entity[type] === undefined ? [] : [[type, entity[type]]])));
 }

@@ -11,31 +11,31 @@
 // Invariant: a map does not change once it is part of an image.
 
 /** From this size on, sharing is cheaper than copying. */
-const LARGE = 1000;
+const SHARING_THRESHOLD = 1000;
 /** About the square root of the largest expected map, which balances the costs of copying and merging. */
-const MOST_CHANGES = 500;
+const MAX_DELTA_SIZE = 500;
 
 /** Returns a writable successor of `map`. It may be modified until its image is published. */
-export function nextMap<Key, Value>(map: ReadonlyMap<Key, Value>): Map<Key, Value> | ImageMap<Key, Value> {
-  if (map instanceof ImageMap) return map.next();
-  return map.size < LARGE ? new Map(map) : new ImageMap(map, new Map(), map.size);
+export function forkMap<Key, Value>(map: ReadonlyMap<Key, Value>): Map<Key, Value> | ImageMap<Key, Value> {
+  if (map instanceof ImageMap) return map.fork();
+  return map.size < SHARING_THRESHOLD ? new Map(map) : new ImageMap(map, new Map(), map.size);
 }
 
 /** Values must not be undefined. */
 class ImageMap<Key, Value> implements ReadonlyMap<Key, Value> {
-  readonly #all: ReadonlyMap<Key, Value>;
-  readonly #since: Map<Key, Value | undefined>;
+  readonly #base: ReadonlyMap<Key, Value>;
+  readonly #delta: Map<Key, Value | undefined>;
   #size: number;
 
-  constructor(all: ReadonlyMap<Key, Value>, since: Map<Key, Value | undefined>, size: number) {
-    this.#all = all;
-    this.#since = since;
+  constructor(base: ReadonlyMap<Key, Value>, delta: Map<Key, Value | undefined>, size: number) {
+    this.#base = base;
+    this.#delta = delta;
     this.#size = size;
   }
 
-  next(): ImageMap<Key, Value> {
-    return this.#since.size < MOST_CHANGES
-      ? new ImageMap(this.#all, new Map(this.#since), this.#size)
+  fork(): ImageMap<Key, Value> {
+    return this.#delta.size < MAX_DELTA_SIZE
+      ? new ImageMap(this.#base, new Map(this.#delta), this.#size)
       : new ImageMap(new Map(this), new Map(), this.#size);
   }
 
@@ -44,8 +44,8 @@ class ImageMap<Key, Value> implements ReadonlyMap<Key, Value> {
   }
 
   get(key: Key): Value | undefined {
-    const latest = this.#since.get(key);
-    return latest !== undefined || this.#since.has(key) ? latest : this.#all.get(key);
+    const latest = this.#delta.get(key);
+    return latest !== undefined || this.#delta.has(key) ? latest : this.#base.get(key);
   }
 
   has(key: Key): boolean {
@@ -54,18 +54,18 @@ class ImageMap<Key, Value> implements ReadonlyMap<Key, Value> {
 
   set(key: Key, value: Value): void {
     if (!this.has(key)) this.#size += 1;
-    this.#since.set(key, value);
+    this.#delta.set(key, value);
   }
 
   delete(key: Key): void {
     if (!this.has(key)) return;
     this.#size -= 1;
-    this.#since.set(key, undefined);
+    this.#delta.set(key, undefined);
   }
 
   *entries(): MapIterator<[Key, Value]> {
-    for (const entry of this.#all) if (!this.#since.has(entry[0])) yield entry;
-    for (const [key, value] of this.#since) if (value !== undefined) yield [key, value];
+    for (const entry of this.#base) if (!this.#delta.has(entry[0])) yield entry;
+    for (const [key, value] of this.#delta) if (value !== undefined) yield [key, value];
   }
 
   *keys(): MapIterator<Key> {

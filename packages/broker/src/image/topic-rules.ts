@@ -5,7 +5,7 @@ const MAX_NAME_LENGTH = 249;
 const LEGAL_NAME = /^[a-zA-Z0-9._-]+$/;
 
 /** Returns Kafka's error message if the name is invalid, otherwise undefined. */
-export function topicNameProblem(name: string): string | undefined {
+export function validateTopicName(name: string): string | undefined {
   if (name === '') {
     return 'Topic name is invalid: the empty string is not allowed';
   }
@@ -24,7 +24,7 @@ export function topicNameProblem(name: string): string | undefined {
 /**
  * Returns another topic whose name differs from `name` only in `.` and `_`, or undefined if there is none.
  */
-export function collidingTopic(name: string, topics: Iterable<string>): string | undefined {
+export function findCollidingTopic(name: string, topics: Iterable<string>): string | undefined {
   const unified = unifiedName(name);
   if (unified === undefined) {
     return undefined;

@@ -3,9 +3,9 @@
 import type { MetadataImage, PartitionImage, TopicImage } from './image.ts';
 import { unifiedName } from './topic-rules.ts';
 
-type TopicTotals = Pick<MetadataImage, 'partitionsByLeader' | 'topicNamesByUnified'>;
+type TopicIndexes = Pick<MetadataImage, 'partitionsByLeader' | 'topicNamesByUnified'>;
 
-export function topicTotals(topics: Iterable<TopicImage>): TopicTotals {
+export function buildTopicIndexes(topics: Iterable<TopicImage>): TopicIndexes {
   const partitionsByLeader = new Map<number, number>();
   const topicNamesByUnified = new Map<string, string>();
   for (const { name, partitions } of topics) {
@@ -22,11 +22,11 @@ export function topicTotals(topics: Iterable<TopicImage>): TopicTotals {
 export function countPartitions(
   byLeader: Map<number, number>,
   partitions: readonly PartitionImage[],
-  times: 1 | -1,
+  delta: 1 | -1,
 ): void {
   for (const { replicas } of partitions) {
     const leader = replicas[0] as number;
-    const count = (byLeader.get(leader) ?? 0) + times;
+    const count = (byLeader.get(leader) ?? 0) + delta;
     if (count === 0) byLeader.delete(leader);
     else byLeader.set(leader, count);
   }

@@ -4,7 +4,7 @@ import type { AbortedTransaction } from './aborted-transaction.ts';
 /**
  * Collects the aborted transactions that have records in the range. Entries must be visited in marker order.
  */
-export class AbortedSearch {
+export class AbortedTransactionSearch {
   readonly found: AbortedTransaction[] = [];
   readonly fromOffset: number;
   readonly #upToOffset: number;
@@ -24,7 +24,7 @@ export class AbortedSearch {
   }
 
   /** Visits the relevant entries of an array that is sorted by marker offset. */
-  through(entries: readonly AbortedTransaction[]): void {
+  visitAll(entries: readonly AbortedTransaction[]): void {
     let low = 0;
     let high = entries.length;
     while (low < high) {

@@ -36,7 +36,7 @@ export function plausibleBatchSize(bytes: Uint8Array, at: number, minOffset: num
 }
 
 /** Verifies the CRC of the batch at `at`. `bytes` must contain the entire batch. */
-export function hasGoodCrc(bytes: Uint8Array, at: number): boolean {
+export function hasValidCrc(bytes: Uint8Array, at: number): boolean {
   return batchCrc(bytes, at) === batchComputedCrc(bytes, at);
 }
 

@@ -12,7 +12,7 @@
 // - Each reference is released once, after its last use. A missed release is harmless, because the buffer is
 //   garbage collected. An early release corrupts data.
 
-export interface BatchMemory {
+export interface PooledBuffer {
   /** Adds a reference. The reference count must be above zero. */
   retain(): void;
   /** Drops a reference. The caller must not access the bytes afterwards. */

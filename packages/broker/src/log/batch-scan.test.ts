@@ -6,9 +6,9 @@ import { buildBatch } from '@moldau/protocol/records/record-writer.ts';
 import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
 
 import { batchAt } from '../testing/kafka-folder.ts';
-import { scanBatches, type EndOfScan } from './batch-scan.ts';
+import { scanBatches, type ScanResult } from './batch-scan.ts';
 
-async function scan(content: Uint8Array, from?: number): Promise<EndOfScan & { offsets: number[] }> {
+async function scan(content: Uint8Array, from?: number): Promise<ScanResult & { offsets: number[] }> {
   const disk = new SimulatedDisk();
   const file = await disk.open('/file', { mode: 'create' });
   await file.write([content], 0);
@@ -28,16 +28,16 @@ test('visits every batch, including batches larger than a block', async () => {
 });
 
 test('distinguishes zeros and garbage from a legacy message by its checksum', async () => {
-  const whole = batchAt(0, 1);
-  const after = async (tail: Uint8Array): Promise<string | undefined> =>
-    (await scan(Buffer.concat([whole, tail]))).problem;
-  assert.equal(await after(new Uint8Array(400)), 'length-out-of-bounds');
+  const valid = batchAt(0, 1);
+  const scanWithSuffix = async (tail: Uint8Array): Promise<string | undefined> =>
+    (await scan(Buffer.concat([valid, tail]))).problem;
+  assert.equal(await scanWithSuffix(new Uint8Array(400)), 'length-out-of-bounds');
   const old = Buffer.alloc(26);
   old.writeInt32BE(14, 8);
   old.writeUInt32BE(crc32(old.subarray(16)), 12);
-  assert.equal(await after(old), 'old-magic');
+  assert.equal(await scanWithSuffix(old), 'old-magic');
   old[20] = 7;
-  assert.equal(await after(old), 'length-out-of-bounds');
+  assert.equal(await scanWithSuffix(old), 'length-out-of-bounds');
 });
 
 test('stops when the visitor returns false, and rejects an implausibly large batch', async () => {

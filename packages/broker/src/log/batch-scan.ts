@@ -24,7 +24,7 @@ export type BatchVisitor = (
   size: number,
 ) => boolean | void | Promise<boolean | void>;
 
-export interface EndOfScan {
+export interface ScanResult {
   /** The file position after the last valid batch. */
   readonly position: number;
   /**
@@ -42,34 +42,34 @@ export async function scanBatches(
   visit: BatchVisitor,
   from = 0,
   to: number = Infinity,
-): Promise<EndOfScan> {
+): Promise<ScanResult> {
   const end = Math.min(to, await file.size());
   let block = new Uint8Array(Math.max(RECORD_BATCH_OVERHEAD, Math.min(BLOCK_BYTES, end - from)));
-  let blockAt = from;
+  let blockStart = from;
   let blockEnd = from;
   let position = from;
   while (position < end) {
-    const have = (bytes: number): boolean => position + bytes <= blockEnd;
+    const isBuffered = (bytes: number): boolean => position + bytes <= blockEnd;
     const fill = async (bytes: number): Promise<void> => {
       if (bytes > block.length) block = new Uint8Array(bytes);
-      blockAt = position;
+      blockStart = position;
       blockEnd = position;
       while (blockEnd < Math.min(end, position + block.length)) {
-        const room = block.subarray(blockEnd - position, Math.min(block.length, end - position));
-        const got = await file.read(room, blockEnd);
-        if (got === 0) break;
-        blockEnd += got;
+        const target = block.subarray(blockEnd - position, Math.min(block.length, end - position));
+        const bytesRead = await file.read(target, blockEnd);
+        if (bytesRead === 0) break;
+        blockEnd += bytesRead;
       }
     };
-    if (!have(RECORD_BATCH_OVERHEAD)) await fill(RECORD_BATCH_OVERHEAD);
-    if (have(RECORD_BATCH_OVERHEAD)) {
-      const size = batchSizeInBytes(block, position - blockAt);
+    if (!isBuffered(RECORD_BATCH_OVERHEAD)) await fill(RECORD_BATCH_OVERHEAD);
+    if (isBuffered(RECORD_BATCH_OVERHEAD)) {
+      const size = batchSizeInBytes(block, position - blockStart);
       if (size > MAX_BATCH_BYTES) return { position, problem: 'length-out-of-bounds' };
-      if (size > 0 && position + size <= end && !have(size)) await fill(size);
+      if (size > 0 && position + size <= end && !isBuffered(size)) await fill(size);
     }
-    const at = position - blockAt;
-    const problem = checkBatch(block, at, blockEnd - blockAt, 'log');
-    if (problem === 'old-magic' && !isOldMessage(block.subarray(at, blockEnd - blockAt))) {
+    const at = position - blockStart;
+    const problem = checkBatch(block, at, blockEnd - blockStart, 'log');
+    if (problem === 'old-magic' && !isLegacyMessage(block.subarray(at, blockEnd - blockStart))) {
       return { position, problem: 'length-out-of-bounds' };
     }
     if (problem !== undefined) return { position, problem };
@@ -80,26 +80,26 @@ export async function scanBatches(
   return { position, problem: undefined };
 }
 
-const OLD_CRC_AT = 12;
-const OLD_MAGIC_AT = 16;
+const LEGACY_CRC_OFFSET = 12;
+const LEGACY_MAGIC_OFFSET = 16;
 
 /**
  * Returns true if `bytes` starts with a v0 or v1 message. Only the checksum distinguishes such a message from
  * the zeros left by a power failure.
  */
-function isOldMessage(bytes: Uint8Array): boolean {
+function isLegacyMessage(bytes: Uint8Array): boolean {
   const size = batchSizeInBytes(bytes, 0);
-  if (size <= OLD_MAGIC_AT || size > bytes.length) return false;
-  const stored = new DataView(bytes.buffer, bytes.byteOffset + OLD_CRC_AT).getUint32(0);
-  return stored === crc32(bytes.subarray(OLD_MAGIC_AT, size));
+  if (size <= LEGACY_MAGIC_OFFSET || size > bytes.length) return false;
+  const stored = new DataView(bytes.buffer, bytes.byteOffset + LEGACY_CRC_OFFSET).getUint32(0);
+  return stored === crc32(bytes.subarray(LEGACY_MAGIC_OFFSET, size));
 }
 
 /** Returns a human-readable description of the failure. */
-export function failureText(failure: BatchFailure): string {
-  return FAILURES[failure] ?? `invalid batch (${failure})`;
+export function describeBatchFailure(failure: BatchFailure): string {
+  return FAILURE_DESCRIPTIONS[failure] ?? `invalid batch (${failure})`;
 }
 
-const FAILURES: Partial<Record<BatchFailure, string>> = {
+const FAILURE_DESCRIPTIONS: Partial<Record<BatchFailure, string>> = {
   'too-short': 'the file ends in the middle of a batch',
   'old-magic': 'the batch uses message format v0 or v1',
   'crc-mismatch': 'batch checksum mismatch',

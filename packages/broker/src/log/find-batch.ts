@@ -6,44 +6,44 @@ import { scanBatches } from './batch-scan.ts';
 
 /** How far to search for the next valid batch. */
 const RESYNC_BYTES = 64 * 1024 * 1024;
-const BLOCK_BYTES = 1024 * 1024;
+const RESYNC_BLOCK_BYTES = 1024 * 1024;
 
 /**
  * Returns the position of the first valid batch at or after `from`, or undefined if there is none within
  * `RESYNC_BYTES`.
  */
-export async function findBatch(
+export async function findNextValidBatch(
   file: DiskFile,
   from: number,
   size: number,
   minOffset: number,
 ): Promise<number | undefined> {
   const end = Math.min(size, from + RESYNC_BYTES);
-  const block = new Uint8Array(BLOCK_BYTES);
-  for (let blockAt = from; blockAt < end; blockAt += BLOCK_BYTES - RECORD_BATCH_OVERHEAD) {
-    const got = await file.read(block, blockAt);
-    for (let at = 0; at + RECORD_BATCH_OVERHEAD <= got; at++) {
+  const block = new Uint8Array(RESYNC_BLOCK_BYTES);
+  for (let blockStart = from; blockStart < end; blockStart += RESYNC_BLOCK_BYTES - RECORD_BATCH_OVERHEAD) {
+    const bytesRead = await file.read(block, blockStart);
+    for (let at = 0; at + RECORD_BATCH_OVERHEAD <= bytesRead; at++) {
       if (
         checkBatchHeader(block, at, Infinity, 'log') === undefined ||
-        mayBeLonger(block, at, blockAt, size)
+        mayExtendPastBlock(block, at, blockStart, size)
       ) {
         if (batchBaseOffset(block, at) < minOffset) continue;
-        const first = await scanBatches(file, () => false, blockAt + at, size);
-        if (first.position > blockAt + at) return blockAt + at;
+        const first = await scanBatches(file, () => false, blockStart + at, size);
+        if (first.position > blockStart + at) return blockStart + at;
       }
     }
-    if (got < BLOCK_BYTES) return undefined;
+    if (bytesRead < RESYNC_BLOCK_BYTES) return undefined;
   }
   return undefined;
 }
 
 /** Returns true if the header describes a plausible batch that extends past the end of the block. */
-function mayBeLonger(block: Uint8Array, at: number, blockAt: number, size: number): boolean {
+function mayExtendPastBlock(block: Uint8Array, at: number, blockStart: number, size: number): boolean {
   const length = 12 + new DataView(block.buffer, block.byteOffset + at).getInt32(8);
   return (
     block[at + 16] === 2 &&
     length >= RECORD_BATCH_OVERHEAD &&
     at + length > block.length &&
-    blockAt + at + length <= size
+    blockStart + at + length <= size
   );
 }

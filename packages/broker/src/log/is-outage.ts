@@ -3,9 +3,9 @@
 import { LogError } from './partition-log.ts';
 
 /** The retriable codes of DatabaseError and ObjectStoreError. */
-const PASSING: ReadonlySet<unknown> = new Set(['UNAVAILABLE', 'UNKNOWN', 'CONFLICT']);
+const TRANSIENT_CODES: ReadonlySet<unknown> = new Set(['UNAVAILABLE', 'UNKNOWN', 'CONFLICT']);
 
 export function isOutage(error: unknown): boolean {
   if (!(error instanceof LogError)) return false;
-  return error.code === 'UNAVAILABLE' || PASSING.has((error.cause as { code?: unknown } | undefined)?.code);
+  return error.code === 'UNAVAILABLE' || TRANSIENT_CODES.has((error.cause as { code?: unknown } | undefined)?.code);
 }

@@ -12,10 +12,10 @@ export interface EpochEntry {
   readonly startOffset: number;
 }
 
-export class LeaderEpochs {
+export class LeaderEpochCache {
   #entries: EpochEntry[];
   /** True if there are changes that have not been written to the file. */
-  changed = false;
+  dirty = false;
 
   constructor(entries: readonly EpochEntry[] = []) {
     this.#entries = [...entries];
@@ -34,14 +34,14 @@ export class LeaderEpochs {
     const last = this.#entries.at(-1);
     if (epoch < 0 || (last !== undefined && last.epoch >= epoch)) return false;
     this.#entries.push({ epoch, startOffset: offset });
-    this.changed = true;
+    this.dirty = true;
     return true;
   }
 
   /** Removes the epochs that start at or after `offset`. */
   truncateFromEnd(offset: number): void {
     this.#entries = this.#entries.filter((entry) => entry.startOffset < offset);
-    this.changed = true;
+    this.dirty = true;
   }
 
   /** Moves the start of the epoch that contains `offset` to `offset`, and removes earlier epochs. */
@@ -50,14 +50,14 @@ export class LeaderEpochs {
     const current = before.at(-1);
     if (current === undefined) return;
     this.#entries = [{ epoch: current.epoch, startOffset: offset }, ...this.#entries.slice(before.length)];
-    this.changed = true;
+    this.dirty = true;
   }
 
   /**
    * Returns the end offset of the largest known epoch at or below `epoch` (KIP-101). The latest epoch ends at
    * `logEnd`.
    */
-  endOffsetOf(epoch: number, logEnd: number): { epoch: number; endOffset: number } | undefined {
+  endOffsetFor(epoch: number, logEnd: number): { epoch: number; endOffset: number } | undefined {
     const latest = this.latest;
     if (epoch < 0 || latest === undefined || epoch > latest) return undefined;
     if (epoch === latest) return { epoch, endOffset: logEnd };

@@ -9,7 +9,7 @@ import { batchPositions } from '@moldau/protocol/records/batch-positions.ts';
 
 import type {
   AppendedBatch,
-  LastOfProducer,
+  ProducerLastRecord,
   LogConfig,
   LogError,
   LogObserver,
@@ -39,7 +39,7 @@ export const TEST_CONFIG: LogConfig = {
 };
 
 /** Records every callback as a string. */
-export class Witness implements LogObserver {
+export class RecordingObserver implements LogObserver {
   readonly events: string[] = [];
   /** The value that `takeSnapshot` returns. */
   snapshot: Uint8Array | undefined;
@@ -54,12 +54,12 @@ export class Witness implements LogObserver {
   }
   /** The value that `stableEndOffset` returns. The default means that no transaction is open. */
   stableEnd = Infinity;
-  readonly lastOfProducers = new Map<number, LastOfProducer>();
+  readonly lastRecords = new Map<number, ProducerLastRecord>();
   stableEndOffset(): number {
     return this.stableEnd;
   }
-  lastOfProducer(producerId: number): LastOfProducer | undefined {
-    return this.lastOfProducers.get(producerId);
+  lastRecordForProducer(producerId: number): ProducerLastRecord | undefined {
+    return this.lastRecords.get(producerId);
   }
   takeSnapshot(offset: number): Uint8Array | undefined {
     this.events.push(`snapshot ${offset}`);
@@ -75,12 +75,12 @@ export class Witness implements LogObserver {
     this.events.push(`replay ${Buffer.from(bytes.buffer, bytes.byteOffset).readBigInt64BE(at)}`);
   }
   /** Returns the events recorded since the last call. */
-  take(): string[] {
+  drainEvents(): string[] {
     return this.events.splice(0);
   }
 }
 
-export interface BatchShape {
+export interface BatchOptions {
   readonly records?: number;
   readonly size?: number;
   readonly timestamp?: number;
@@ -89,8 +89,8 @@ export interface BatchShape {
 }
 
 /** Builds a batch of `size` bytes with a valid header and CRC. The record bytes are filler. */
-export function batchAt(baseOffset: number, shape: BatchShape = {}): AppendedBatch {
-  const { records = 1, size = 200, timestamp = 1000 + baseOffset, epoch = 0, fill = baseOffset } = shape;
+export function batchAt(baseOffset: number, options: BatchOptions = {}): AppendedBatch {
+  const { records = 1, size = 200, timestamp = 1000 + baseOffset, epoch = 0, fill = baseOffset } = options;
   const bytes = new Uint8Array(size).fill(fill & 0xff);
   writeBatchHeader(bytes, 0, {
     baseOffset,
@@ -115,11 +115,11 @@ export function batchAt(baseOffset: number, shape: BatchShape = {}): AppendedBat
 }
 
 /** Appends `count` batches, with one `append` call each. */
-export function appendMany(log: PartitionLog, count: number, shape: BatchShape = {}): void {
-  for (let i = 0; i < count; i++) log.append([batchAt(log.endOffset, shape)]);
+export function appendMany(log: PartitionLog, count: number, options: BatchOptions = {}): void {
+  for (let i = 0; i < count; i++) log.append([batchAt(log.endOffset, options)]);
 }
 
-export function basesOf(slice: LogSlice): number[] {
+export function sliceBaseOffsets(slice: LogSlice): number[] {
   return slice.buffers.flatMap((bytes) =>
     Array.from(batchPositions(bytes), (at) => batchBaseOffset(bytes, at)),
   );
@@ -136,18 +136,18 @@ function findEnd(slice: LogSlice): number {
 }
 
 /** Advances simulated time until the promise settles. */
-interface Runs {
+interface SimulationRunner {
   run<T>(work: Promise<T>): Promise<T>;
 }
 
 /** Reads from `from` to the end of the log and returns the base offsets of the batches. */
-export async function readAll(world: Runs, log: PartitionLog, from = log.startOffset): Promise<number[]> {
+export async function readAll(fixture: SimulationRunner, log: PartitionLog, from = log.startOffset): Promise<number[]> {
   const bases: number[] = [];
   for (let offset = from; offset < log.durableEndOffset;) {
     const limits = { maxBytes: 64 * KB, atLeastOneBatch: true, upToOffset: Infinity };
-    const slice = await world.run(Promise.resolve(log.read(offset, limits)));
+    const slice = await fixture.run(Promise.resolve(log.read(offset, limits)));
     if (slice.byteLength === 0) break;
-    const found = basesOf(slice);
+    const found = sliceBaseOffsets(slice);
     bases.push(...found);
     const next = findEnd(slice);
     if (next <= offset) throw new Error(`read from offset ${offset} made no progress: it ended at ${next}`);

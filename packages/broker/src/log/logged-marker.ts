@@ -16,7 +16,7 @@ export interface LoggedMarker {
  * Returns the marker in the control batch at `at`. Returns undefined if compaction has removed the marker
  * record, or if the batch holds another type of control record.
  */
-export function loggedMarker(bytes: Uint8Array, at: number): LoggedMarker | undefined {
+export function readMarker(bytes: Uint8Array, at: number): LoggedMarker | undefined {
   try {
     const cursor = openBatch(bytes, at);
     if (!cursor.next()) return undefined;

@@ -15,7 +15,7 @@
 //   `LogObserver.discarded`. Discarded batches are never read or reported as written.
 // - `read` never returns data at or above the durable end offset.
 import type { AbortedTransaction } from './aborted-transaction.ts';
-import type { BatchMemory } from './batch-memory.ts';
+import type { PooledBuffer } from './batch-memory.ts';
 
 /**
  * Identifies a partition. The topic name determines the directory. The topic ID distinguishes a recreated
@@ -36,7 +36,7 @@ export interface AppendedBatch {
    */
   readonly bytes: Uint8Array;
   /** The pooled buffer that backs `bytes`, if any. The log retains it while the batch is in memory. */
-  readonly memory?: BatchMemory | undefined;
+  readonly memory?: PooledBuffer | undefined;
   readonly baseOffset: number;
   readonly lastOffset: number;
   readonly leaderEpoch: number;
@@ -52,7 +52,7 @@ export interface LogSlice {
    * References retained for the reader, which should release each after using the buffers. A missed release
    * is harmless.
    */
-  readonly memory?: readonly BatchMemory[] | undefined;
+  readonly memory?: readonly PooledBuffer[] | undefined;
 }
 
 export interface ReadLimits {
@@ -102,7 +102,7 @@ export interface LogConfig {
 /**
  * The last batch of an active producer. Compaction keeps this batch even if it removes all of its records.
  */
-export interface LastOfProducer {
+export interface ProducerLastRecord {
   /** The last offset of the producer's last data batch, or -1 if only a marker is known. */
   readonly lastDataOffset: number;
   readonly epoch: number;
@@ -133,7 +133,7 @@ export interface LogObserver {
   /** Returns the last stable offset. Records at or above it are not compacted. */
   stableEndOffset(): number;
   /** Returns undefined if the producer is not active. */
-  lastOfProducer(producerId: number): LastOfProducer | undefined;
+  lastRecordForProducer(producerId: number): ProducerLastRecord | undefined;
   /**
    * Returns the producer state to store in `<offset>.snapshot`. Called before a new segment starts at
    * `offset`, the log end offset.
@@ -156,7 +156,7 @@ export interface PartitionLog {
   /** The first offset that can be read. */
   readonly startOffset: number;
   /** Set if the partition is offline because its files are missing or corrupt. */
-  readonly damage: LogError | undefined;
+  readonly offlineError: LogError | undefined;
   /** The offset of the next record to be appended. */
   readonly endOffset: number;
   /** All offsets below this survive a power failure. */
@@ -175,12 +175,12 @@ export interface PartitionLog {
    * does not need or implement this.
    * @throws LogError `FENCED`, or `IO` if leadership cannot be verified
    */
-  confirm?(): Promise<void>;
+  confirmLeadership?(): Promise<void>;
   /**
    * Like `append`, for batches copied from another log of this partition. The batches keep their original
    * leader epochs, which must not exceed the current epoch.
    */
-  bring(batches: readonly AppendedBatch[]): void;
+  importBatches(batches: readonly AppendedBatch[]): void;
   /**
    * Reads complete batches, starting with the batch that contains `offset`. Returns synchronously if they are
    * in memory. `offset` must be between `startOffset` and `durableEndOffset`.
@@ -191,7 +191,7 @@ export interface PartitionLog {
    * Starts the remote lookup that an upcoming `read` at `offset` will need. Returns false if that read is at
    * the tail of the log.
    */
-  expectRead?(offset: number): boolean;
+  prefetch?(offset: number): boolean;
   /**
    * Returns the first batch with a max timestamp at or after `timestamp`, or undefined if there is none.
    * @param fromOffset batches that end before this offset are ignored. The default and minimum is
@@ -207,14 +207,14 @@ export interface PartitionLog {
    * Returns the largest leader epoch at or below `epoch` and its end offset (OffsetForLeaderEpoch, KIP-101),
    * or undefined if there is no such epoch.
    */
-  endOffsetOfEpoch(epoch: number): { readonly epoch: number; readonly endOffset: number } | undefined;
+  endOffsetForEpoch(epoch: number): { readonly epoch: number; readonly endOffset: number } | undefined;
   /** The epoch of the last batch, or undefined for an empty log. */
   readonly latestEpoch: number | undefined;
   /**
    * Records an aborted transaction whose marker was just appended or replayed. The entry is durable by the
    * time the marker's segment is. Until then, recovery rebuilds it by replay.
    */
-  noteAborted(transaction: AbortedTransaction): void;
+  recordAborted(transaction: AbortedTransaction): void;
   /**
    * Returns the aborted transactions that have records in [fromOffset, upToOffset), in marker order.
    * @throws LogError `CORRUPT` or `IO`
@@ -258,7 +258,7 @@ export interface LogStore {
   /** Closes the log if it is open and frees its disk space. */
   remove(id: PartitionId): Promise<void>;
   /** Lists the partitions that have data in the store, including those that are not open. */
-  stored(): Promise<readonly PartitionId[]>;
+  listPartitions(): Promise<readonly PartitionId[]>;
   /** Returns the free and total bytes of the underlying disk. */
   space(): Promise<{ readonly free: number; readonly total: number }>;
   /** Tests the write and read paths to remote storage. Never rejects. Local storage has no such method. */

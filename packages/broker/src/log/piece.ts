@@ -3,9 +3,9 @@
 import { batchLastOffset } from '@moldau/protocol/records/batch-header.ts';
 
 import type { LogSlice, ReadLimits } from './partition-log.ts';
-import type { MemoryPiece } from './reused-memory.ts';
+import type { PoolAllocation } from './reused-memory.ts';
 
-export interface Batches {
+export interface BatchChunk {
   readonly bytes: Uint8Array;
   /** The position of each batch in `bytes`. */
   readonly starts: readonly number[];
@@ -14,44 +14,44 @@ export interface Batches {
   /** The position in `bytes` after the last batch. */
   readonly byteLength: number;
   /** The pooled buffer that backs `bytes`, if any. The owner of the chunk holds one reference. */
-  readonly memory: MemoryPiece | undefined;
+  readonly memory: PoolAllocation | undefined;
 }
 
-export const NOTHING: LogSlice = { buffers: [], byteLength: 0 };
+export const EMPTY_SLICE: LogSlice = { buffers: [], byteLength: 0 };
 
 /**
  * Returns the batches of the chunk from `offset` on, within the limits, and retains their buffer for the
  * reader. `complete` is true if the slice reaches the end of the chunk.
  */
-export function sliceOf(
-  piece: Batches,
+export function sliceChunk(
+  chunk: BatchChunk,
   offset: number,
   limits: ReadLimits,
 ): { slice: LogSlice; complete: boolean } {
-  const { starts, baseOffsets } = piece;
+  const { starts, baseOffsets } = chunk;
   let first = 0;
   let high = starts.length;
   while (first < high) {
     const middle = (first + high) >>> 1;
-    if (batchLastOffset(piece.bytes, starts[middle]!) < offset) first = middle + 1;
+    if (batchLastOffset(chunk.bytes, starts[middle]!) < offset) first = middle + 1;
     else high = middle;
   }
   if (first === starts.length || baseOffsets[first]! >= limits.upToOffset)
-    return { slice: NOTHING, complete: false };
+    return { slice: EMPTY_SLICE, complete: false };
   const from = starts[first]!;
   let next = first;
   let end = from;
   while (next < starts.length && baseOffsets[next]! < limits.upToOffset) {
-    const batchEnd = next + 1 < starts.length ? starts[next + 1]! : piece.byteLength;
+    const batchEnd = next + 1 < starts.length ? starts[next + 1]! : chunk.byteLength;
     if (batchEnd - from > limits.maxBytes && !(next === first && limits.atLeastOneBatch)) break;
     end = batchEnd;
     next += 1;
   }
-  if (end === from) return { slice: NOTHING, complete: false };
-  piece.memory?.retain();
-  const memory = piece.memory === undefined ? undefined : [piece.memory];
+  if (end === from) return { slice: EMPTY_SLICE, complete: false };
+  chunk.memory?.retain();
+  const memory = chunk.memory === undefined ? undefined : [chunk.memory];
   return {
-    slice: { buffers: [piece.bytes.subarray(from, end)], byteLength: end - from, memory },
+    slice: { buffers: [chunk.bytes.subarray(from, end)], byteLength: end - from, memory },
     complete: next === starts.length,
   };
 }

@@ -7,49 +7,49 @@
 // Invariants:
 // - Prefetched chunks use at most half the size of the read cache.
 // - The buffer of a dropped chunk is released.
-import type { Batches } from './piece.ts';
+import type { BatchChunk } from './piece.ts';
 
 /** When full, only every Nth prefetch evicts a chunk. This limits wasted reads to one in N. */
-const OLDEST_GIVES_WAY_EVERY = 32;
+const EVICT_OLDEST_EVERY = 32;
 
-export class PiecesAhead<Source, Piece extends Batches> {
+export class ReadAhead<Source, Chunk extends BatchChunk> {
   readonly #max: number;
   /** Oldest first. */
-  readonly #pieces = new Map<Source, { readonly at: number; readonly piece: Promise<Piece | undefined> }>();
-  #refused = 0;
+  readonly #chunks = new Map<Source, { readonly at: number; readonly chunk: Promise<Chunk | undefined> }>();
+  #skipped = 0;
 
-  constructor(settings: { readonly readCacheBytes: number; readonly readAheadBytes: number }) {
-    this.#max = Math.max(1, Math.floor(settings.readCacheBytes / settings.readAheadBytes / 2));
+  constructor(config: { readonly readCacheBytes: number; readonly readAheadBytes: number }) {
+    this.#max = Math.max(1, Math.floor(config.readCacheBytes / config.readAheadBytes / 2));
   }
 
   /**
    * Prefetches the chunk at `at` if a slot is available. Errors are ignored, because the actual read will
    * report them.
    */
-  begin(source: Source, at: number, read: () => Promise<Piece | undefined>): void {
-    if (this.#pieces.get(source)?.at === at) return;
+  prefetch(source: Source, at: number, read: () => Promise<Chunk | undefined>): void {
+    if (this.#chunks.get(source)?.at === at) return;
     this.drop(source);
-    if (this.#findPlace()) this.#pieces.set(source, { at, piece: read().catch(() => undefined) });
+    if (this.#makeSlotAvailable()) this.#chunks.set(source, { at, chunk: read().catch(() => undefined) });
   }
 
   /** Removes and returns the prefetched chunk at `at`, if any. The caller takes over its buffer reference. */
-  take(source: Source, at: number): Promise<Piece | undefined> | undefined {
-    const ahead = this.#pieces.get(source);
-    if (ahead?.at !== at) return undefined;
-    this.#pieces.delete(source);
-    return ahead.piece;
+  take(source: Source, at: number): Promise<Chunk | undefined> | undefined {
+    const prefetched = this.#chunks.get(source);
+    if (prefetched?.at !== at) return undefined;
+    this.#chunks.delete(source);
+    return prefetched.chunk;
   }
 
   drop(source: Source): void {
-    void this.#pieces.get(source)?.piece.then((piece) => piece?.memory?.release());
-    this.#pieces.delete(source);
+    void this.#chunks.get(source)?.chunk.then((chunk) => chunk?.memory?.release());
+    this.#chunks.delete(source);
   }
 
-  #findPlace(): boolean {
-    if (this.#pieces.size < this.#max) return true;
-    this.#refused = (this.#refused + 1) % OLDEST_GIVES_WAY_EVERY;
-    if (this.#refused > 0) return false;
-    const [oldest] = this.#pieces.keys();
+  #makeSlotAvailable(): boolean {
+    if (this.#chunks.size < this.#max) return true;
+    this.#skipped = (this.#skipped + 1) % EVICT_OLDEST_EVERY;
+    if (this.#skipped > 0) return false;
+    const [oldest] = this.#chunks.keys();
     this.drop(oldest!);
     return true;
   }

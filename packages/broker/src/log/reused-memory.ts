@@ -5,23 +5,23 @@
 // There are four classes per doubling, so at most a fifth of a buffer is unused. When idle buffers exceed the
 // limit, the pool drops buffers of the least recently used class. This lets it adapt to a changed workload.
 import assert from 'node:assert';
-import type { BatchMemory } from './batch-memory.ts';
+import type { PooledBuffer } from './batch-memory.ts';
 
 /** Node's own Buffer pool serves smaller allocations. */
-export const SMALLEST_PIECE = 4 * 1024;
-export const LARGEST_PIECE = 2 * 1024 * 1024;
-const STEPS = 4;
+export const MIN_POOLED_BYTES = 4 * 1024;
+export const MAX_POOLED_BYTES = 2 * 1024 * 1024;
+const CLASSES_PER_DOUBLING = 4;
 
 interface SizeClass {
   readonly idle: Buffer[];
   /** The value of the allocation counter when this class was last used. */
-  askedAt: number;
+  lastUsed: number;
 }
 
-export class ReusedMemory {
+export class BufferPool {
   readonly #maxIdleBytes: number;
   readonly #classes = new Map<number, SizeClass>();
-  #asked = 0;
+  #allocationCount = 0;
   #idleBytes = 0;
 
   /** @param maxIdleBytes limit on the total size of idle buffers */
@@ -37,61 +37,61 @@ export class ReusedMemory {
    * Returns a buffer of `size` bytes with one reference, or undefined if the size is outside the pooled
    * range.
    */
-  take(size: number): MemoryPiece | undefined {
-    if (size < SMALLEST_PIECE || size > LARGEST_PIECE) return undefined;
-    const pieceSize = classOf(size);
-    let sizeClass = this.#classes.get(pieceSize);
-    if (sizeClass === undefined) this.#classes.set(pieceSize, (sizeClass = { idle: [], askedAt: 0 }));
-    sizeClass.askedAt = ++this.#asked;
+  allocate(size: number): PoolAllocation | undefined {
+    if (size < MIN_POOLED_BYTES || size > MAX_POOLED_BYTES) return undefined;
+    const classSize = roundToSizeClass(size);
+    let sizeClass = this.#classes.get(classSize);
+    if (sizeClass === undefined) this.#classes.set(classSize, (sizeClass = { idle: [], lastUsed: 0 }));
+    sizeClass.lastUsed = ++this.#allocationCount;
     const idle = sizeClass.idle.pop();
-    if (idle !== undefined) this.#idleBytes -= pieceSize;
-    return new MemoryPiece(this, idle ?? Buffer.allocUnsafeSlow(pieceSize), size);
+    if (idle !== undefined) this.#idleBytes -= classSize;
+    return new PoolAllocation(this, idle ?? Buffer.allocUnsafeSlow(classSize), size);
   }
 
   /** Called only by `PoolAllocation`. */
-  giveBack(bytes: Buffer): void {
+  recycle(bytes: Buffer): void {
     this.#classes.get(bytes.length)!.idle.push(bytes);
     this.#idleBytes += bytes.length;
-    while (this.#idleBytes > this.#maxIdleBytes) this.#idleBytes -= this.#leastWanted().idle.pop()!.length;
+    while (this.#idleBytes > this.#maxIdleBytes) this.#idleBytes -= this.#leastRecentlyUsedClass().idle.pop()!.length;
   }
 
-  #leastWanted(): SizeClass {
-    let least: SizeClass | undefined;
-    for (const each of this.#classes.values())
-      if (each.idle.length > 0 && each.askedAt < (least?.askedAt ?? Infinity)) least = each;
-    return least!;
+  #leastRecentlyUsedClass(): SizeClass {
+    let oldest: SizeClass | undefined;
+    for (const sizeClass of this.#classes.values())
+      if (sizeClass.idle.length > 0 && sizeClass.lastUsed < (oldest?.lastUsed ?? Infinity)) oldest = sizeClass;
+    return oldest!;
   }
 }
 
 /** Rounds `size` up to its size class. */
-export function classOf(size: number): number {
+export function roundToSizeClass(size: number): number {
   const power = 2 ** Math.floor(Math.log2(size));
-  const step = power / STEPS;
+  const step = power / CLASSES_PER_DOUBLING;
   return Math.ceil(size / step) * step;
 }
 
 /** A buffer from the pool, with its reference count. */
-export class MemoryPiece implements BatchMemory {
+export class PoolAllocation implements PooledBuffer {
   /** A view with exactly the requested length. */
   readonly bytes: Buffer;
-  readonly #whole: Buffer;
-  readonly #pool: ReusedMemory;
-  #holders = 1;
+  readonly #backing: Buffer;
+  readonly #pool: BufferPool;
+  #refCount = 1;
 
-  constructor(pool: ReusedMemory, whole: Buffer, size: number) {
+  constructor(pool: BufferPool, backing: Buffer, size: number) {
     this.#pool = pool;
-    this.#whole = whole;
-    this.bytes = whole.subarray(0, size);
+    this.#backing = backing;
+    this.bytes = backing.subarray(0, size);
   }
 
   retain(): void {
-    assert(this.#holders > 0, 'retain() called on a released buffer');
-    this.#holders += 1;
+    assert(this.#refCount > 0, 'retain() called on a released buffer');
+    this.#refCount += 1;
   }
 
   release(): void {
-    assert(this.#holders > 0, 'release() called on a released buffer');
-    this.#holders -= 1;
-    if (this.#holders === 0) this.#pool.giveBack(this.#whole);
+    assert(this.#refCount > 0, 'release() called on a released buffer');
+    this.#refCount -= 1;
+    if (this.#refCount === 0) this.#pool.recycle(this.#backing);
   }
 }

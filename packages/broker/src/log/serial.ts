@@ -1,6 +1,6 @@
 // Concurrency helpers for the storage layer.
 /** Runs async tasks one at a time, in FIFO order. A failed task does not block the next. */
-export class Serial {
+export class Mutex {
   #last: Promise<unknown> = Promise.resolve();
 
   run<T>(work: () => Promise<T>): Promise<T> {
@@ -10,12 +10,12 @@ export class Serial {
   }
 
   /** Waits for the lock. Resolves to a function that releases it. */
-  turn(): Promise<() => void> {
+  acquire(): Promise<() => void> {
     return new Promise((resolve) => {
       void this.run(
         () =>
-          new Promise<void>((end) => {
-            resolve(end);
+          new Promise<void>((release) => {
+            resolve(release);
           }),
       );
     });

@@ -2,14 +2,14 @@
  * Runs `work` for each item, in order, with at most `concurrency` calls in progress. Rejects with the first
  * error.
  */
-export async function sideBySide<Item>(
+export async function forEachConcurrent<Item>(
   items: Iterable<Item>,
-  atOnce: number,
+  concurrency: number,
   work: (item: Item) => Promise<void>,
 ): Promise<void> {
-  const left = items[Symbol.iterator]();
-  const lane = async (): Promise<void> => {
-    for (let next = left.next(); next.done !== true; next = left.next()) await work(next.value);
+  const remaining = items[Symbol.iterator]();
+  const worker = async (): Promise<void> => {
+    for (let next = remaining.next(); next.done !== true; next = remaining.next()) await work(next.value);
   };
-  await Promise.all(Array.from({ length: atOnce }, lane));
+  await Promise.all(Array.from({ length: concurrency }, worker));
 }

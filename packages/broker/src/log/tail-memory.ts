@@ -34,10 +34,10 @@ interface CommitEntry<Owner extends TailOwner> {
 }
 
 /** Finished entries are removed from the front of the queue once there are this many. */
-const SHIFT_AT = 1024;
+const QUEUE_TRIM_THRESHOLD = 1024;
 
 export class TailMemory<Owner extends TailOwner> {
-  readonly #settings: TailLimits;
+  readonly #limits: TailLimits;
   #queue: CommitEntry<Owner>[] = [];
   #evictFrom = 0;
   #writeFrom = 0;
@@ -46,8 +46,8 @@ export class TailMemory<Owner extends TailOwner> {
   #pressure = false;
   readonly #listeners = new Set<(pressure: boolean) => void>();
 
-  constructor(settings: TailLimits) {
-    this.#settings = settings;
+  constructor(limits: TailLimits) {
+    this.#limits = limits;
   }
 
   /** Total size of the batches in memory. */
@@ -71,19 +71,19 @@ export class TailMemory<Owner extends TailOwner> {
 
   /** True if appends must be rejected. */
   get exhausted(): boolean {
-    return this.#unwritten > this.#settings.unwrittenMaxBytes;
+    return this.#unwritten > this.#limits.unwrittenMaxBytes;
   }
 
   appended(bytes: number): void {
     this.#held += bytes;
     this.#unwritten += bytes;
-    this.#judge();
+    this.#updatePressure();
   }
 
   discarded(bytes: number): void {
     this.#held -= bytes;
     this.#unwritten -= bytes;
-    this.#judge();
+    this.#updatePressure();
   }
 
   committed(owner: Owner, upTo: number): void {
@@ -94,25 +94,25 @@ export class TailMemory<Owner extends TailOwner> {
   written(bytes: number): void {
     this.#unwritten -= bytes;
     this.evict();
-    this.#judge();
+    this.#updatePressure();
   }
 
   /** Records that a removed partition has dropped its batches. */
   released(held: number, unwritten: number): void {
     this.#held -= held;
     this.#unwritten -= unwritten;
-    this.#judge();
+    this.#updatePressure();
   }
 
   /** Evicts the oldest written batches until usage is within the limit. */
   evict(): void {
-    while (this.#held > this.#settings.tailMaxBytes && this.#evictFrom < this.#queue.length) {
+    while (this.#held > this.#limits.tailMaxBytes && this.#evictFrom < this.#queue.length) {
       const { owner, upTo } = this.#queue[this.#evictFrom]!;
       if (owner.tail.written < upTo) break;
       this.#held -= owner.tail.evictTo(upTo);
       this.#evictFrom += 1;
     }
-    this.#shift();
+    this.#trimQueue();
   }
 
   /** The partition with the oldest durable batch that has not been written to a segment. */
@@ -126,15 +126,15 @@ export class TailMemory<Owner extends TailOwner> {
     return undefined;
   }
 
-  #shift(): void {
-    if (this.#evictFrom < SHIFT_AT || this.#evictFrom * 2 < this.#queue.length) return;
+  #trimQueue(): void {
+    if (this.#evictFrom < QUEUE_TRIM_THRESHOLD || this.#evictFrom * 2 < this.#queue.length) return;
     this.#queue.splice(0, this.#evictFrom);
     this.#writeFrom = Math.max(0, this.#writeFrom - this.#evictFrom);
     this.#evictFrom = 0;
   }
 
-  #judge(): void {
-    const limit = this.#settings.pressureBytes;
+  #updatePressure(): void {
+    const limit = this.#limits.pressureBytes;
     const pressure = this.#pressure ? this.#unwritten > limit / 2 : this.#unwritten > limit;
     if (pressure !== this.#pressure) {
       this.#pressure = pressure;

@@ -13,11 +13,11 @@
 // - Only batches below `durable` are read.
 import assert from 'node:assert/strict';
 
-import type { BatchMemory } from './batch-memory.ts';
+import type { PooledBuffer } from './batch-memory.ts';
 import type { AppendedBatch, LogSlice, ReadLimits } from './partition-log.ts';
 
 /** Evicted slots are removed from the front of the array once there are this many. */
-const SHIFT_AT = 256;
+const TRIM_THRESHOLD = 256;
 
 export class Tail {
   #batches: (AppendedBatch | undefined)[] = [];
@@ -37,9 +37,9 @@ export class Tail {
     this.#batches.push(batch);
   }
 
-  at(number: number): AppendedBatch {
-    const batch = this.#batches[number - this.#first];
-    assert(batch !== undefined && number >= this.evicted, `batch ${number} is not in the tail`);
+  at(index: number): AppendedBatch {
+    const batch = this.#batches[index - this.#first];
+    assert(batch !== undefined && index >= this.evicted, `batch ${index} is not in the tail`);
     return batch;
   }
 
@@ -75,17 +75,17 @@ export class Tail {
 
   /** Returns the index after the written batches that end below `offset`. */
   writtenBelow(offset: number): number {
-    let number = this.evicted;
-    while (number < this.written && this.at(number).lastOffset < offset) number += 1;
-    return number;
+    let index = this.evicted;
+    while (index < this.written && this.at(index).lastOffset < offset) index += 1;
+    return index;
   }
 
   /**
    * Evicts the batches below `index` and returns their total size. They must be completely written to a
    * segment.
    */
-  evictTo(number: number): number {
-    return this.#dropTo(number, true);
+  evictTo(index: number): number {
+    return this.#dropTo(index, true);
   }
 
   /** Drops all batches without releasing their pooled buffers, which in-flight writes may still be using. */
@@ -94,17 +94,17 @@ export class Tail {
     this.#dropTo(this.end, false);
   }
 
-  #dropTo(number: number, release: boolean): number {
-    assert(number <= this.written, 'a batch must be written to a segment before it is evicted');
+  #dropTo(index: number, release: boolean): number {
+    assert(index <= this.written, 'a batch must be written to a segment before it is evicted');
     let bytes = 0;
-    for (let i = this.evicted; i < number; i++) {
+    for (let i = this.evicted; i < index; i++) {
       const batch = this.#batches[i - this.#first]!;
       bytes += batch.bytes.length;
       if (release) batch.memory?.release();
       this.#batches[i - this.#first] = undefined;
     }
-    this.evicted = Math.max(this.evicted, number);
-    if (this.evicted - this.#first >= SHIFT_AT && (this.evicted - this.#first) * 2 >= this.#batches.length) {
+    this.evicted = Math.max(this.evicted, index);
+    if (this.evicted - this.#first >= TRIM_THRESHOLD && (this.evicted - this.#first) * 2 >= this.#batches.length) {
       this.#batches.splice(0, this.evicted - this.#first);
       this.#first = this.evicted;
     } else if (this.evicted === this.end) {
@@ -130,7 +130,7 @@ export class Tail {
  */
 export function readTail(tail: Tail, from: number, limits: ReadLimits): LogSlice {
   const buffers: Uint8Array[] = [];
-  const memory: BatchMemory[] = [];
+  const memory: PooledBuffer[] = [];
   let byteLength = 0;
   for (let i = from; i < tail.durable; i++) {
     const batch = tail.at(i);

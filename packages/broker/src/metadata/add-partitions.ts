@@ -2,12 +2,12 @@
 // lose its records and remap keys.
 import { errorMessage, ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { MutationQuota } from '../security/quotas/mutation-quotas.ts';
-import type { BrokerSettings } from '../settings/broker-settings.ts';
-import { refusal, SUCCESS, type Outcome } from '../settings/outcome.ts';
+import type { BrokerConfig } from '../settings/broker-settings.ts';
+import { errorOutcome, SUCCESS, type Outcome } from '../settings/outcome.ts';
 import type { MetadataChange } from '../image/change.ts';
 import type { MetadataImage, PartitionImage } from '../image/image.ts';
 import { PartitionLimits } from './partition-limits.ts';
-import { manualAssignmentProblem, newPartition, ReplicaPlacer } from './replica-placement.ts';
+import { validateManualAssignment, newPartition, ReplicaPlacer } from './replica-placement.ts';
 
 /** One topic of the request. */
 export interface PartitionsToAdd {
@@ -19,7 +19,7 @@ export interface PartitionsToAdd {
 }
 
 export interface AddPartitionsContext {
-  readonly settings: BrokerSettings;
+  readonly config: BrokerConfig;
   readonly validateOnly: boolean;
   /** The client's controller mutation quota, if any. Each new partition is charged to it. */
   readonly quota?: MutationQuota | undefined;
@@ -33,20 +33,20 @@ export interface AddedPartitions extends Outcome {
 export function addPartitions(
   image: MetadataImage,
   topics: readonly PartitionsToAdd[],
-  { settings, validateOnly, quota }: AddPartitionsContext,
-): { readonly changes: readonly MetadataChange[]; readonly answer: readonly AddedPartitions[] } {
+  { config, validateOnly, quota }: AddPartitionsContext,
+): { readonly changes: readonly MetadataChange[]; readonly response: readonly AddedPartitions[] } {
   quota?.begin();
   const changes: MetadataChange[] = [];
   const placer = new ReplicaPlacer(image);
-  const limits = new PartitionLimits(image, settings);
-  const tooLarge = limits.requestProblem(addedPartitions(image, topics));
-  const times = Map.groupBy(topics, ({ name }) => name);
-  const answer = topics.map((topic): AddedPartitions => {
+  const limits = new PartitionLimits(image, config);
+  const tooLarge = limits.checkRequest(countAddedPartitions(image, topics));
+  const entriesByName = Map.groupBy(topics, ({ name }) => name);
+  const response = topics.map((topic): AddedPartitions => {
     const { name } = topic;
-    if ((times.get(name) as unknown[]).length > 1) {
-      return { name, ...refusal(ErrorCode.INVALID_REQUEST, 'Duplicate topic name.') };
+    if ((entriesByName.get(name) as unknown[]).length > 1) {
+      return { name, ...errorOutcome(ErrorCode.INVALID_REQUEST, 'Duplicate topic name.') };
     }
-    const partitions = tooLarge ?? newPartitions(image, topic, placer, limits);
+    const partitions = tooLarge ?? planNewPartitions(image, topic, placer, limits);
     if ('errorCode' in partitions) {
       return { name, ...partitions };
     }
@@ -58,10 +58,10 @@ export function addPartitions(
     changes.push({ kind: 'partitions-added', topic: name, partitions });
     return { name, ...SUCCESS };
   });
-  return { changes: validateOnly ? [] : changes, answer };
+  return { changes: validateOnly ? [] : changes, response };
 }
 
-function newPartitions(
+function planNewPartitions(
   image: MetadataImage,
   { name, count, assignments }: PartitionsToAdd,
   placer: ReplicaPlacer,
@@ -69,46 +69,46 @@ function newPartitions(
 ): readonly PartitionImage[] | Outcome {
   const topic = image.topics.get(name);
   if (topic === undefined) {
-    return refusal(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, errorMessage(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION));
+    return errorOutcome(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, errorMessage(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION));
   }
-  const now = topic.partitions.length;
-  if (count === now) {
-    return refusal(ErrorCode.INVALID_PARTITIONS, `Topic already has ${now} partition(s).`);
+  const current = topic.partitions.length;
+  if (count === current) {
+    return errorOutcome(ErrorCode.INVALID_PARTITIONS, `Topic already has ${current} partition(s).`);
   }
-  if (count < now) {
-    return refusal(
+  if (count < current) {
+    return errorOutcome(
       ErrorCode.INVALID_PARTITIONS,
-      `The topic ${name} currently has ${now} partition(s); ${count} would not be an increase. Partitions can only be added: removing one would lose its records.`,
+      `The topic ${name} currently has ${current} partition(s); ${count} would not be an increase. Partitions can only be added: removing one would lose its records.`,
     );
   }
   if (topic.internal) {
-    return refusal(
+    return errorOutcome(
       ErrorCode.INVALID_PARTITIONS,
       `The partition count of ${name} cannot be changed, because its keys are distributed by hash.`,
     );
   }
   const replicationFactor = (topic.partitions[0] as PartitionImage).replicas.length;
-  const more = count - now;
+  const added = count - current;
   if (assignments === null) {
-    return limits.problem(name, more) ?? placer.place(more, Math.min(replicationFactor, placer.brokers), now);
+    return limits.checkCapacity(name, added) ?? placer.place(added, Math.min(replicationFactor, placer.brokers), current);
   }
-  if (assignments.length !== more) {
-    return refusal(
+  if (assignments.length !== added) {
+    return errorOutcome(
       ErrorCode.INVALID_REPLICA_ASSIGNMENT,
-      `Attempted to add ${more} additional partition(s), but only ${assignments.length} assignment(s) were specified.`,
+      `Attempted to add ${added} additional partition(s), but only ${assignments.length} assignment(s) were specified.`,
     );
   }
   for (const { brokerIds } of assignments) {
-    const problem = manualAssignmentProblem(image, brokerIds, replicationFactor);
-    if (problem !== undefined) {
-      return problem;
+    const error = validateManualAssignment(image, brokerIds, replicationFactor);
+    if (error !== undefined) {
+      return error;
     }
   }
-  return limits.problem(name, more) ?? assignments.map(({ brokerIds }) => newPartition(brokerIds));
+  return limits.checkCapacity(name, added) ?? assignments.map(({ brokerIds }) => newPartition(brokerIds));
 }
 
 /** Returns the total number of partitions that the request would add. */
-export function addedPartitions(
+export function countAddedPartitions(
   image: MetadataImage,
   topics: readonly Pick<PartitionsToAdd, 'name' | 'count'>[],
 ): number {

@@ -4,7 +4,7 @@ import type { MetadataChange } from '../image/change.ts';
  * Returns true if the change is client-driven growth, which is rejected when the metadata is full. Removals
  * and changes that the broker itself needs are always allowed.
  */
-export function addsMetadata(change: MetadataChange): boolean {
+export function growsMetadata(change: MetadataChange): boolean {
   switch (change.kind) {
     case 'topic-created':
       return !change.internal;

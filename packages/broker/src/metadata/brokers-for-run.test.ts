@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { applyChanges, emptyImage } from '../image/apply-change.ts';
-import { brokersForRun } from './brokers-for-run.ts';
+import { planMembershipChange } from './brokers-for-run.ts';
 import type { BrokerImage, MetadataImage, PartitionImage } from '../image/image.ts';
 
 const brokers = (count: number): BrokerImage[] =>
@@ -23,36 +23,36 @@ const withReplicas = (...lists: number[][]): MetadataImage =>
       configs: {},
     },
   ]);
-const run = (image: MetadataImage, count: number): MetadataImage =>
-  applyChanges(image, brokersForRun(image, brokers(count)));
+const withBrokers = (image: MetadataImage, count: number): MetadataImage =>
+  applyChanges(image, planMembershipChange(image, brokers(count)));
 const partitions = (image: MetadataImage): (readonly PartitionImage[])[0][] => [
   ...(image.topics.get('t')?.partitions ?? []),
 ];
 
 describe('a membership change', () => {
   it('changes no partition if the brokers are the same', () => {
-    const image = run(withReplicas([0, 1], [1, 0]), 2);
+    const image = withBrokers(withReplicas([0, 1], [1, 0]), 2);
     assert.deepEqual(
-      brokersForRun(image, brokers(2)).map(({ kind }) => kind),
+      planMembershipChange(image, brokers(2)).map(({ kind }) => kind),
       ['brokers-set'],
     );
   });
 
   it('fails over with a new epoch and restores the preferred leader when it returns', () => {
-    const [, lost] = partitions(run(withReplicas([0, 1], [1, 0]), 1));
+    const [, lost] = partitions(withBrokers(withReplicas([0, 1], [1, 0]), 1));
     assert.deepEqual(lost, { leader: 0, leaderEpoch: 1, replicas: [1, 0], isr: [0] });
-    const [, back] = partitions(run(run(withReplicas([0, 1], [1, 0]), 1), 2));
+    const [, back] = partitions(withBrokers(withBrokers(withReplicas([0, 1], [1, 0]), 1), 2));
     assert.deepEqual(back, { leader: 1, leaderEpoch: 2, replicas: [1, 0], isr: [1, 0] });
   });
 
   it('keeps the current leader if rebalancing is disabled', () => {
-    const image = run(withReplicas([1, 0]), 1);
-    const [back] = partitions(applyChanges(image, brokersForRun(image, brokers(2), { rebalance: false })));
+    const image = withBrokers(withReplicas([1, 0]), 1);
+    const [back] = partitions(applyChanges(image, planMembershipChange(image, brokers(2), { rebalance: false })));
     assert.deepEqual(back, { leader: 0, leaderEpoch: 1, replicas: [1, 0], isr: [1, 0] });
   });
 
   it('spreads partitions whose replicas are all gone over the live brokers', () => {
-    const after = partitions(run(withReplicas([2], [3], [2], [3]), 2));
+    const after = partitions(withBrokers(withReplicas([2], [3], [2], [3]), 2));
     assert.deepEqual(
       after.map(({ leader, leaderEpoch }) => [leader, leaderEpoch]),
       [
@@ -70,22 +70,22 @@ describe('a membership change', () => {
       fc.property(
         fc.array(replicas, { minLength: 1, maxLength: 8 }),
         fc.array(fc.integer({ min: 1, max: 5 }), { maxLength: 8 }),
-        (lists, runs) => {
+        (lists, brokerCounts) => {
           let image = withReplicas(...lists);
-          for (const count of runs) {
+          for (const count of brokerCounts) {
             const before = partitions(image);
-            const there = image.brokers;
-            image = run(image, count);
+            const previousBrokers = image.brokers;
+            image = withBrokers(image, count);
             for (const [index, after] of partitions(image).entries()) {
               assert.ok(
                 image.brokers.has(after.leader) &&
                   after.isr.includes(after.leader) &&
                   after.isr.every((id) => after.replicas.includes(id)),
               );
-              const was = before[index] as PartitionImage;
-              assert.equal(new Set(after.replicas).size, was.replicas.length, 'the replication factor is unchanged');
-              const goesOn = after.leader === was.leader && there.has(was.leader);
-              assert.equal(after.leaderEpoch, was.leaderEpoch + (goesOn ? 0 : 1));
+              const previous = before[index] as PartitionImage;
+              assert.equal(new Set(after.replicas).size, previous.replicas.length, 'the replication factor is unchanged');
+              const sameLeader = after.leader === previous.leader && previousBrokers.has(previous.leader);
+              assert.equal(after.leaderEpoch, previous.leaderEpoch + (sameLeader ? 0 : 1));
             }
           }
         },

@@ -15,10 +15,10 @@
 // after being absent. This fences in-flight writes of its previous process.
 import type { MetadataChange } from '../image/change.ts';
 import type { BrokerImage, MetadataImage, PartitionImage } from '../image/image.ts';
-import { LeaderShares, ledFirst, type Led } from './leader-shares.ts';
-import { alternatingRacks, replicasLedBy } from './replica-placement.ts';
+import { LeaderBalancer, withPreferredLeader, type LeaderAssignment } from './leader-shares.ts';
+import { interleaveRacks, chooseReplicas } from './replica-placement.ts';
 
-export interface BrokersForRunOptions {
+export interface MembershipChangeOptions {
   /**
    * `auto.leader.rebalance.enable`: restores returning preferred leaders and balances `newcomers`. Default:
    * true.
@@ -31,20 +31,20 @@ export interface BrokersForRunOptions {
 /**
  * Returns the changes that make `brokers` the live brokers of the image and reassign leadership accordingly.
  */
-export function brokersForRun(
+export function planMembershipChange(
   image: MetadataImage,
   brokers: readonly BrokerImage[],
-  options: BrokersForRunOptions = {},
+  options: MembershipChangeOptions = {},
 ): MetadataChange[] {
   const changes: MetadataChange[] = [{ kind: 'brokers-set', brokers }];
   // With no live broker, keep the recorded leaders. The next broker to start takes over from them.
   if (brokers.length === 0) return changes;
-  const led = leadersAmong(image, brokers, options);
-  const present = new Set(brokers.map(({ id }) => id));
-  for (const { topic, index, before, leader, replicas } of led) {
-    const goesOn = leader === before.leader && image.brokers.has(leader);
-    const leaderEpoch = before.leaderEpoch + (goesOn ? 0 : 1);
-    const state = { leader, leaderEpoch, replicas, isr: replicas.filter((id) => present.has(id)) };
+  const assignments = assignLeaders(image, brokers, options);
+  const liveIds = new Set(brokers.map(({ id }) => id));
+  for (const { topic, index, before, leader, replicas } of assignments) {
+    const sameLeader = leader === before.leader && image.brokers.has(leader);
+    const leaderEpoch = before.leaderEpoch + (sameLeader ? 0 : 1);
+    const state = { leader, leaderEpoch, replicas, isr: replicas.filter((id) => liveIds.has(id)) };
     if (!sameState(state, before)) {
       changes.push({ kind: 'partition-changed', topic, partition: index, state });
     }
@@ -52,63 +52,63 @@ export function brokersForRun(
   return changes;
 }
 
-function leadersAmong(
+function assignLeaders(
   image: MetadataImage,
   brokers: readonly BrokerImage[],
-  { rebalance = true, newcomers }: BrokersForRunOptions,
-): readonly Led[] {
-  const inOrder = alternatingRacks(brokers);
+  { rebalance = true, newcomers }: MembershipChangeOptions,
+): readonly LeaderAssignment[] {
+  const rackOrder = interleaveRacks(brokers);
   const total = [...image.topics.values()].reduce((sum, topic) => sum + topic.partitions.length, 0);
-  const shares = new LeaderShares(brokers, total);
-  const led: Led[] = [];
-  const orphans: Led[] = [];
+  const balancer = new LeaderBalancer(brokers, total);
+  const assignments: LeaderAssignment[] = [];
+  const orphans: LeaderAssignment[] = [];
   for (const { name, partitions } of image.topics.values()) {
     for (const [index, before] of partitions.entries()) {
-      const leader = remainingLeader(before, shares, rebalance);
+      const leader = findRetainedLeader(before, balancer, rebalance);
       // If the preferred leader is live but does not lead, make the current leader the preferred one.
-      const settles = rebalance && leader !== undefined && shares.has(before.replicas[0] as number);
-      const replicas = settles ? ledFirst(before.replicas, leader) : before.replicas;
-      const one = { topic: name, index, before, leader: leader ?? -1, replicas };
-      led.push(one);
-      if (leader === undefined) orphans.push(one);
-      else shares.add(name, leader);
+      const makePreferred = rebalance && leader !== undefined && balancer.has(before.replicas[0] as number);
+      const replicas = makePreferred ? withPreferredLeader(before.replicas, leader) : before.replicas;
+      const assignment = { topic: name, index, before, leader: leader ?? -1, replicas };
+      assignments.push(assignment);
+      if (leader === undefined) orphans.push(assignment);
+      else balancer.add(name, leader);
     }
   }
   for (const orphan of orphans) {
-    const there = orphan.replicas.filter((id) => shares.has(id));
-    orphan.leader = shares.choose(orphan.topic, there.length > 0 ? there : inOrder.map(({ id }) => id));
-    if (there.length === 0) {
+    const liveReplicas = orphan.replicas.filter((id) => balancer.has(id));
+    orphan.leader = balancer.choose(orphan.topic, liveReplicas.length > 0 ? liveReplicas : rackOrder.map(({ id }) => id));
+    if (liveReplicas.length === 0) {
       const count = Math.min(orphan.replicas.length, brokers.length);
       // With too few live brokers, absent ones stay in the replica list until replica-healer.ts replaces
       // them.
       const absent = orphan.replicas.slice(count);
-      orphan.replicas = [...replicasLedBy(inOrder, orphan.leader, orphan.index, count), ...absent];
+      orphan.replicas = [...chooseReplicas(rackOrder, orphan.leader, orphan.index, count), ...absent];
     }
-    shares.add(orphan.topic, orphan.leader);
+    balancer.add(orphan.topic, orphan.leader);
   }
-  if (!rebalance) return led;
-  const present = brokers.map(({ id }) => id);
-  shares.giveTo(
-    present.filter((id) => newcomers?.includes(id) ?? !image.brokers.has(id)),
-    led,
+  if (!rebalance) return assignments;
+  const liveIds = brokers.map(({ id }) => id);
+  balancer.rebalance(
+    liveIds.filter((id) => newcomers?.includes(id) ?? !image.brokers.has(id)),
+    assignments,
   );
-  return led;
+  return assignments;
 }
 
 /**
  * Returns the preferred or current leader if one of them can lead, or undefined if a new leader must be
  * chosen.
  */
-function remainingLeader(
+function findRetainedLeader(
   { leader, replicas }: PartitionImage,
-  shares: LeaderShares,
+  balancer: LeaderBalancer,
   rebalance: boolean,
 ): number | undefined {
   const preferred = replicas[0] as number;
-  const leaderIsThere = shares.has(leader) && replicas.includes(leader);
-  const leadsAgain = rebalance && !shares.isFull(preferred);
-  if (shares.has(preferred) && (leadsAgain || !leaderIsThere)) return preferred;
-  return leaderIsThere ? leader : undefined;
+  const leaderIsLive = balancer.has(leader) && replicas.includes(leader);
+  const restorePreferred = rebalance && !balancer.isFull(preferred);
+  if (balancer.has(preferred) && (restorePreferred || !leaderIsLive)) return preferred;
+  return leaderIsLive ? leader : undefined;
 }
 
 function sameState(a: PartitionImage, b: PartitionImage): boolean {

@@ -4,19 +4,19 @@ import { describe, it } from 'node:test';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import fc from 'fast-check';
-import { brokerSettingsFrom } from '../settings/broker-settings.ts';
+import { parseBrokerConfig } from '../settings/broker-settings.ts';
 import { applyChanges, emptyImage } from '../image/apply-change.ts';
 import { createTopics, type CreatedTopic, type TopicToCreate } from './create-topics.ts';
 import type { BrokerImage, MetadataImage } from '../image/image.ts';
 
 const broker = (id: number): BrokerImage => ({ id, host: 'h', port: 9092 + id, rack: null });
-const clusterOf = (brokers: number): MetadataImage =>
+const createCluster = (brokers: number): MetadataImage =>
   applyChanges(emptyImage(), [
     { kind: 'brokers-set', brokers: Array.from({ length: brokers }, (_, id) => broker(id)) },
   ]);
 
 /** A map that allows lookups but throws on iteration. */
-class Unwalked<Key, Value> extends Map<Key, Value> {
+class NonIterableMap<Key, Value> extends Map<Key, Value> {
   constructor(entries: ReadonlyMap<Key, Value>) {
     super();
     for (const [key, value] of entries) this.set(key, value);
@@ -30,38 +30,38 @@ class Unwalked<Key, Value> extends Map<Key, Value> {
   override readonly values = this[Symbol.iterator];
 }
 
-const asked = (name: string, more: Partial<TopicToCreate> = {}): TopicToCreate => ({
+const topicSpec = (name: string, overrides: Partial<TopicToCreate> = {}): TopicToCreate => ({
   name,
   numPartitions: -1,
   replicationFactor: -1,
   assignments: [],
   configs: [],
-  ...more,
+  ...overrides,
 });
 
 function create(
   image: MetadataImage,
   topics: readonly TopicToCreate[],
-  sets: readonly string[] = [],
+  configOverrides: readonly string[] = [],
   validateOnly = false,
-): { image: MetadataImage; answer: readonly CreatedTopic[] } {
-  const { settings } = brokerSettingsFrom('', sets);
-  const { changes, answer } = createTopics(image, topics, {
-    settings,
+): { image: MetadataImage; response: readonly CreatedTopic[] } {
+  const { config } = parseBrokerConfig('', configOverrides);
+  const { changes, response } = createTopics(image, topics, {
+    config,
     random: new SeededRandom(image.version),
     validateOnly,
   });
-  return { image: applyChanges(image, changes), answer };
+  return { image: applyChanges(image, changes), response };
 }
 
 describe('CreateTopics', () => {
   it('creates a topic with the default partition count and returns its configs', () => {
-    const { image, answer } = create(
-      clusterOf(1),
-      [asked('t', { configs: [{ name: 'retention.ms', value: '1' }] })],
+    const { image, response } = create(
+      createCluster(1),
+      [topicSpec('t', { configs: [{ name: 'retention.ms', value: '1' }] })],
       ['num.partitions=3'],
     );
-    const [created] = answer;
+    const [created] = response;
     assert.deepEqual(
       [created?.errorCode, created?.numPartitions, created?.replicationFactor],
       [ErrorCode.NONE, 3, 1],
@@ -73,27 +73,27 @@ describe('CreateTopics', () => {
   });
 
   it('changes nothing with validateOnly', () => {
-    const { image, answer } = create(clusterOf(1), [asked('t')], [], true);
-    assert.equal(answer[0]?.errorCode, ErrorCode.NONE);
+    const { image, response } = create(createCluster(1), [topicSpec('t')], [], true);
+    assert.equal(response[0]?.errorCode, ErrorCode.NONE);
     assert.equal(image.topics.size, 0);
   });
 
   it('marks internal topics as internal', () => {
     assert.equal(
-      create(clusterOf(1), [asked('__consumer_offsets')]).image.topics.get('__consumer_offsets')?.internal,
+      create(createCluster(1), [topicSpec('__consumer_offsets')]).image.topics.get('__consumer_offsets')?.internal,
       true,
     );
   });
 
   it('creates internal topics despite name collisions and the partition limit', () => {
-    const full = create(clusterOf(1), [asked('__consumer.offsets', { numPartitions: 3 })]).image;
-    const { answer } = create(
+    const full = create(createCluster(1), [topicSpec('__consumer.offsets', { numPartitions: 3 })]).image;
+    const { response } = create(
       full,
-      [asked('__consumer_offsets', { numPartitions: 50 }), asked('one_more')],
+      [topicSpec('__consumer_offsets', { numPartitions: 50 }), topicSpec('one_more')],
       ['moldau.max.partitions=3'],
     );
     assert.deepEqual(
-      answer.map(({ errorCode }) => errorCode),
+      response.map(({ errorCode }) => errorCode),
       [ErrorCode.NONE, ErrorCode.POLICY_VIOLATION],
     );
   });
@@ -101,22 +101,22 @@ describe('CreateTopics', () => {
   it('does not iterate over existing topics', () => {
     const names = Array.from({ length: 1200 }, (_, index) => `topic.${index}`);
     const { image } = create(
-      clusterOf(1),
-      names.map((name) => asked(name, { configs: [{ name: 'retention.ms', value: '1' }] })),
+      createCluster(1),
+      names.map((name) => topicSpec(name, { configs: [{ name: 'retention.ms', value: '1' }] })),
     );
     const many: MetadataImage = {
       ...image,
-      topics: new Unwalked(image.topics),
-      topicNamesById: new Unwalked(image.topicNamesById),
-      topicNamesByUnified: new Unwalked(image.topicNamesByUnified),
-      topicConfigs: new Unwalked(image.topicConfigs),
+      topics: new NonIterableMap(image.topics),
+      topicNamesById: new NonIterableMap(image.topicNamesById),
+      topicNamesByUnified: new NonIterableMap(image.topicNamesByUnified),
+      topicConfigs: new NonIterableMap(image.topicConfigs),
     };
-    const { image: next, answer } = create(many, [
-      asked('one.more', { configs: [{ name: 'retention.ms', value: '1' }] }),
-      asked('topic_7'),
+    const { image: next, response } = create(many, [
+      topicSpec('one.more', { configs: [{ name: 'retention.ms', value: '1' }] }),
+      topicSpec('topic_7'),
     ]);
     assert.deepEqual(
-      answer.map(({ errorMessage }) => errorMessage),
+      response.map(({ errorMessage }) => errorMessage),
       [null, "Topic 'topic_7' collides with existing topic: topic.7"],
     );
     assert.equal(next.topics.size, 1201);
@@ -126,106 +126,106 @@ describe('CreateTopics', () => {
   const manual = (...brokerIds: number[]): Partial<TopicToCreate> => ({
     assignments: [{ partitionIndex: 0, brokerIds }],
   });
-  const refused: readonly [TopicToCreate, keyof typeof ErrorCode, string][] = [
-    [asked('.'), 'INVALID_TOPIC_EXCEPTION', "Topic name is invalid: '.' is not allowed"],
-    [asked(''), 'INVALID_TOPIC_EXCEPTION', 'Topic name is invalid: the empty string is not allowed'],
+  const invalidTopics: readonly [TopicToCreate, keyof typeof ErrorCode, string][] = [
+    [topicSpec('.'), 'INVALID_TOPIC_EXCEPTION', "Topic name is invalid: '.' is not allowed"],
+    [topicSpec(''), 'INVALID_TOPIC_EXCEPTION', 'Topic name is invalid: the empty string is not allowed'],
     [
-      asked(long),
+      topicSpec(long),
       'INVALID_TOPIC_EXCEPTION',
       `Topic name is invalid: the length of '${long}' is longer than the max allowed length 249`,
     ],
     [
-      asked('a b'),
+      topicSpec('a b'),
       'INVALID_TOPIC_EXCEPTION',
       "Topic name is invalid: 'a b' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'",
     ],
-    [asked('__cluster_metadata'), 'TOPIC_AUTHORIZATION_FAILED', 'Topic authorization failed.'],
-    [asked('there_is'), 'INVALID_TOPIC_EXCEPTION', "Topic 'there_is' collides with existing topic: there.is"],
-    [asked('there.is'), 'TOPIC_ALREADY_EXISTS', "Topic 'there.is' already exists."],
+    [topicSpec('__cluster_metadata'), 'TOPIC_AUTHORIZATION_FAILED', 'Topic authorization failed.'],
+    [topicSpec('there_is'), 'INVALID_TOPIC_EXCEPTION', "Topic 'there_is' collides with existing topic: there.is"],
+    [topicSpec('there.is'), 'TOPIC_ALREADY_EXISTS', "Topic 'there.is' already exists."],
     [
-      asked('t', { numPartitions: 0 }),
+      topicSpec('t', { numPartitions: 0 }),
       'INVALID_PARTITIONS',
       'Number of partitions was set to an invalid non-positive value.',
     ],
     [
-      asked('t', { numPartitions: -2 }),
+      topicSpec('t', { numPartitions: -2 }),
       'INVALID_PARTITIONS',
       'Number of partitions was set to an invalid non-positive value.',
     ],
     [
-      asked('t', { replicationFactor: 0 }),
+      topicSpec('t', { replicationFactor: 0 }),
       'INVALID_REPLICATION_FACTOR',
       'Replication factor must be larger than 0, or -1 to use the default value.',
     ],
     [
-      asked('t', { replicationFactor: 2 }),
+      topicSpec('t', { replicationFactor: 2 }),
       'INVALID_REPLICATION_FACTOR',
       'Unable to replicate the partition 2 time(s): The target replication factor of 2 cannot be reached because only 1 broker(s) are registered.',
     ],
     [
-      asked('t', manual(0, 0)),
+      topicSpec('t', manual(0, 0)),
       'INVALID_REPLICA_ASSIGNMENT',
       'The manual partition assignment includes the broker 0 more than once.',
     ],
     [
-      asked('t', manual(5)),
+      topicSpec('t', manual(5)),
       'INVALID_REPLICA_ASSIGNMENT',
       'The manual partition assignment includes broker 5, but no such broker is registered.',
     ],
     [
-      asked('t', manual()),
+      topicSpec('t', manual()),
       'INVALID_REPLICA_ASSIGNMENT',
       'The manual partition assignment includes an empty replica list.',
     ],
     [
-      asked('t', { assignments: [{ partitionIndex: 1, brokerIds: [0] }] }),
+      topicSpec('t', { assignments: [{ partitionIndex: 1, brokerIds: [0] }] }),
       'INVALID_REPLICA_ASSIGNMENT',
       'partitions should be a consecutive 0-based integer sequence',
     ],
     [
-      asked('t', { ...manual(0), numPartitions: 1 }),
+      topicSpec('t', { ...manual(0), numPartitions: 1 }),
       'INVALID_REQUEST',
       'A manual partition assignment was specified, but numPartitions was not set to -1.',
     ],
     [
-      asked('t', { configs: [{ name: 'nope', value: '1' }] }),
+      topicSpec('t', { configs: [{ name: 'nope', value: '1' }] }),
       'INVALID_CONFIG',
       'Unknown topic config name: nope',
     ],
     [
-      asked('t', { configs: [{ name: 'retention.ms', value: null }] }),
+      topicSpec('t', { configs: [{ name: 'retention.ms', value: null }] }),
       'INVALID_CONFIG',
       'Null value not supported for topic configs: retention.ms',
     ],
     [
-      asked('t', { configs: [{ name: 'retention.ms', value: 'abc' }] }),
+      topicSpec('t', { configs: [{ name: 'retention.ms', value: 'abc' }] }),
       'INVALID_CONFIG',
       'Invalid value abc for configuration retention.ms: Not a number of type LONG',
     ],
     [
-      asked('t', {
+      topicSpec('t', {
         configs: Array.from({ length: 1001 }, () => ({ name: 'retention.ms', value: '1' })),
       }),
       'INVALID_CONFIG',
       'A topic can be created with at most 1000 configs, but 1001 were given.',
     ],
     [
-      asked('t', { numPartitions: 20_000 }),
+      topicSpec('t', { numPartitions: 20_000 }),
       'POLICY_VIOLATION',
       'Excessively large number of partitions per request. (20000; moldau.max.partitions.per.request is 10000.)',
     ],
     [
-      asked('t', { numPartitions: 50 }),
+      topicSpec('t', { numPartitions: 50 }),
       'POLICY_VIOLATION',
       'The cluster has 1 partition(s); 50 more would exceed moldau.max.partitions, which is 50.',
     ],
   ];
-  for (const [topic, code, message] of refused) {
+  for (const [topic, code, message] of invalidTopics) {
     it(`rejects ${JSON.stringify(topic).slice(0, 150)}`, () => {
-      const { image } = create(clusterOf(1), [asked('there.is')]);
+      const { image } = create(createCluster(1), [topicSpec('there.is')]);
       const after = create(image, [topic], ['moldau.max.partitions=50']);
       assert.deepEqual(
-        [after.answer[0]?.errorCode, after.answer[0]?.errorMessage],
+        [after.response[0]?.errorCode, after.response[0]?.errorMessage],
         [ErrorCode[code], message],
       );
       assert.equal(after.image.topics.size, 1);
@@ -233,15 +233,15 @@ describe('CreateTopics', () => {
   }
 
   it('creates the valid topics of a request and rejects duplicates and collisions', () => {
-    const { image, answer } = create(clusterOf(1), [
-      asked('a'),
-      asked('b'),
-      asked('b'),
-      asked('x.y'),
-      asked('x_y'),
+    const { image, response } = create(createCluster(1), [
+      topicSpec('a'),
+      topicSpec('b'),
+      topicSpec('b'),
+      topicSpec('x.y'),
+      topicSpec('x_y'),
     ]);
     assert.deepEqual(
-      answer.map(({ errorCode }) => errorCode),
+      response.map(({ errorCode }) => errorCode),
       [0, ErrorCode.INVALID_REQUEST, ErrorCode.INVALID_REQUEST, 0, ErrorCode.INVALID_TOPIC_EXCEPTION],
     );
     assert.deepEqual([...image.topics.keys()], ['a', 'x.y']);
@@ -253,17 +253,17 @@ describe('CreateTopics', () => {
         fc.integer({ min: 1, max: 7 }),
         fc.array(fc.integer({ min: 1, max: 20 }), { maxLength: 20 }),
         fc.integer({ min: 1, max: 7 }),
-        (brokers, sizes, wanted) => {
-          const replicationFactor = Math.min(brokers, wanted);
-          let image = clusterOf(brokers);
+        (brokers, sizes, requestedFactor) => {
+          const replicationFactor = Math.min(brokers, requestedFactor);
+          let image = createCluster(brokers);
           for (const [i, numPartitions] of sizes.entries()) {
-            ({ image } = create(image, [asked(`t${i}`, { numPartitions, replicationFactor })]));
+            ({ image } = create(image, [topicSpec(`t${i}`, { numPartitions, replicationFactor })]));
           }
           const partitions = [...image.topics.values()].flatMap((topic) => topic.partitions);
-          const led = [...image.brokers.keys()].map(
+          const leaderCounts = [...image.brokers.keys()].map(
             (id) => partitions.filter(({ leader }) => leader === id).length,
           );
-          assert.ok(Math.max(...led) - Math.min(...led) <= 1 + sizes.length / 4, led.join());
+          assert.ok(Math.max(...leaderCounts) - Math.min(...leaderCounts) <= 1 + sizes.length / 4, leaderCounts.join());
           for (const { leader, replicas, isr } of partitions) {
             assert.equal(leader, replicas[0]);
             assert.equal(new Set(replicas).size, replicationFactor);

@@ -4,19 +4,19 @@
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { Random } from '@moldau/runtime';
 import type { MutationQuota } from '../security/quotas/mutation-quotas.ts';
-import type { BrokerSettings } from '../settings/broker-settings.ts';
+import type { BrokerConfig } from '../settings/broker-settings.ts';
 import { MAX_CONFIGS_PER_RESOURCE } from '../settings/altered-resource.ts';
 import { describeTopic, type DescribedConfig } from '../settings/describe-configs.ts';
-import { refusal, SUCCESS, type Outcome } from '../settings/outcome.ts';
+import { errorOutcome, SUCCESS, type Outcome } from '../settings/outcome.ts';
 import { brokerLayers } from '../settings/resolve-config.ts';
-import { topicConfigProblems } from '../settings/validate-topic-configs.ts';
+import { validateTopicConfigs } from '../settings/validate-topic-configs.ts';
 import type { MetadataChange } from '../image/change.ts';
 import type { MetadataImage, PartitionImage } from '../image/image.ts';
 import { INTERNAL_TOPICS, METADATA_TOPIC } from '../settings/internal-topics.ts';
 import { newTopicId } from './new-id.ts';
 import { PartitionLimits } from './partition-limits.ts';
-import { manualAssignmentProblem, newPartition, ReplicaPlacer } from './replica-placement.ts';
-import { topicNameProblem, unifiedName } from '../image/topic-rules.ts';
+import { validateManualAssignment, newPartition, ReplicaPlacer } from './replica-placement.ts';
+import { validateTopicName, unifiedName } from '../image/topic-rules.ts';
 
 /** One topic of the request. */
 export interface TopicToCreate {
@@ -30,7 +30,7 @@ export interface TopicToCreate {
 }
 
 export interface CreateTopicsContext {
-  readonly settings: BrokerSettings;
+  readonly config: BrokerConfig;
   readonly random: Random;
   readonly validateOnly: boolean;
   /** The client's controller mutation quota, if any. Each new partition is charged to it. */
@@ -53,11 +53,11 @@ export function createTopics(
   image: MetadataImage,
   topics: readonly TopicToCreate[],
   context: CreateTopicsContext,
-): { readonly changes: readonly MetadataChange[]; readonly answer: readonly CreatedTopic[] } {
+): { readonly changes: readonly MetadataChange[]; readonly response: readonly CreatedTopic[] } {
   context.quota?.begin();
-  const run = new Creation(image, context, topics);
-  const answer = topics.map((topic): CreatedTopic => {
-    const change = run.create(topic);
+  const creation = new TopicCreation(image, context, topics);
+  const response = topics.map((topic): CreatedTopic => {
+    const change = creation.create(topic);
     if ('errorCode' in change) {
       return { name: topic.name, ...change };
     }
@@ -67,52 +67,52 @@ export function createTopics(
       topicId: change.id,
       numPartitions: change.partitions.length,
       replicationFactor: (change.partitions[0] as PartitionImage).replicas.length,
-      configs: describeTopic(new Map(Object.entries(change.configs)), run.layers),
+      configs: describeTopic(new Map(Object.entries(change.configs)), creation.layers),
     };
   });
-  return { changes: context.validateOnly ? [] : run.created, answer };
+  return { changes: context.validateOnly ? [] : creation.created, response };
 }
 
 /** Returns the number of partitions that a topic requests. A non-positive count yields the default. */
-export function askedPartitions(
+export function countRequestedPartitions(
   { assignments, numPartitions }: Pick<TopicToCreate, 'assignments' | 'numPartitions'>,
-  settings: BrokerSettings,
+  config: BrokerConfig,
 ): number {
   if (assignments.length > 0) {
     return assignments.length;
   }
-  return numPartitions > 0 ? numPartitions : settings.numPartitions;
+  return numPartitions > 0 ? numPartitions : config.numPartitions;
 }
 
 /** The state of one CreateTopics request. */
-class Creation {
+class TopicCreation {
   readonly created: TopicCreated[] = [];
   readonly layers: ReturnType<typeof brokerLayers>;
   readonly #image: MetadataImage;
   readonly #context: CreateTopicsContext;
-  readonly #names: ReadonlyMap<string, readonly TopicToCreate[]>;
+  readonly #topicsByName: ReadonlyMap<string, readonly TopicToCreate[]>;
   readonly #placer: ReplicaPlacer;
   readonly #limits: PartitionLimits;
   /** The topics in `created`, keyed by unified name. */
-  readonly #unified = new Map<string, string>();
-  readonly #tooLarge: Outcome | undefined;
+  readonly #createdByUnifiedName = new Map<string, string>();
+  readonly #requestError: Outcome | undefined;
 
   constructor(image: MetadataImage, context: CreateTopicsContext, topics: readonly TopicToCreate[]) {
     this.#image = image;
     this.#context = context;
-    this.layers = brokerLayers(image, context.settings);
-    this.#names = Map.groupBy(topics, (topic) => topic.name);
+    this.layers = brokerLayers(image, context.config);
+    this.#topicsByName = Map.groupBy(topics, (topic) => topic.name);
     this.#placer = new ReplicaPlacer(image);
-    this.#limits = new PartitionLimits(image, context.settings);
-    this.#tooLarge = this.#limits.requestProblem(topics.reduce((sum, topic) => sum + this.#asked(topic), 0));
+    this.#limits = new PartitionLimits(image, context.config);
+    this.#requestError = this.#limits.checkRequest(topics.reduce((sum, topic) => sum + this.#partitionCount(topic), 0));
   }
 
   create(topic: TopicToCreate): TopicCreated | Outcome {
-    const problem = this.#tooLarge ?? this.#nameProblem(topic.name) ?? this.#configProblem(topic);
-    if (problem !== undefined) {
-      return problem;
+    const error = this.#requestError ?? this.#validateName(topic.name) ?? this.#validateConfigs(topic);
+    if (error !== undefined) {
+      return error;
     }
-    const partitions = topic.assignments.length > 0 ? this.#assigned(topic) : this.#placed(topic);
+    const partitions = topic.assignments.length > 0 ? this.#placeManually(topic) : this.#placeAutomatically(topic);
     if ('errorCode' in partitions) {
       return partitions;
     }
@@ -130,102 +130,102 @@ class Creation {
       configs: Object.fromEntries(topic.configs.map(({ name, value }) => [name, value as string])),
     };
     this.created.push(change);
-    const unified = unifiedName(topic.name);
-    if (unified !== undefined) this.#unified.set(unified, topic.name);
+    const createdByUnifiedName = unifiedName(topic.name);
+    if (createdByUnifiedName !== undefined) this.#createdByUnifiedName.set(createdByUnifiedName, topic.name);
     return change;
   }
 
-  #nameProblem(name: string): Outcome | undefined {
-    if ((this.#names.get(name) as readonly TopicToCreate[]).length > 1) {
-      return refusal(ErrorCode.INVALID_REQUEST, 'Duplicate topic name.');
+  #validateName(name: string): Outcome | undefined {
+    if ((this.#topicsByName.get(name) as readonly TopicToCreate[]).length > 1) {
+      return errorOutcome(ErrorCode.INVALID_REQUEST, 'Duplicate topic name.');
     }
     if (name === METADATA_TOPIC) {
-      return refusal(ErrorCode.TOPIC_AUTHORIZATION_FAILED, 'Topic authorization failed.');
+      return errorOutcome(ErrorCode.TOPIC_AUTHORIZATION_FAILED, 'Topic authorization failed.');
     }
     if (this.#image.topics.has(name)) {
-      return refusal(ErrorCode.TOPIC_ALREADY_EXISTS, `Topic '${name}' already exists.`);
+      return errorOutcome(ErrorCode.TOPIC_ALREADY_EXISTS, `Topic '${name}' already exists.`);
     }
-    const illegal = topicNameProblem(name);
-    if (illegal !== undefined) {
-      return refusal(ErrorCode.INVALID_TOPIC_EXCEPTION, illegal);
+    const nameError = validateTopicName(name);
+    if (nameError !== undefined) {
+      return errorOutcome(ErrorCode.INVALID_TOPIC_EXCEPTION, nameError);
     }
     // Skip the collision check for internal topics. A client could otherwise block groups by creating a
     // colliding name first.
     if (INTERNAL_TOPICS.has(name)) return undefined;
-    const unified = unifiedName(name) ?? '';
-    const colliding = this.#image.topicNamesByUnified.get(unified) ?? this.#unified.get(unified);
+    const createdByUnifiedName = unifiedName(name) ?? '';
+    const colliding = this.#image.topicNamesByUnified.get(createdByUnifiedName) ?? this.#createdByUnifiedName.get(createdByUnifiedName);
     return colliding === undefined
       ? undefined
-      : refusal(
+      : errorOutcome(
           ErrorCode.INVALID_TOPIC_EXCEPTION,
           `Topic '${name}' collides with existing topic: ${colliding}`,
         );
   }
 
-  #configProblem({ configs }: TopicToCreate): Outcome | undefined {
+  #validateConfigs({ configs }: TopicToCreate): Outcome | undefined {
     if (configs.length > MAX_CONFIGS_PER_RESOURCE) {
-      return refusal(
+      return errorOutcome(
         ErrorCode.INVALID_CONFIG,
         `A topic can be created with at most ${MAX_CONFIGS_PER_RESOURCE} configs, but ${configs.length} ` + 'were given.',
       );
     }
     const nulls = configs.filter(({ value }) => value === null).map(({ name }) => name);
     if (nulls.length > 0) {
-      return refusal(
+      return errorOutcome(
         ErrorCode.INVALID_CONFIG,
         `Null value not supported for topic configs: ${nulls.join(',')}`,
       );
     }
-    const [problem] = topicConfigProblems(
+    const [error] = validateTopicConfigs(
       new Map(configs.map(({ name, value }) => [name, value as string])),
       this.layers,
     );
-    return problem === undefined ? undefined : refusal(ErrorCode.INVALID_CONFIG, problem);
+    return error === undefined ? undefined : errorOutcome(ErrorCode.INVALID_CONFIG, error);
   }
 
-  #asked(topic: TopicToCreate): number {
-    return askedPartitions(topic, this.#context.settings);
+  #partitionCount(topic: TopicToCreate): number {
+    return countRequestedPartitions(topic, this.#context.config);
   }
 
-  #placed(topic: TopicToCreate): readonly PartitionImage[] | Outcome {
+  #placeAutomatically(topic: TopicToCreate): readonly PartitionImage[] | Outcome {
     const { numPartitions, replicationFactor } = topic;
     if (replicationFactor < -1 || replicationFactor === 0) {
-      return refusal(
+      return errorOutcome(
         ErrorCode.INVALID_REPLICATION_FACTOR,
         'Replication factor must be larger than 0, or -1 to use the default value.',
       );
     }
     if (numPartitions < -1 || numPartitions === 0) {
-      return refusal(
+      return errorOutcome(
         ErrorCode.INVALID_PARTITIONS,
         'Number of partitions was set to an invalid non-positive value.',
       );
     }
-    const count = this.#asked(topic);
-    const usual = Math.max(
+    const count = this.#partitionCount(topic);
+    const defaultFactor = Math.max(
       1,
-      Math.min(this.#context.settings.defaultReplicationFactor, this.#placer.brokers),
+      Math.min(this.#context.config.defaultReplicationFactor, this.#placer.brokers),
     );
     return (
-      this.#limits.problem(topic.name, count) ??
-      this.#placer.place(count, replicationFactor === -1 ? usual : replicationFactor)
+      this.#limits.checkCapacity(topic.name, count) ??
+      this.#placer.place(count, replicationFactor === -1 ? defaultFactor : replicationFactor)
     );
   }
 
-  #assigned({
+  #placeManually({
     name,
     assignments,
     numPartitions,
     replicationFactor,
   }: TopicToCreate): readonly PartitionImage[] | Outcome {
     if (replicationFactor !== -1) {
-      return refusal(
+      return errorOutcome(
         ErrorCode.INVALID_REQUEST,
         'A manual partition assignment was specified, but replication factor was not set to -1.',
       );
     }
     if (numPartitions !== -1) {
-      return refusal(
+      return errorOutcome(
         ErrorCode.INVALID_REQUEST,
         'A manual partition assignment was specified, but numPartitions was not set to -1.',
       );
@@ -233,18 +233,18 @@ class Creation {
     const partitions = new Map<number, PartitionImage>();
     for (const { partitionIndex, brokerIds } of assignments) {
       if (partitions.has(partitionIndex)) {
-        return refusal(
+        return errorOutcome(
           ErrorCode.INVALID_REPLICA_ASSIGNMENT,
           `Found multiple manual partition assignments for partition ${partitionIndex}`,
         );
       }
-      const problem = manualAssignmentProblem(
+      const error = validateManualAssignment(
         this.#image,
         brokerIds,
         partitions.values().next().value?.replicas.length,
       );
-      if (problem !== undefined) {
-        return problem;
+      if (error !== undefined) {
+        return error;
       }
       partitions.set(partitionIndex, newPartition(brokerIds));
     }
@@ -252,13 +252,13 @@ class Creation {
     for (let index = 0; index < partitions.size; index += 1) {
       const partition = partitions.get(index);
       if (partition === undefined) {
-        return refusal(
+        return errorOutcome(
           ErrorCode.INVALID_REPLICA_ASSIGNMENT,
           'partitions should be a consecutive 0-based integer sequence',
         );
       }
       inOrder.push(partition);
     }
-    return this.#limits.problem(name, inOrder.length) ?? inOrder;
+    return this.#limits.checkCapacity(name, inOrder.length) ?? inOrder;
   }
 }

@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { emptyImage } from '../image/apply-change.ts';
 import type { MetadataChange } from '../image/change.ts';
-import { aclOf } from '../testing/acls.ts';
-import { decideAll, proposalOf, SECURITY_RESERVE_BYTES } from './decide-proposals.ts';
+import { testAcl } from '../testing/acls.ts';
+import { evaluateProposals, createProposal, SECURITY_RESERVE_BYTES } from './decide-proposals.ts';
 
 test('full metadata still accepts an ACL, until the security reserve is used up', () => {
   const fits = (change: MetadataChange, freeBytes: number): boolean =>
-    decideAll([proposalOf(() => ({ changes: [change], answer: 0 })).proposal], emptyImage(), freeBytes)
+    evaluateProposals([createProposal(() => ({ changes: [change], response: 0 })).proposal], emptyImage(), freeBytes)
       .changes.length > 0;
-  const acl: MetadataChange = { kind: 'acls-changed', added: [aclOf()], removed: [] };
+  const acl: MetadataChange = { kind: 'acls-changed', added: [testAcl()], removed: [] };
   const config: MetadataChange = {
     kind: 'configs-changed',
     resource: 'group',

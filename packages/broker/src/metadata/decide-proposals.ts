@@ -1,6 +1,6 @@
 // Evaluates a batch of proposals for one metadata write. Each proposal sees the image produced by the earlier
 // ones, and is rejected if it would exceed the metadata size limit.
-import { addsMetadata } from './adds-metadata.ts';
+import { growsMetadata } from './adds-metadata.ts';
 import { applyChanges } from '../image/apply-change.ts';
 import type { MetadataChange } from '../image/change.ts';
 import type { MetadataImage } from '../image/image.ts';
@@ -19,7 +19,7 @@ const restrictsClients = ({ kind }: MetadataChange): boolean =>
   kind === 'acls-changed' || kind === 'scram-credentials-changed' || kind === 'client-quotas-changed';
 
 /** Creates the error for a proposal that exceeds the size limit. */
-export function fullError(): MetadataError {
+export function metadataFullError(): MetadataError {
   return new MetadataError(
     'FULL',
     'The metadata size limit is reached. Delete some topics, configs, quotas, ACLs or credentials first.',
@@ -33,19 +33,19 @@ export interface Proposal {
    */
   decide(image: MetadataImage): readonly MetadataChange[] | undefined;
   /** Completes the proposal after its latest changes have become durable. */
-  answer(): void;
+  complete(): void;
   fail(error: unknown): void;
 }
 
 /** Wraps the callback of `MetadataStore.propose` in a Proposal and a promise for its response. */
-export function proposalOf<Answer>(
+export function createProposal<Response>(
   decide: (image: MetadataImage) => {
     readonly changes: readonly MetadataChange[];
-    readonly answer: Answer;
+    readonly response: Response;
   },
-): { readonly proposal: Proposal; readonly settled: Promise<Answer> } {
-  const { promise, resolve, reject } = Promise.withResolvers<Answer>();
-  let decided: { readonly answer: Answer } | undefined;
+): { readonly proposal: Proposal; readonly result: Promise<Response> } {
+  const { promise, resolve, reject } = Promise.withResolvers<Response>();
+  let decided: { readonly response: Response } | undefined;
   const proposal: Proposal = {
     decide(image) {
       try {
@@ -57,45 +57,45 @@ export function proposalOf<Answer>(
         return undefined;
       }
     },
-    answer() {
-      if (decided !== undefined) resolve(decided.answer);
+    complete() {
+      if (decided !== undefined) resolve(decided.response);
     },
     fail: reject,
   };
-  return { proposal, settled: promise };
+  return { proposal, result: promise };
 }
 
-export interface Decided {
-  readonly settled: readonly Proposal[];
+export interface ProposalBatch {
+  readonly accepted: readonly Proposal[];
   readonly changes: readonly MetadataChange[];
   /** The JSON encoding of each change. */
-  readonly texts: readonly string[];
+  readonly encoded: readonly string[];
   readonly image: MetadataImage;
   /** Proposals that exceed the size limit. None of their changes were applied. */
-  readonly tooMuch: readonly Proposal[];
+  readonly overLimit: readonly Proposal[];
 }
 
 /**
  * Evaluates the proposals in order, each against the image that the previous ones produced. @param
  * availableBytes how many bytes may be added
  */
-export function decideAll(group: readonly Proposal[], start: MetadataImage, room: number): Decided {
-  const settled: Proposal[] = [];
+export function evaluateProposals(proposals: readonly Proposal[], start: MetadataImage, availableBytes: number): ProposalBatch {
+  const accepted: Proposal[] = [];
   const changes: MetadataChange[] = [];
-  const texts: string[] = [];
-  const tooMuch: Proposal[] = [];
-  let left = room;
+  const encoded: string[] = [];
+  const overLimit: Proposal[] = [];
+  let remainingBytes = availableBytes;
   let image = start;
-  for (const proposal of group) {
+  for (const proposal of proposals) {
     const decided = proposal.decide(image);
     if (decided === undefined) {
       continue;
     }
-    const own = decided.map((change) => JSON.stringify(change));
-    const bytes = own.reduce((sum, text) => sum + text.length, 0);
+    const encodedChanges = decided.map((change) => JSON.stringify(change));
+    const bytes = encodedChanges.reduce((sum, text) => sum + text.length, 0);
     const reserve = decided.every(restrictsClients) ? SECURITY_RESERVE_BYTES : 0;
-    if (bytes > left + reserve && decided.some(addsMetadata)) {
-      tooMuch.push(proposal);
+    if (bytes > remainingBytes + reserve && decided.some(growsMetadata)) {
+      overLimit.push(proposal);
       continue;
     }
     try {
@@ -104,11 +104,11 @@ export function decideAll(group: readonly Proposal[], start: MetadataImage, room
       proposal.fail(error);
       continue;
     }
-    left -= bytes;
+    remainingBytes -= bytes;
     // Avoid `push(...)`, because one request can have more changes than the argument limit allows.
     for (const change of decided) changes.push(change);
-    for (const text of own) texts.push(text);
-    settled.push(proposal);
+    for (const text of encodedChanges) encoded.push(text);
+    accepted.push(proposal);
   }
-  return { settled, changes, texts, image, tooMuch };
+  return { accepted, changes, encoded, image, overLimit };
 }

@@ -2,8 +2,8 @@
 // Kafka, Moldau does not allow deleting internal topics, because they hold group and transaction state.
 import { errorMessage, ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { MutationQuota } from '../security/quotas/mutation-quotas.ts';
-import type { BrokerSettings } from '../settings/broker-settings.ts';
-import { refusal, SUCCESS, type Outcome } from '../settings/outcome.ts';
+import type { BrokerConfig } from '../settings/broker-settings.ts';
+import { errorOutcome, SUCCESS, type Outcome } from '../settings/outcome.ts';
 import type { MetadataChange } from '../image/change.ts';
 import type { MetadataImage, TopicImage } from '../image/image.ts';
 
@@ -26,38 +26,38 @@ export interface DeletedTopic extends Outcome {
 export function deleteTopics(
   image: MetadataImage,
   topics: readonly TopicToDelete[],
-  { settings, quota }: { readonly settings: BrokerSettings; readonly quota?: MutationQuota | undefined },
-): { readonly changes: readonly MetadataChange[]; readonly answer: readonly DeletedTopic[] } {
+  { config, quota }: { readonly config: BrokerConfig; readonly quota?: MutationQuota | undefined },
+): { readonly changes: readonly MetadataChange[]; readonly response: readonly DeletedTopic[] } {
   quota?.begin();
   const changes: MetadataChange[] = [];
-  const times = new Map<string, number>();
+  const occurrences = new Map<string, number>();
   for (const topic of topics) {
     const found = findTopic(image, topic);
     if ('id' in found) {
-      times.set(found.id, (times.get(found.id) ?? 0) + 1);
+      occurrences.set(found.id, (occurrences.get(found.id) ?? 0) + 1);
     }
   }
-  const answer = topics.map((asked): DeletedTopic => {
-    const topic = settings.deleteTopicEnable
-      ? findTopic(image, asked)
-      : refusal(ErrorCode.TOPIC_DELETION_DISABLED, errorMessage(ErrorCode.TOPIC_DELETION_DISABLED));
+  const response = topics.map((requested): DeletedTopic => {
+    const topic = config.deleteTopicEnable
+      ? findTopic(image, requested)
+      : errorOutcome(ErrorCode.TOPIC_DELETION_DISABLED, errorMessage(ErrorCode.TOPIC_DELETION_DISABLED));
     if ('errorCode' in topic) {
-      return { ...asked, ...topic };
+      return { ...requested, ...topic };
     }
     const named = { name: topic.name, topicId: topic.id };
-    if ((times.get(topic.id) as number) > 1) {
+    if ((occurrences.get(topic.id) as number) > 1) {
       return {
         ...named,
-        ...refusal(
+        ...errorOutcome(
           ErrorCode.INVALID_REQUEST,
-          asked.name === null ? 'Duplicate topic id.' : 'Duplicate topic name.',
+          requested.name === null ? 'Duplicate topic id.' : 'Duplicate topic name.',
         ),
       };
     }
     if (topic.internal) {
       return {
         ...named,
-        ...refusal(
+        ...errorOutcome(
           ErrorCode.INVALID_TOPIC_EXCEPTION,
           `The topic ${topic.name} is internal and cannot be deleted.`,
         ),
@@ -70,19 +70,19 @@ export function deleteTopics(
     changes.push({ kind: 'topic-deleted', name: topic.name, id: topic.id });
     return { ...named, ...SUCCESS };
   });
-  return { changes, answer };
+  return { changes, response };
 }
 
 function findTopic(image: MetadataImage, { name, topicId }: TopicToDelete): TopicImage | Outcome {
   if (name !== null && topicId !== null) {
-    return refusal(ErrorCode.INVALID_REQUEST, 'You may not specify both topic name and topic id.');
+    return errorOutcome(ErrorCode.INVALID_REQUEST, 'You may not specify both topic name and topic id.');
   }
   if (name === null && topicId === null) {
-    return refusal(ErrorCode.INVALID_REQUEST, 'Neither topic name nor id were specified.');
+    return errorOutcome(ErrorCode.INVALID_REQUEST, 'Neither topic name nor id were specified.');
   }
   const unknown = name === null ? ErrorCode.UNKNOWN_TOPIC_ID : ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
   return (
     image.topics.get(name ?? image.topicNamesById.get(topicId as string) ?? '') ??
-    refusal(unknown, errorMessage(unknown))
+    errorOutcome(unknown, errorMessage(unknown))
   );
 }

@@ -3,7 +3,7 @@
 // Replicas share their storage, so an unclean election never loses data. It is needed only for a partition
 // without a leader.
 import { errorMessage, ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { refusal, SUCCESS, type Outcome } from '../settings/outcome.ts';
+import { errorOutcome, SUCCESS, type Outcome } from '../settings/outcome.ts';
 import type { MetadataChange } from '../image/change.ts';
 import type { MetadataImage, PartitionImage } from '../image/image.ts';
 
@@ -30,15 +30,15 @@ export interface ElectedTopic {
 export function electLeaders(
   image: MetadataImage,
   { electionType, topicPartitions }: ElectionRequest,
-): { readonly changes: readonly MetadataChange[]; readonly answer: readonly ElectedTopic[] } {
+): { readonly changes: readonly MetadataChange[]; readonly response: readonly ElectedTopic[] } {
   const changes: MetadataChange[] = [];
-  const asked =
+  const requested =
     topicPartitions ??
     [...image.topics.values()].map(({ name, partitions }) => ({
       topic: name,
       partitions: [...partitions.keys()],
     }));
-  const answer = asked.map(({ topic, partitions }): ElectedTopic => {
+  const response = requested.map(({ topic, partitions }): ElectedTopic => {
     const results = [...new Set(partitions)].map((partitionId) => {
       const elected = elect(image, topic, partitionId, electionType);
       if ('errorCode' in elected) {
@@ -55,7 +55,7 @@ export function electLeaders(
           : results,
     };
   });
-  return { changes, answer };
+  return { changes, response };
 }
 
 function elect(
@@ -66,22 +66,22 @@ function elect(
 ): PartitionImage | Outcome {
   const found = image.topics.get(topic);
   if (found === undefined) {
-    return refusal(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `No such topic as ${topic}`);
+    return errorOutcome(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `No such topic as ${topic}`);
   }
   const partition = found.partitions[index];
   if (partition === undefined) {
-    return refusal(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `No such partition as ${topic}-${index}`);
+    return errorOutcome(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `No such partition as ${topic}-${index}`);
   }
   const preferred = partition.replicas[0] as number;
   if (electionType === ElectionType.PREFERRED ? partition.leader === preferred : partition.leader !== -1) {
-    return byCode(ErrorCode.ELECTION_NOT_NEEDED);
+    return toOutcome(ErrorCode.ELECTION_NOT_NEEDED);
   }
   const leader =
     electionType === ElectionType.PREFERRED
       ? partition.isr.find((id) => id === preferred)
       : partition.replicas.find((id) => image.brokers.has(id));
   if (leader === undefined) {
-    return byCode(
+    return toOutcome(
       electionType === ElectionType.PREFERRED
         ? ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE
         : ErrorCode.ELIGIBLE_LEADERS_NOT_AVAILABLE,
@@ -91,6 +91,6 @@ function elect(
   return { ...partition, leader, leaderEpoch: partition.leaderEpoch + 1, isr };
 }
 
-function byCode(code: ErrorCode): Outcome {
-  return refusal(code, errorMessage(code));
+function toOutcome(code: ErrorCode): Outcome {
+  return errorOutcome(code, errorMessage(code));
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { applyChanges, emptyImage } from '../image/apply-change.ts';
 import { DEFAULT_FEATURES } from '../image/features.ts';
-import { decodeSnapshot, encodeSnapshot, snapshotInPieces } from './image-snapshot.ts';
+import { decodeSnapshot, encodeSnapshot, encodeSnapshotChunks } from './image-snapshot.ts';
 
 describe('an image snapshot', () => {
   it('round-trips the whole image', () => {
@@ -25,10 +25,10 @@ describe('an image snapshot', () => {
       emptyImage(),
       names.map((name) => ({ kind: 'configs-changed', resource: 'group', name, configs })),
     );
-    const pieces = [...snapshotInPieces(image)];
-    assert(pieces.length > 4 && pieces.every(({ length }) => length < 200_000));
+    const chunks = [...encodeSnapshotChunks(image)];
+    assert(chunks.length > 4 && chunks.every(({ length }) => length < 200_000));
     assert.deepEqual(
-      new Map(decodeSnapshot(Buffer.concat(pieces)).groupConfigs),
+      new Map(decodeSnapshot(Buffer.concat(chunks)).groupConfigs),
       new Map(image.groupConfigs),
     );
   });

@@ -20,8 +20,8 @@ import type {
 } from '../image/image.ts';
 import type { DelegationToken } from '../image/delegation-token.ts';
 import { scramKey, type ScramCredential } from '../image/scram-credential.ts';
-import { topicTotals } from '../image/topic-totals.ts';
-import { list, object, value, type Texts } from './lazy-json.ts';
+import { buildTopicIndexes } from '../image/topic-totals.ts';
+import { jsonArray, jsonObject, jsonValue, type JsonFragments } from './lazy-json.ts';
 
 type PartitionRow = [
   leader: number,
@@ -68,49 +68,49 @@ interface SnapshotDocument {
 }
 
 export function encodeSnapshot(image: MetadataImage): Uint8Array {
-  return Buffer.concat([...snapshotInPieces(image)]);
+  return Buffer.concat([...encodeSnapshotChunks(image)]);
 }
 
 /** Encoding this many characters takes about 1 ms. */
-const PIECE_LENGTH = 128 * 1024;
+const CHUNK_LENGTH = 128 * 1024;
 
 /**
  * Encodes the snapshot lazily in chunks. Encoding it in one step could block the event loop for half a
  * second.
  */
-export function* snapshotInPieces(image: MetadataImage): Generator<Uint8Array> {
-  let piece = '';
-  for (const text of documentOf(image)) {
-    piece += text;
-    if (piece.length < PIECE_LENGTH) continue;
-    yield Buffer.from(piece);
-    piece = '';
+export function* encodeSnapshotChunks(image: MetadataImage): Generator<Uint8Array> {
+  let chunk = '';
+  for (const text of encodeDocument(image)) {
+    chunk += text;
+    if (chunk.length < CHUNK_LENGTH) continue;
+    yield Buffer.from(chunk);
+    chunk = '';
   }
-  yield Buffer.from(piece);
+  yield Buffer.from(chunk);
 }
 
-function documentOf(image: MetadataImage): Texts {
+function encodeDocument(image: MetadataImage): JsonFragments {
   const quotas = image.clientQuotas.values();
-  const document: Record<keyof SnapshotDocument, Texts> = {
-    version: value(image.version),
-    clusterId: value(image.clusterId),
-    nextProducerId: value(image.nextProducerId),
-    brokers: list(image.brokers.values()),
-    topics: list(image.topics.values().map(topicRow)),
-    configs: object([
-      ['topic', configRows(image.topicConfigs)],
-      ['broker', configRows(image.brokerConfigs)],
-      ['group', configRows(image.groupConfigs)],
-      ['clientMetrics', configRows(image.clientMetricsConfigs)],
+  const document: Record<keyof SnapshotDocument, JsonFragments> = {
+    version: jsonValue(image.version),
+    clusterId: jsonValue(image.clusterId),
+    nextProducerId: jsonValue(image.nextProducerId),
+    brokers: jsonArray(image.brokers.values()),
+    topics: jsonArray(image.topics.values().map(toTopicRow)),
+    configs: jsonObject([
+      ['topic', encodeConfigs(image.topicConfigs)],
+      ['broker', encodeConfigs(image.brokerConfigs)],
+      ['group', encodeConfigs(image.groupConfigs)],
+      ['clientMetrics', encodeConfigs(image.clientMetricsConfigs)],
     ]),
-    runs: value(image.runs),
-    features: value(Object.fromEntries(image.features)),
-    acls: list(image.acls.values()),
-    scramCredentials: list(image.scramCredentials.values()),
-    delegationTokens: list(image.delegationTokens.values()),
-    clientQuotas: list(quotas.map(({ entity, values }) => ({ entity, values: Object.fromEntries(values) }))),
+    runs: jsonValue(image.runs),
+    features: jsonValue(Object.fromEntries(image.features)),
+    acls: jsonArray(image.acls.values()),
+    scramCredentials: jsonArray(image.scramCredentials.values()),
+    delegationTokens: jsonArray(image.delegationTokens.values()),
+    clientQuotas: jsonArray(quotas.map(({ entity, values }) => ({ entity, values: Object.fromEntries(values) }))),
   };
-  return object(Object.entries(document));
+  return jsonObject(Object.entries(document));
 }
 
 /** @throws AssertionError or SyntaxError if the payload is not a valid snapshot */
@@ -123,7 +123,7 @@ export function decodeSnapshot(payload: Uint8Array): MetadataImage {
     Array.isArray(document.brokers) && Array.isArray(document.topics),
     'the snapshot has no brokers or topics',
   );
-  const topics = document.topics.map(topicImage);
+  const topics = document.topics.map(toTopicImage);
   return {
     version: document.version,
     clusterId: document.clusterId,
@@ -131,11 +131,11 @@ export function decodeSnapshot(payload: Uint8Array): MetadataImage {
     brokers: new Map(document.brokers.map((broker) => [broker.id, broker])),
     topics: new Map(topics.map((topic) => [topic.name, topic])),
     topicNamesById: new Map(topics.map((topic) => [topic.id, topic.name])),
-    ...topicTotals(topics),
-    topicConfigs: configMap(document.configs.topic),
-    brokerConfigs: configMap(document.configs.broker),
-    groupConfigs: configMap(document.configs.group),
-    clientMetricsConfigs: configMap(document.configs.clientMetrics ?? {}),
+    ...buildTopicIndexes(topics),
+    topicConfigs: decodeConfigs(document.configs.topic),
+    brokerConfigs: decodeConfigs(document.configs.broker),
+    groupConfigs: decodeConfigs(document.configs.group),
+    clientMetricsConfigs: decodeConfigs(document.configs.clientMetrics ?? {}),
     runs: document.runs ?? 0,
     features: document.features === undefined ? DEFAULT_FEATURES : new Map(Object.entries(document.features)),
     scramCredentials: new Map(
@@ -155,13 +155,13 @@ export function decodeSnapshot(payload: Uint8Array): MetadataImage {
   };
 }
 
-function topicRow(topic: TopicImage): TopicRow {
-  const partitions = topic.partitions.map(partitionRow);
+function toTopicRow(topic: TopicImage): TopicRow {
+  const partitions = topic.partitions.map(toPartitionRow);
   const { name, id } = topic;
   return topic.internal ? { name, id, internal: true, partitions } : { name, id, partitions };
 }
 
-function topicImage(row: TopicRow): TopicImage {
+function toTopicImage(row: TopicRow): TopicImage {
   assert(
     typeof row.name === 'string' && typeof row.id === 'string',
     'a topic of the snapshot has no name or id',
@@ -170,16 +170,16 @@ function topicImage(row: TopicRow): TopicImage {
     name: row.name,
     id: row.id,
     internal: row.internal === true,
-    partitions: row.partitions.map(partitionImage),
+    partitions: row.partitions.map(toPartitionImage),
   };
 }
 
-function partitionRow({ leader, leaderEpoch, replicas, isr }: PartitionImage): PartitionRow {
+function toPartitionRow({ leader, leaderEpoch, replicas, isr }: PartitionImage): PartitionRow {
   const same = replicas.length === isr.length && replicas.every((broker, index) => broker === isr[index]);
   return same ? [leader, leaderEpoch, replicas] : [leader, leaderEpoch, replicas, isr];
 }
 
-function partitionImage([leader, leaderEpoch, replicas, isr]: PartitionRow): PartitionImage {
+function toPartitionImage([leader, leaderEpoch, replicas, isr]: PartitionRow): PartitionImage {
   assert(
     Number.isSafeInteger(leader) && Number.isSafeInteger(leaderEpoch),
     'a partition of the snapshot has no leader or epoch',
@@ -188,10 +188,10 @@ function partitionImage([leader, leaderEpoch, replicas, isr]: PartitionRow): Par
   return { leader, leaderEpoch, replicas, isr: isr ?? replicas };
 }
 
-function configRows(configs: ReadonlyMap<string, ConfigOverrides>): Texts {
-  return object(configs.entries().map(([name, own]) => [name, value(Object.fromEntries(own))] as const));
+function encodeConfigs(configs: ReadonlyMap<string, ConfigOverrides>): JsonFragments {
+  return jsonObject(configs.entries().map(([name, overrides]) => [name, jsonValue(Object.fromEntries(overrides))] as const));
 }
 
-function configMap(rows: ConfigRows): ReadonlyMap<string, ConfigOverrides> {
+function decodeConfigs(rows: ConfigRows): ReadonlyMap<string, ConfigOverrides> {
   return new Map(Object.entries(rows).map(([name, overrides]) => [name, new Map(Object.entries(overrides))]));
 }

@@ -2,13 +2,13 @@
 // loop.
 
 /** Fragments that form valid JSON when concatenated. */
-export type Texts = Iterable<string>;
+export type JsonFragments = Iterable<string>;
 
-export function value(small: unknown): Texts {
+export function jsonValue(small: unknown): JsonFragments {
   return [JSON.stringify(small)];
 }
 
-export function* list(elements: Iterable<unknown>): Texts {
+export function* jsonArray(elements: Iterable<unknown>): JsonFragments {
   yield '[';
   let comma = '';
   for (const element of elements) {
@@ -18,12 +18,12 @@ export function* list(elements: Iterable<unknown>): Texts {
   yield ']';
 }
 
-export function* object(members: Iterable<readonly [string, Texts]>): Texts {
+export function* jsonObject(members: Iterable<readonly [string, JsonFragments]>): JsonFragments {
   yield '{';
   let comma = '';
-  for (const [name, texts] of members) {
+  for (const [name, fragments] of members) {
     yield `${comma}${JSON.stringify(name)}:`;
-    yield* texts;
+    yield* fragments;
     comma = ',';
   }
   yield '}';

@@ -3,14 +3,14 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { applyChanges, emptyImage } from '../image/apply-change.ts';
 import type { BrokerImage, MetadataImage, PartitionImage } from '../image/image.ts';
-import { brokersForRun } from './brokers-for-run.ts';
+import { planMembershipChange } from './brokers-for-run.ts';
 import { ReplicaPlacer } from './replica-placement.ts';
 
 const RACKS = ['a', 'b', 'c'];
 const broker = (id: number): BrokerImage => ({ id, host: 'h', port: id, rack: RACKS[id % 3] as string });
 
 const withBrokers = (image: MetadataImage, ids: Iterable<number>): MetadataImage =>
-  applyChanges(image, brokersForRun(image, [...ids].map(broker)));
+  applyChanges(image, planMembershipChange(image, [...ids].map(broker)));
 
 const withTopic = (image: MetadataImage, count: number, replicationFactor: number): MetadataImage => {
   const name = `t${image.topics.size}`;
@@ -30,10 +30,10 @@ const withTopic = (image: MetadataImage, count: number, replicationFactor: numbe
 const partitions = (image: MetadataImage): PartitionImage[] =>
   [...image.topics.values()].flatMap((topic) => topic.partitions);
 
-const loads = (image: MetadataImage, of = partitions(image)): number[] =>
-  [...image.brokers.keys()].map((id) => of.filter(({ leader }) => leader === id).length);
+const loads = (image: MetadataImage, subset = partitions(image)): number[] =>
+  [...image.brokers.keys()].map((id) => subset.filter(({ leader }) => leader === id).length);
 
-const difference = (counts: readonly number[]): number => Math.max(...counts) - Math.min(...counts);
+const spread = (counts: readonly number[]): number => Math.max(...counts) - Math.min(...counts);
 
 describe('leader balancing', () => {
   it('spreads every topic evenly over the brokers, even with one replica', () => {
@@ -47,9 +47,9 @@ describe('leader balancing', () => {
       [0, 1, 2, 3],
     ]) {
       image = withBrokers(image, ids);
-      assert.ok(difference(loads(image)) <= 1, loads(image).join());
+      assert.ok(spread(loads(image)) <= 1, loads(image).join());
       const largest = loads(image, [...(image.topics.get('t0')?.partitions ?? [])]);
-      assert.ok(difference(largest) <= 1, `t0: ${largest.join()}`);
+      assert.ok(spread(largest) <= 1, `t0: ${largest.join()}`);
     }
   });
 
@@ -72,11 +72,11 @@ describe('leader balancing', () => {
         for (const { id, topic } of steps) {
           if (topic !== null && image.brokers.size > 0) image = withTopic(image, ...topic);
           const before = image;
-          const there = new Set(before.brokers.keys());
-          const comes = !there.delete(id);
-          if (comes) there.add(id);
-          image = withBrokers(before, there);
-          if (there.size > 0) check(before, image, id, comes);
+          const live = new Set(before.brokers.keys());
+          const joins = !live.delete(id);
+          if (joins) live.add(id);
+          image = withBrokers(before, live);
+          if (live.size > 0) assertInvariants(before, image, id, joins);
         }
       }),
       { numRuns: 300 },
@@ -84,27 +84,27 @@ describe('leader balancing', () => {
   });
 });
 
-function check(before: MetadataImage, image: MetadataImage, id: number, comes: boolean): void {
+function assertInvariants(before: MetadataImage, image: MetadataImage, id: number, joins: boolean): void {
   const old = partitions(before);
-  const now = partitions(image);
-  for (const [index, { leader, leaderEpoch, replicas, isr }] of now.entries()) {
-    const was = old[index] as PartitionImage;
+  const current = partitions(image);
+  for (const [index, { leader, leaderEpoch, replicas, isr }] of current.entries()) {
+    const previous = old[index] as PartitionImage;
     assert.ok(isr.includes(leader));
     assert.deepEqual(
       isr,
       replicas.filter((each) => image.brokers.has(each)),
     );
     assert.equal(new Set(replicas).size, replicas.length);
-    const goesOn = leader === was.leader && before.brokers.has(leader);
-    assert.equal(leaderEpoch, was.leaderEpoch + (goesOn ? 0 : 1));
+    const sameLeader = leader === previous.leader && before.brokers.has(leader);
+    assert.equal(leaderEpoch, previous.leaderEpoch + (sameLeader ? 0 : 1));
   }
-  const share = now.length / image.brokers.size;
+  const target = current.length / image.brokers.size;
   const counts = loads(image);
-  const own = now.filter(({ leader }) => leader === id).length;
-  if (comes) assert.ok(own >= Math.floor(share) && own <= Math.ceil(share), `${own} of ${counts.join()}`);
+  const leaderCount = current.filter(({ leader }) => leader === id).length;
+  if (joins) assert.ok(leaderCount >= Math.floor(target) && leaderCount <= Math.ceil(target), `${leaderCount} of ${counts.join()}`);
   // Failover picks among the remaining replicas, which may already be busy.
-  assert.ok(Math.max(...counts) <= 2 * (Math.ceil(share) + 1), counts.join());
-  const moved = now.filter(({ leader }, index) => leader !== old[index]?.leader).length;
-  const led = old.filter(({ leader }) => leader === id).length;
-  assert.ok(moved <= (comes ? Math.ceil(share) : led), `${moved} moved`);
+  assert.ok(Math.max(...counts) <= 2 * (Math.ceil(target) + 1), counts.join());
+  const moved = current.filter(({ leader }, index) => leader !== old[index]?.leader).length;
+  const previouslyLed = old.filter(({ leader }) => leader === id).length;
+  assert.ok(moved <= (joins ? Math.ceil(target) : previouslyLed), `${moved} moved`);
 }

@@ -9,7 +9,7 @@
 import type { BrokerImage, PartitionImage } from '../image/image.ts';
 
 /** A partition whose leader is being determined. */
-export interface Led {
+export interface LeaderAssignment {
   readonly topic: string;
   readonly index: number;
   readonly before: PartitionImage;
@@ -21,25 +21,25 @@ export interface Led {
  * One pass per threshold. A pass moves a partition only if the source leads at least this many more
  * partitions of the topic than the destination.
  */
-const SPREAD = [2, 1, -Infinity];
+const IMBALANCE_THRESHOLDS = [2, 1, -Infinity];
 
 /** How many partitions each broker gives or takes. */
-interface Flows {
+interface Transfers {
   readonly gives: Map<number, number>;
   readonly takes: Map<number, number>;
 }
 
-export class LeaderShares {
+export class LeaderBalancer {
   readonly #racks: ReadonlyMap<number, string | null>;
   readonly #loads: Map<number, number>;
   readonly #spread = new TopicSpread();
-  readonly #share: number;
+  readonly #target: number;
 
   /** @param total the number of partitions in the cluster */
   constructor(brokers: readonly BrokerImage[], total: number) {
     this.#racks = new Map(brokers.map(({ id, rack }) => [id, rack]));
     this.#loads = new Map(brokers.map(({ id }) => [id, 0]));
-    this.#share = total / brokers.length;
+    this.#target = total / brokers.length;
   }
 
   has(id: number): boolean {
@@ -47,13 +47,13 @@ export class LeaderShares {
   }
 
   add(topic: string, leader: number): void {
-    this.#loads.set(leader, this.#of(leader) + 1);
+    this.#loads.set(leader, this.#getLoad(leader) + 1);
     this.#spread.add(topic, leader, 1);
   }
 
   /** Returns true if the broker has reached the target count. */
   isFull(id: number): boolean {
-    return this.#of(id) >= Math.ceil(this.#share);
+    return this.#getLoad(id) >= Math.ceil(this.#target);
   }
 
   /**
@@ -63,75 +63,75 @@ export class LeaderShares {
   choose(topic: string, ids: readonly number[]): number {
     const below = ids.filter((id) => !this.isFull(id));
     return below.length > 0
-      ? first(below, (id) => -this.#spread.of(topic, id) - this.#of(id) / (this.#share + 1))
-      : first(ids, (id) => -this.#of(id));
+      ? maxBy(below, (id) => -this.#spread.get(topic, id) - this.#getLoad(id) / (this.#target + 1))
+      : maxBy(ids, (id) => -this.#getLoad(id));
   }
 
   /** Updates `assignments` in place so that each of `newcomers` leads the target count. */
-  giveTo(newcomers: readonly number[], led: readonly Led[]): void {
-    const flows = this.#flows(newcomers);
-    if (flows.takes.size === 0) return;
-    const topics = Map.groupBy(led, ({ topic }) => topic);
-    for (const better of SPREAD) {
-      for (const [topic, partitions] of topics) this.#moveIn(topic, partitions, better, flows);
+  rebalance(newcomers: readonly number[], assignments: readonly LeaderAssignment[]): void {
+    const transfers = this.#transfers(newcomers);
+    if (transfers.takes.size === 0) return;
+    const topics = Map.groupBy(assignments, ({ topic }) => topic);
+    for (const threshold of IMBALANCE_THRESHOLDS) {
+      for (const [topic, partitions] of topics) this.#moveLeaders(topic, partitions, threshold, transfers);
     }
   }
 
-  #moveIn(topic: string, partitions: readonly Led[], better: number, { gives, takes }: Flows): void {
+  #moveLeaders(topic: string, partitions: readonly LeaderAssignment[], threshold: number, { gives, takes }: Transfers): void {
     const byLeader = Map.groupBy(partitions, ({ leader }) => leader);
     while (takes.size > 0) {
-      const from = first(gives.keys(), (id) => this.#spread.of(topic, id));
-      const to = first(takes.keys(), (id) => -this.#spread.of(topic, id));
-      const more = this.#spread.of(topic, from) - this.#spread.of(topic, to);
-      const moved = more < better ? undefined : byLeader.get(from)?.pop();
+      const from = maxBy(gives.keys(), (id) => this.#spread.get(topic, id));
+      const to = maxBy(takes.keys(), (id) => -this.#spread.get(topic, id));
+      const imbalance = this.#spread.get(topic, from) - this.#spread.get(topic, to);
+      const moved = imbalance < threshold ? undefined : byLeader.get(from)?.pop();
       if (moved === undefined) return;
       this.#spread.add(topic, from, -1);
       this.#spread.add(topic, to, 1);
-      takeOne(gives, from);
-      takeOne(takes, to);
+      decrement(gives, from);
+      decrement(takes, to);
       moved.replicas = this.#withLeader(moved, to);
       moved.leader = to;
     }
   }
 
-  #flows(newcomers: readonly number[]): Flows {
-    const flows: Flows = { gives: new Map(), takes: new Map() };
+  #transfers(newcomers: readonly number[]): Transfers {
+    const transfers: Transfers = { gives: new Map(), takes: new Map() };
     const move = (from: number, to: number): void => {
-      this.#loads.set(from, this.#of(from) - 1);
-      this.#loads.set(to, this.#of(to) + 1);
-      flows.gives.set(from, (flows.gives.get(from) ?? 0) + 1);
-      flows.takes.set(to, (flows.takes.get(to) ?? 0) + 1);
+      this.#loads.set(from, this.#getLoad(from) - 1);
+      this.#loads.set(to, this.#getLoad(to) + 1);
+      transfers.gives.set(from, (transfers.gives.get(from) ?? 0) + 1);
+      transfers.takes.set(to, (transfers.takes.get(to) ?? 0) + 1);
     };
-    const most = (): number => first(this.#loads.keys(), (id) => this.#of(id));
-    const least = (): number => first(this.#loads.keys(), (id) => -this.#of(id));
+    const busiest = (): number => maxBy(this.#loads.keys(), (id) => this.#getLoad(id));
+    const idlest = (): number => maxBy(this.#loads.keys(), (id) => -this.#getLoad(id));
     for (const id of newcomers) {
-      while (this.#of(id) < Math.floor(this.#share)) move(most(), id);
-      while (this.#of(id) > Math.ceil(this.#share)) move(id, least());
+      while (this.#getLoad(id) < Math.floor(this.#target)) move(busiest(), id);
+      while (this.#getLoad(id) > Math.ceil(this.#target)) move(id, idlest());
     }
-    return flows;
+    return transfers;
   }
 
   /**
    * Returns the replica list with `next` as the preferred leader. If `next` is not a replica, it replaces an
    * absent broker, else one in its rack, else the previous leader.
    */
-  #withLeader({ replicas, leader }: Led, next: number): readonly number[] {
-    if (replicas.includes(next)) return ledFirst(replicas, next);
+  #withLeader({ replicas, leader }: LeaderAssignment, next: number): readonly number[] {
+    if (replicas.includes(next)) return withPreferredLeader(replicas, next);
     const rack = this.#racks.get(next);
-    const leaves =
+    const replaced =
       replicas.find((id) => !this.has(id)) ??
       replicas.find((id) => rack !== null && this.#racks.get(id) === rack) ??
       leader;
-    return [next, ...replicas.filter((id) => id !== leaves)];
+    return [next, ...replicas.filter((id) => id !== replaced)];
   }
 
-  #of(id: number): number {
+  #getLoad(id: number): number {
     return this.#loads.get(id) ?? 0;
   }
 }
 
 /** Returns the replicas with `leader` moved to the front. */
-export function ledFirst(replicas: readonly number[], leader: number): readonly number[] {
+export function withPreferredLeader(replicas: readonly number[], leader: number): readonly number[] {
   return leader === replicas[0] ? replicas : [leader, ...replicas.filter((id) => id !== leader)];
 }
 
@@ -139,7 +139,7 @@ export function ledFirst(replicas: readonly number[], leader: number): readonly 
 class TopicSpread {
   readonly #counts = new Map<string, Map<number, number>>();
 
-  of(topic: string, id: number): number {
+  get(topic: string, id: number): number {
     return this.#counts.get(topic)?.get(id) ?? 0;
   }
 
@@ -150,19 +150,19 @@ class TopicSpread {
 }
 
 /** Returns the first id with the highest rank. */
-function first(ids: Iterable<number>, rank: (id: number) => number): number {
+function maxBy(ids: Iterable<number>, rank: (id: number) => number): number {
   let best = -1;
   let highest = -Infinity;
   for (const id of ids) {
-    const own = rank(id);
-    if (own <= highest) continue;
+    const score = rank(id);
+    if (score <= highest) continue;
     best = id;
-    highest = own;
+    highest = score;
   }
   return best;
 }
 
-function takeOne(counts: Map<number, number>, id: number): void {
+function decrement(counts: Map<number, number>, id: number): void {
   const left = (counts.get(id) as number) - 1;
   if (left === 0) counts.delete(id);
   else counts.set(id, left);

@@ -22,22 +22,22 @@ export interface MetadataStore {
    * @returns the response from `decide`, after the changes are durable and all subscribers have been called
    * @throws MetadataError if the changes could not be made durable
    */
-  propose<Answer>(
+  propose<Response>(
     decide: (image: MetadataImage) => {
       readonly changes: readonly MetadataChange[];
-      readonly answer: Answer;
+      readonly response: Response;
     },
-  ): Promise<Answer>;
+  ): Promise<Response>;
   /** Calls `listener` after each new image. Returns a function that unsubscribes. */
   subscribe(listener: MetadataListener): () => void;
   close(): Promise<void>;
 }
 
 /**
- * - `FULL`: the size limit is reached. Removals are still possible.
+ * - `SATURATED`: the size limit is reached. Removals are still possible.
  * - `UNAVAILABLE`: the change could not be stored. It may be retried.
  * - `CORRUPT`: the stored metadata is unreadable. The message gives the location, and nothing was changed.
- * - `UNFINISHED`: a migration is incomplete and must finish before a broker can start.
+ * - `STALLED_CONNECTIONS`: a migration is incomplete and must finish before a broker can start.
  * - `CLOSED`: the metadata store is closed.
  */
 export type MetadataErrorCode = 'FULL' | 'UNAVAILABLE' | 'CORRUPT' | 'UNFINISHED' | 'CLOSED';

@@ -9,10 +9,10 @@ type ClusterCreated = Extract<MetadataChange, { kind: 'cluster-created' }>;
 
 /**
  * Returns the change that creates the cluster, or nothing if it already exists.
- * @throws MetadataError `UNFINISHED` if there are topics but no cluster id, which means that a migration is
+ * @throws MetadataError `STALLED_CONNECTIONS` if there are topics but no cluster id, which means that a migration is
  *   incomplete
  */
-export function newCluster(image: MetadataImage, random: Random): readonly ClusterCreated[] {
+export function planClusterCreation(image: MetadataImage, random: Random): readonly ClusterCreated[] {
   if (image.clusterId !== '') return [];
   if (image.topics.size === 0) return [{ kind: 'cluster-created', clusterId: newClusterId(random) }];
   throw new MetadataError(

@@ -3,9 +3,9 @@
 import type { MetadataStore } from './metadata-store.ts';
 
 /** The same block size as Kafka's. */
-export const PRODUCER_ID_BLOCK = 1000;
+export const PRODUCER_ID_BLOCK_SIZE = 1000;
 
-export class ProducerIds {
+export class ProducerIdManager {
   readonly #metadata: MetadataStore;
   #next = 0;
   #end = 0;
@@ -16,7 +16,7 @@ export class ProducerIds {
   }
 
   /** Returns a new id. If the block is exhausted, it starts reserving the next one and returns undefined. */
-  take(): number | undefined {
+  tryAllocate(): number | undefined {
     if (this.#next < this.#end) return this.#next++;
     // Callers that await reserve() receive the error.
     this.reserve().catch(() => {});
@@ -37,10 +37,10 @@ export class ProducerIds {
 
   async #reserve(): Promise<void> {
     const first = await this.#metadata.propose((image) => ({
-      changes: [{ kind: 'producer-ids-allocated', next: image.nextProducerId + PRODUCER_ID_BLOCK }],
-      answer: image.nextProducerId,
+      changes: [{ kind: 'producer-ids-allocated', next: image.nextProducerId + PRODUCER_ID_BLOCK_SIZE }],
+      response: image.nextProducerId,
     }));
     this.#next = first;
-    this.#end = first + PRODUCER_ID_BLOCK;
+    this.#end = first + PRODUCER_ID_BLOCK_SIZE;
   }
 }

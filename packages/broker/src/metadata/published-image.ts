@@ -4,17 +4,17 @@ import type { MetadataChange } from '../image/change.ts';
 import type { MetadataImage } from '../image/image.ts';
 import type { MetadataListener } from './metadata-store.ts';
 
-export class PublishedImage {
+export class ImagePublisher {
   readonly #listeners = new Set<MetadataListener>();
-  readonly #onBroken: (error: unknown) => void;
+  readonly #onListenerError: (error: unknown) => void;
   #image: MetadataImage;
 
   /**
    * @param onListenerError called if a listener throws, which leaves that listener's state permanently stale
    */
-  constructor(image: MetadataImage, onBroken: (error: unknown) => void) {
+  constructor(image: MetadataImage, onListenerError: (error: unknown) => void) {
     this.#image = image;
-    this.#onBroken = onBroken;
+    this.#onListenerError = onListenerError;
   }
 
   get current(): MetadataImage {
@@ -36,14 +36,14 @@ export class PublishedImage {
       try {
         listener(image, previous, topics);
       } catch (error) {
-        this.#onBroken(error);
+        this.#onListenerError(error);
       }
     }
   }
 }
 
 /** Returns the names of the topics that the changes affect. */
-export function topicsOf(changes: readonly MetadataChange[]): ReadonlySet<string> {
+export function getChangedTopics(changes: readonly MetadataChange[]): ReadonlySet<string> {
   const topics = new Set<string>();
   for (const change of changes) {
     if (change.kind === 'topic-created' || change.kind === 'topic-deleted') {

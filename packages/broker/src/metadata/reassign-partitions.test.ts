@@ -46,14 +46,14 @@ describe('AlterPartitionReassignments', () => {
   ];
   for (const [replicas, after] of moves) {
     it(`reassigning 0,1 (leader 0) to ${replicas.join()} gives leader ${after.leader} in epoch ${after.leaderEpoch}`, () => {
-      const { changes, answer } = reassign(replicas);
-      assert.equal(answer[0]?.partitions[0]?.errorCode, ErrorCode.NONE);
+      const { changes, response } = reassign(replicas);
+      assert.equal(response[0]?.partitions[0]?.errorCode, ErrorCode.NONE);
       assert.deepEqual(applyChanges(image, changes).topics.get('t')?.partitions[0], after);
     });
   }
 
   const assignment = (text: string): string => `The manual partition assignment includes ${text}`;
-  const refusals: readonly [Parameters<typeof reassign>, keyof typeof ErrorCode, string | null][] = [
+  const invalidRequests: readonly [Parameters<typeof reassign>, keyof typeof ErrorCode, string | null][] = [
     [[null], 'NO_REASSIGNMENT_IN_PROGRESS', null],
     [[[]], 'INVALID_REPLICA_ASSIGNMENT', assignment('an empty replica list.')],
     [[[3]], 'INVALID_REPLICA_ASSIGNMENT', assignment('broker 3, but no such broker is registered.')],
@@ -67,17 +67,17 @@ describe('AlterPartitionReassignments', () => {
       'The replication factor is changed from 2 to 3',
     ],
   ];
-  for (const [asked, code, message] of refusals) {
-    it(`${JSON.stringify(asked)} -> ${code}`, () => {
-      const { changes, answer } = reassign(...asked);
+  for (const [args, code, message] of invalidRequests) {
+    it(`${JSON.stringify(args)} -> ${code}`, () => {
+      const { changes, response } = reassign(...args);
       assert.deepEqual(changes, []);
-      const [outcome] = answer[0]?.partitions ?? [];
+      const [outcome] = response[0]?.partitions ?? [];
       assert.deepEqual([outcome?.errorCode, outcome?.errorMessage], [ErrorCode[code], message]);
     });
   }
 
   it('handles partitions independently, and duplicate entries in order', () => {
-    const { changes, answer } = reassignPartitions(image, {
+    const { changes, response } = reassignPartitions(image, {
       allowReplicationFactorChange: false,
       topics: [
         {
@@ -92,7 +92,7 @@ describe('AlterPartitionReassignments', () => {
       ],
     });
     assert.deepEqual(
-      answer.map(({ name, partitions }) => [name, partitions.map(({ errorCode }) => errorCode)]),
+      response.map(({ name, partitions }) => [name, partitions.map(({ errorCode }) => errorCode)]),
       [
         ['t', [ErrorCode.NONE, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.NONE]],
         ['u', []],
@@ -107,8 +107,8 @@ describe('UnregisterBroker', () => {
     const set = applyChanges(image, [
       { kind: 'configs-changed', resource: 'broker', name: '7', configs: { 'log.retention.ms': '1' } },
     ]);
-    const { changes, answer } = unregisterBroker(set, 7);
-    assert.equal(answer.errorCode, ErrorCode.NONE);
+    const { changes, response } = unregisterBroker(set, 7);
+    assert.equal(response.errorCode, ErrorCode.NONE);
     const after = applyChanges(set, changes);
     assert.deepEqual(after.topics.get('t')?.partitions, [
       partition([0, 1], 0),
@@ -116,14 +116,14 @@ describe('UnregisterBroker', () => {
       { ...partition([0, 8, 1], 0), isr: [0, 1] },
     ]);
     assert.equal(after.brokerConfigs.has('7'), false);
-    assert.equal(unregisterBroker(after, 7).answer.errorCode, ErrorCode.BROKER_ID_NOT_REGISTERED);
+    assert.equal(unregisterBroker(after, 7).response.errorCode, ErrorCode.BROKER_ID_NOT_REGISTERED);
   });
 
   it('rejects a running broker and an unknown broker', () => {
-    assert.equal(unregisterBroker(image, 1).answer.errorCode, ErrorCode.INVALID_REQUEST);
+    assert.equal(unregisterBroker(image, 1).response.errorCode, ErrorCode.INVALID_REQUEST);
     assert.deepEqual(unregisterBroker(image, 99), {
       changes: [],
-      answer: {
+      response: {
         errorCode: ErrorCode.BROKER_ID_NOT_REGISTERED,
         errorMessage: 'Broker ID 99 is not currently registered',
       },

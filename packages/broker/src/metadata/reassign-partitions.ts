@@ -8,10 +8,10 @@
 // - The leader stays if it is among the new replicas.
 // - The leader epoch increases if the leader changes or any replica is removed.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { refusal, SUCCESS, type Outcome } from '../settings/outcome.ts';
+import { errorOutcome, SUCCESS, type Outcome } from '../settings/outcome.ts';
 import type { MetadataChange } from '../image/change.ts';
 import type { MetadataImage, PartitionImage } from '../image/image.ts';
-import { manualAssignmentProblem } from './replica-placement.ts';
+import { validateManualAssignment } from './replica-placement.ts';
 
 export interface ReassignmentRequest {
   /** If false, the replication factor must not change (KIP-860). */
@@ -38,18 +38,18 @@ export interface ReassignedTopic {
 export function reassignPartitions(
   image: MetadataImage,
   { topics, allowReplicationFactorChange }: ReassignmentRequest,
-): { readonly changes: readonly MetadataChange[]; readonly answer: readonly ReassignedTopic[] } {
+): { readonly changes: readonly MetadataChange[]; readonly response: readonly ReassignedTopic[] } {
   const changes: MetadataChange[] = [];
   const seen = new Map<string, PartitionImage>();
-  const answer = topics.map(({ name, partitions }): ReassignedTopic => ({
+  const response = topics.map(({ name, partitions }): ReassignedTopic => ({
     name,
     partitions: partitions.map(({ partitionIndex, replicas }) => {
       const key = `${name}:${partitionIndex}`;
       const current = seen.get(key) ?? image.topics.get(name)?.partitions[partitionIndex];
       if (current === undefined) {
-        return { partitionIndex, ...unknown(image, name, partitionIndex) };
+        return { partitionIndex, ...unknownPartitionError(image, name, partitionIndex) };
       }
-      const next = reassigned(image, current, replicas, allowReplicationFactorChange);
+      const next = reassign(image, current, replicas, allowReplicationFactorChange);
       if ('errorCode' in next) {
         return { partitionIndex, ...next };
       }
@@ -60,32 +60,32 @@ export function reassignPartitions(
       return { partitionIndex, ...SUCCESS };
     }),
   }));
-  return { changes, answer };
+  return { changes, response };
 }
 
-function reassigned(
+function reassign(
   image: MetadataImage,
   current: PartitionImage,
   replicas: readonly number[] | null,
   allowReplicationFactorChange: boolean,
 ): PartitionImage | Outcome {
   if (replicas === null) {
-    return refusal(ErrorCode.NO_REASSIGNMENT_IN_PROGRESS, null);
+    return errorOutcome(ErrorCode.NO_REASSIGNMENT_IN_PROGRESS, null);
   }
-  const problem = manualAssignmentProblem(image, replicas, undefined);
-  if (problem !== undefined) {
-    return problem;
+  const error = validateManualAssignment(image, replicas, undefined);
+  if (error !== undefined) {
+    return error;
   }
   if (!allowReplicationFactorChange && replicas.length !== current.replicas.length) {
-    return refusal(
+    return errorOutcome(
       ErrorCode.INVALID_REPLICATION_FACTOR,
       `The replication factor is changed from ${current.replicas.length} to ${replicas.length}`,
     );
   }
-  return movedTo(current, replicas);
+  return withReplicas(current, replicas);
 }
 
-function movedTo(current: PartitionImage, replicas: readonly number[]): PartitionImage {
+function withReplicas(current: PartitionImage, replicas: readonly number[]): PartitionImage {
   const same =
     replicas.length === current.replicas.length &&
     replicas.every((id, index) => id === current.replicas[index]);
@@ -93,13 +93,13 @@ function movedTo(current: PartitionImage, replicas: readonly number[]): Partitio
     return current;
   }
   const leader = replicas.includes(current.leader) ? current.leader : (replicas[0] as number);
-  const replicaGone = current.replicas.some((id) => !replicas.includes(id));
-  const epochGrows = replicaGone || leader !== current.leader;
-  return { leader, leaderEpoch: current.leaderEpoch + (epochGrows ? 1 : 0), replicas, isr: replicas };
+  const replicaRemoved = current.replicas.some((id) => !replicas.includes(id));
+  const bumpEpoch = replicaRemoved || leader !== current.leader;
+  return { leader, leaderEpoch: current.leaderEpoch + (bumpEpoch ? 1 : 0), replicas, isr: replicas };
 }
 
-function unknown(image: MetadataImage, topic: string, partition: number): Outcome {
-  return refusal(
+function unknownPartitionError(image: MetadataImage, topic: string, partition: number): Outcome {
+  return errorOutcome(
     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
     image.topics.has(topic)
       ? `Unable to find partition ${topic}:${partition}.`

@@ -4,7 +4,7 @@ import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
 import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
 import { silentLogger } from '../telemetry/logger.ts';
 import { recordingLogger } from '../testing/recording-logger.ts';
-import { brokersForRun } from './brokers-for-run.ts';
+import { planMembershipChange } from './brokers-for-run.ts';
 import { logLeaderChanges } from './leader-change-log.ts';
 import { openLocalMetadataStore } from './local/local-metadata-store.ts';
 import { newPartition } from './replica-placement.ts';
@@ -17,17 +17,17 @@ async function setUp(...assignments: number[][]) {
   const scheduler = SimulatedScheduler.fromSeed(1);
   const logger = silentLogger();
   const disk = new SimulatedDisk();
-  const metadata = await openLocalMetadataStore({ disk, folder: '/m', logger, onFatal: assert.fail });
+  const metadata = await openLocalMetadataStore({ disk, directory: '/m', logger, onFatal: assert.fail });
   const run = (...ids: number[]): Promise<void> =>
     metadata.propose((image) => {
       const brokers = ids.map((id) => ({ id, host: 'h', port: id, rack: `rack-${id % 3}` }));
-      return { changes: brokersForRun(image, brokers, { rebalance: false }), answer: undefined };
+      return { changes: planMembershipChange(image, brokers, { rebalance: false }), response: undefined };
     });
   await run(0, 1, 2);
   const partitions = assignments.map(newPartition);
   await metadata.propose(() => ({
     changes: [{ kind: 'topic-created', name: 't', id: 'id', internal: false, partitions, configs: {} }],
-    answer: undefined,
+    response: undefined,
   }));
   const healer = new ReplicaHealer({ metadata, clock: scheduler.clock, logger, delayMs: DELAY_MS });
   const state = () => metadata.image.topics.get('t')!.partitions;

@@ -66,7 +66,7 @@ export class ReplicaHealer {
     try {
       const partitions = await metadata.propose((image) => {
         const changes = replaceReplicas(image, new Set(brokerIds));
-        return { changes, answer: changes.length };
+        return { changes, response: changes.length };
       });
       if (partitions > 0)
         logger.info(

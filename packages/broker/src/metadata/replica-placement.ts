@@ -10,18 +10,18 @@
 // the fewest replicas so far. If the replication factor equals the number of racks, each rack gets one
 // replica.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { refusal, type Outcome } from '../settings/outcome.ts';
+import { errorOutcome, type Outcome } from '../settings/outcome.ts';
 import type { BrokerImage, MetadataImage, PartitionImage } from '../image/image.ts';
 
 /** Places the partitions of one request. Each placement takes the earlier ones into account. */
 export class ReplicaPlacer {
   readonly #brokers: readonly BrokerImage[];
   /** Partition counts by preferred leader. */
-  readonly #led: Map<number, number>;
+  readonly #leaderCounts: Map<number, number>;
 
   constructor(image: MetadataImage) {
-    this.#brokers = alternatingRacks([...image.brokers.values()]);
-    this.#led = new Map(this.#brokers.map(({ id }) => [id, image.partitionsByLeader.get(id) ?? 0]));
+    this.#brokers = interleaveRacks([...image.brokers.values()]);
+    this.#leaderCounts = new Map(this.#brokers.map(({ id }) => [id, image.partitionsByLeader.get(id) ?? 0]));
   }
 
   get brokers(): number {
@@ -32,27 +32,27 @@ export class ReplicaPlacer {
   place(count: number, replicationFactor: number, from = 0): readonly PartitionImage[] | Outcome {
     const size = this.#brokers.length;
     if (replicationFactor > size) {
-      return refusal(
+      return errorOutcome(
         ErrorCode.INVALID_REPLICATION_FACTOR,
         `Unable to replicate the partition ${replicationFactor} time(s): The target replication factor of ${replicationFactor} cannot be reached because only ${size} broker(s) are registered.`,
       );
     }
-    const first = this.#leastLoaded();
+    const first = this.#minLoaded();
     return Array.from({ length: count }, (_, i) => {
       const { id } = this.#brokers[(first + i) % size] as BrokerImage;
-      this.#led.set(id, (this.#led.get(id) as number) + 1);
-      return newPartition(replicasLedBy(this.#brokers, id, from + i, replicationFactor));
+      this.#leaderCounts.set(id, (this.#leaderCounts.get(id) as number) + 1);
+      return newPartition(chooseReplicas(this.#brokers, id, from + i, replicationFactor));
     });
   }
 
-  #leastLoaded(): number {
-    const loads = [...this.#led.values()];
+  #minLoaded(): number {
+    const loads = [...this.#leaderCounts.values()];
     return loads.indexOf(Math.min(...loads));
   }
 }
 
 /** Orders brokers by id while alternating between racks. Brokers without a rack count as one rack. */
-export function alternatingRacks(brokers: readonly BrokerImage[]): readonly BrokerImage[] {
+export function interleaveRacks(brokers: readonly BrokerImage[]): readonly BrokerImage[] {
   const racks = new Map<string | null, BrokerImage[]>();
   for (const broker of brokers.toSorted((a, b) => a.id - b.id)) {
     racks.set(broker.rack, [...(racks.get(broker.rack) ?? []), broker]);
@@ -65,10 +65,10 @@ export function alternatingRacks(brokers: readonly BrokerImage[]): readonly Brok
 
 /**
  * Returns `leader` followed by its followers.
- * @param brokers in the order of `alternatingRacks`
+ * @param brokers in the order of `interleaveRacks`
  * @param index the partition index, which rotates the choice of followers
  */
-export function replicasLedBy(
+export function chooseReplicas(
   brokers: readonly BrokerImage[],
   leader: number,
   index: number,
@@ -77,17 +77,17 @@ export function replicasLedBy(
   const size = brokers.length;
   const at = brokers.findIndex(({ id }) => id === leader);
   const round = Math.floor(index / size);
-  const inTurn = Array.from(
+  const candidates = Array.from(
     { length: size - 1 },
     (_, i) => brokers[(at + 1 + ((round + i) % (size - 1))) % size] as BrokerImage,
   );
   const replicas = [brokers[at] as BrokerImage];
   while (replicas.length < count) {
     const inRack = ({ rack }: BrokerImage): number => replicas.filter((other) => other.rack === rack).length;
-    const fewest = Math.min(...inTurn.map(inRack));
+    const fewest = Math.min(...candidates.map(inRack));
     replicas.push(
-      ...inTurn.splice(
-        inTurn.findIndex((broker) => inRack(broker) === fewest),
+      ...candidates.splice(
+        candidates.findIndex((broker) => inRack(broker) === fewest),
         1,
       ),
     );
@@ -99,27 +99,27 @@ export function replicasLedBy(
  * Returns an error if a manual replica assignment is invalid. @param replicationFactor that of the topic's
  * other partitions
  */
-export function manualAssignmentProblem(
+export function validateManualAssignment(
   image: MetadataImage,
   replicas: readonly number[],
   replicationFactor: number | undefined,
 ): Outcome | undefined {
-  const problem = (text: string): Outcome =>
-    refusal(ErrorCode.INVALID_REPLICA_ASSIGNMENT, `The manual partition assignment includes ${text}`);
+  const invalid = (text: string): Outcome =>
+    errorOutcome(ErrorCode.INVALID_REPLICA_ASSIGNMENT, `The manual partition assignment includes ${text}`);
   if (replicas.length === 0) {
-    return problem('an empty replica list.');
+    return invalid('an empty replica list.');
   }
   const sorted = [...replicas].sort((a, b) => a - b);
   for (const [index, id] of sorted.entries()) {
     if (!image.brokers.has(id)) {
-      return problem(`broker ${id}, but no such broker is registered.`);
+      return invalid(`broker ${id}, but no such broker is registered.`);
     }
     if (id === sorted[index - 1]) {
-      return problem(`the broker ${id} more than once.`);
+      return invalid(`the broker ${id} more than once.`);
     }
   }
   if (replicationFactor !== undefined && replicas.length !== replicationFactor) {
-    return problem(
+    return invalid(
       `a partition with ${replicas.length} replica(s), but this is not consistent with previous partitions, which have ${replicationFactor} replica(s).`,
     );
   }

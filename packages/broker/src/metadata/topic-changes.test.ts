@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ErrorCode, errorMessage } from '@moldau/protocol/generated/errors.ts';
-import { brokerSettingsFrom } from '../settings/broker-settings.ts';
+import { parseBrokerConfig } from '../settings/broker-settings.ts';
 import { addPartitions, type PartitionsToAdd } from './add-partitions.ts';
 import { applyChanges, emptyImage } from '../image/apply-change.ts';
 import type { MetadataChange } from '../image/change.ts';
@@ -11,7 +11,7 @@ import { deleteTopics, type TopicToDelete } from './delete-topics.ts';
 import { electLeaders, ElectionType } from './elect-leaders.ts';
 import type { PartitionImage } from '../image/image.ts';
 
-const { settings } = brokerSettingsFrom('', []);
+const { config } = parseBrokerConfig('', []);
 const partition = (replicas: number[], leader = replicas[0] as number, isr = replicas): PartitionImage => ({
   leader,
   leaderEpoch: 3,
@@ -55,106 +55,106 @@ describe('DeleteTopics', () => {
       'The topic __consumer_offsets is internal and cannot be deleted.',
     ],
   ];
-  for (const [asked, code, message] of cases) {
-    it(`${JSON.stringify(asked)} -> ${code}`, () => {
-      const { changes, answer } = deleteTopics(image, [asked], { settings });
-      assert.deepEqual([answer[0]?.errorCode, answer[0]?.errorMessage], [ErrorCode[code], message]);
+  for (const [request, code, message] of cases) {
+    it(`${JSON.stringify(request)} -> ${code}`, () => {
+      const { changes, response } = deleteTopics(image, [request], { config });
+      assert.deepEqual([response[0]?.errorCode, response[0]?.errorMessage], [ErrorCode[code], message]);
       assert.equal(applyChanges(image, changes).topics.has('t'), code !== 'NONE');
     });
   }
 
   it('rejects a topic that is listed twice, by name and by id', () => {
-    const { changes, answer } = deleteTopics(
+    const { changes, response } = deleteTopics(
       image,
       [
         { name: 't', topicId: null },
         { name: null, topicId: 'id-of-t' },
       ],
-      { settings },
+      { config },
     );
     assert.deepEqual(
-      answer.map(({ errorMessage }) => errorMessage),
+      response.map(({ errorMessage }) => errorMessage),
       ['Duplicate topic name.', 'Duplicate topic id.'],
     );
     assert.deepEqual(changes, []);
   });
 
   it('fails if delete.topic.enable is false', () => {
-    const forbidding = brokerSettingsFrom('delete.topic.enable=false', []).settings;
-    const { changes, answer } = deleteTopics(image, [{ name: 't', topicId: null }], { settings: forbidding });
-    assert.deepEqual([answer[0]?.errorCode, changes], [ErrorCode.TOPIC_DELETION_DISABLED, []]);
+    const deletionDisabled = parseBrokerConfig('delete.topic.enable=false', []).config;
+    const { changes, response } = deleteTopics(image, [{ name: 't', topicId: null }], { config: deletionDisabled });
+    assert.deepEqual([response[0]?.errorCode, changes], [ErrorCode.TOPIC_DELETION_DISABLED, []]);
   });
 });
 
 describe('CreatePartitions', () => {
-  const asked = (count: number, assignments: number[][] | null = null, name = 't'): PartitionsToAdd => ({
+  const request = (count: number, assignments: number[][] | null = null, name = 't'): PartitionsToAdd => ({
     name,
     count,
     assignments: assignments?.map((brokerIds) => ({ brokerIds })) ?? null,
   });
-  const refused: readonly [PartitionsToAdd, keyof typeof ErrorCode, string][] = [
+  const invalidRequests: readonly [PartitionsToAdd, keyof typeof ErrorCode, string][] = [
     [
-      asked(1),
+      request(1),
       'INVALID_PARTITIONS',
       'The topic t currently has 3 partition(s); 1 would not be an increase. Partitions can only be added: removing one would lose its records.',
     ],
     [
-      asked(-1),
+      request(-1),
       'INVALID_PARTITIONS',
       'The topic t currently has 3 partition(s); -1 would not be an increase. Partitions can only be added: removing one would lose its records.',
     ],
-    [asked(3), 'INVALID_PARTITIONS', 'Topic already has 3 partition(s).'],
+    [request(3), 'INVALID_PARTITIONS', 'Topic already has 3 partition(s).'],
     [
-      asked(5, [[0]]),
+      request(5, [[0]]),
       'INVALID_REPLICA_ASSIGNMENT',
       'Attempted to add 2 additional partition(s), but only 1 assignment(s) were specified.',
     ],
     [
-      asked(4, [[7]]),
+      request(4, [[7]]),
       'INVALID_REPLICA_ASSIGNMENT',
       'The manual partition assignment includes broker 7, but no such broker is registered.',
     ],
     [
-      asked(4, [[0, 1]]),
+      request(4, [[0, 1]]),
       'INVALID_REPLICA_ASSIGNMENT',
       'The manual partition assignment includes a partition with 2 replica(s), but this is not consistent with previous partitions, which have 1 replica(s).',
     ],
     [
-      asked(4, null, 'none'),
+      request(4, null, 'none'),
       'UNKNOWN_TOPIC_OR_PARTITION',
       errorMessage(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
     ],
     [
-      asked(4, null, '__consumer_offsets'),
+      request(4, null, '__consumer_offsets'),
       'INVALID_PARTITIONS',
       'The partition count of __consumer_offsets cannot be changed, because its keys are distributed by hash.',
     ],
     [
-      asked(20_000),
+      request(20_000),
       'POLICY_VIOLATION',
       'Excessively large number of partitions per request. (19997; moldau.max.partitions.per.request is 10000.)',
     ],
   ];
-  for (const [topic, code, message] of refused) {
+  for (const [topic, code, message] of invalidRequests) {
     it(`rejects ${JSON.stringify(topic)}`, () => {
-      const { changes, answer } = addPartitions(image, [topic], { settings, validateOnly: false });
+      const { changes, response } = addPartitions(image, [topic], { config, validateOnly: false });
       assert.deepEqual(
-        [answer[0]?.errorCode, answer[0]?.errorMessage, changes],
+        [response[0]?.errorCode, response[0]?.errorMessage, changes],
         [ErrorCode[code], message, []],
       );
     });
   }
 
   it('appends partitions after the existing ones', () => {
-    const { changes } = addPartitions(image, [asked(5)], { settings, validateOnly: false });
+    const { changes } = addPartitions(image, [request(5)], { config, validateOnly: false });
     const after = applyChanges(image, changes).topics.get('t')?.partitions;
     assert.equal(after?.length, 5);
     assert.deepEqual(after?.slice(0, 3), image.topics.get('t')?.partitions);
-    assert.deepEqual(addPartitions(image, [asked(5)], { settings, validateOnly: true }).changes, []);
+    assert.deepEqual(addPartitions(image, [request(5)], { config, validateOnly: true }).changes, []);
   });
 
   it('uses manual assignments', () => {
-    const { changes } = addPartitions(image, [asked(5, [[1], [0]])], { settings, validateOnly: false });
+    const { changes } = addPartitions(image, [request(5, [[1], [0]])], { config, validateOnly: false });
     assert.deepEqual(
       applyChanges(image, changes)
         .topics.get('t')
@@ -167,7 +167,7 @@ describe('CreatePartitions', () => {
 
 describe('ElectLeaders', () => {
   it('elects the preferred leader in a new epoch if it is in sync', () => {
-    const { changes, answer } = electLeaders(image, {
+    const { changes, response } = electLeaders(image, {
       electionType: ElectionType.PREFERRED,
       topicPartitions: [
         { topic: 't', partitions: [0, 1, 2, 9] },
@@ -175,7 +175,7 @@ describe('ElectLeaders', () => {
       ],
     });
     assert.deepEqual(
-      answer.map(({ partitionResult }) =>
+      response.map(({ partitionResult }) =>
         partitionResult.map(({ partitionId, errorCode, errorMessage }) => [
           partitionId,
           errorCode,
@@ -205,9 +205,9 @@ describe('ElectLeaders', () => {
   });
 
   it('omits partitions that need no election from a request for all partitions', () => {
-    const { answer } = electLeaders(image, { electionType: ElectionType.PREFERRED, topicPartitions: null });
+    const { response } = electLeaders(image, { electionType: ElectionType.PREFERRED, topicPartitions: null });
     assert.deepEqual(
-      answer.map(({ topic, partitionResult }) => [
+      response.map(({ topic, partitionResult }) => [
         topic,
         partitionResult.map(({ partitionId }) => partitionId),
       ]),

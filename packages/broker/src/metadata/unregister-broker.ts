@@ -5,10 +5,10 @@
 //   broker can replace it, the replication factor shrinks.
 // - A broker that the metadata does not mention gets BROKER_ID_NOT_REGISTERED.
 //
-// A stopped broker leaves the live broker list automatically (`brokersForRun`). Its replicas and configs
+// A stopped broker leaves the live broker list automatically (`planMembershipChange`). Its replicas and configs
 // remain until it returns or is unregistered.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { refusal, SUCCESS, type Outcome } from '../settings/outcome.ts';
+import { errorOutcome, SUCCESS, type Outcome } from '../settings/outcome.ts';
 import { applyChanges } from '../image/apply-change.ts';
 import type { MetadataChange } from '../image/change.ts';
 import type { MetadataImage } from '../image/image.ts';
@@ -18,26 +18,26 @@ import { replaceReplicas } from './replace-replicas.ts';
 export function unregisterBroker(
   image: MetadataImage,
   brokerId: number,
-): { readonly changes: readonly MetadataChange[]; readonly answer: Outcome } {
+): { readonly changes: readonly MetadataChange[]; readonly response: Outcome } {
   if (image.brokers.has(brokerId)) {
-    const problem = `Broker ID ${brokerId} is running. Stop it (or start with fewer --brokers), then unregister it.`;
-    return { changes: [], answer: refusal(ErrorCode.INVALID_REQUEST, problem) };
+    const message = `Broker ID ${brokerId} is running. Stop it (or start with fewer --brokers), then unregister it.`;
+    return { changes: [], response: errorOutcome(ErrorCode.INVALID_REQUEST, message) };
   }
   const replaced = replaceReplicas(image, new Set([brokerId]));
-  const dropped = withoutReplica(applyChanges(image, replaced), brokerId);
-  const changes = [...replaced, ...dropped, ...withoutConfigs(image, brokerId)];
+  const dropped = removeReplica(applyChanges(image, replaced), brokerId);
+  const changes = [...replaced, ...dropped, ...removeConfigs(image, brokerId)];
   return changes.length > 0
-    ? { changes, answer: SUCCESS }
+    ? { changes, response: SUCCESS }
     : {
         changes,
-        answer: refusal(
+        response: errorOutcome(
           ErrorCode.BROKER_ID_NOT_REGISTERED,
           `Broker ID ${brokerId} is not currently registered`,
         ),
       };
 }
 
-function withoutReplica(image: MetadataImage, brokerId: number): MetadataChange[] {
+function removeReplica(image: MetadataImage, brokerId: number): MetadataChange[] {
   const changes: MetadataChange[] = [];
   for (const { name, partitions } of image.topics.values()) {
     for (const [index, partition] of partitions.entries()) {
@@ -56,7 +56,7 @@ function withoutReplica(image: MetadataImage, brokerId: number): MetadataChange[
   return changes;
 }
 
-function withoutConfigs(image: MetadataImage, brokerId: number): MetadataChange[] {
+function removeConfigs(image: MetadataImage, brokerId: number): MetadataChange[] {
   const name = String(brokerId);
   const overrides = image.brokerConfigs.get(name);
   if (overrides === undefined) return [];

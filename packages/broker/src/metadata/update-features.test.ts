@@ -8,7 +8,7 @@ import { updateFeatures, UpgradeType } from './update-features.ts';
 
 const { UPGRADE, SAFE_DOWNGRADE, UNSAFE_DOWNGRADE } = UpgradeType;
 const start = emptyImage();
-const without = applyChanges(start, [{ kind: 'features-changed', levels: { 'transaction.version': 0 } }]);
+const withoutTransactions = applyChanges(start, [{ kind: 'features-changed', levels: { 'transaction.version': 0 } }]);
 const dynamic = applyChanges(start, [{ kind: 'features-changed', levels: { 'kraft.version': 1 } }]);
 const DOWNGRADE =
   "Can't downgrade the version of this feature without setting the upgrade type to either safe or unsafe downgrade.";
@@ -23,7 +23,7 @@ const update = (
 ) => updateFeatures(image, [{ feature, maxVersionLevel: level, upgradeType }], { brokerId: 0, validateOnly });
 
 describe('UpdateFeatures', () => {
-  const refusals: readonly [MetadataImage, string, number, number, string][] = [
+  const invalidUpdates: readonly [MetadataImage, string, number, number, string][] = [
     [start, 'nope', 1, UPGRADE, 'Local controller 0 does not support this feature.'],
     [start, 'nope', 0, SAFE_DOWNGRADE, 'Feature nope not found.'],
     [dynamic, 'kraft.version', 0, SAFE_DOWNGRADE, "Can't downgrade the version of this feature."],
@@ -34,19 +34,19 @@ describe('UpdateFeatures', () => {
     [start, 'transaction.version', 0, UPGRADE, DOWNGRADE],
     [start, 'transaction.version', 1, 0, TYPE],
     [start, 'nope', -1, 9, TYPE],
-    [without, 'transaction.version', 1, SAFE_DOWNGRADE, "Can't downgrade to a newer version."],
-    [without, 'transaction.version', 1, UNSAFE_DOWNGRADE, "Can't downgrade to a newer version."],
+    [withoutTransactions, 'transaction.version', 1, SAFE_DOWNGRADE, "Can't downgrade to a newer version."],
+    [withoutTransactions, 'transaction.version', 1, UNSAFE_DOWNGRADE, "Can't downgrade to a newer version."],
     [start, 'metadata.version', 34, UPGRADE, 'Local controller 0 only supports versions 30-33'],
     [start, 'metadata.version', 29, SAFE_DOWNGRADE, 'Local controller 0 only supports versions 30-33'],
     [start, 'metadata.version', 0, SAFE_DOWNGRADE, 'Local controller 0 only supports versions 30-33'],
   ];
-  for (const [image, feature, level, upgradeType, problem] of refusals) {
-    it(`rejects ${feature} ${level}, upgrade type ${upgradeType}: ${problem}`, () => {
-      const { changes, answer } = update(image, feature, level, upgradeType);
+  for (const [image, feature, level, upgradeType, message] of invalidUpdates) {
+    it(`rejects ${feature} ${level}, upgrade type ${upgradeType}: ${message}`, () => {
+      const { changes, response } = update(image, feature, level, upgradeType);
       assert.deepEqual(changes, []);
-      assert.deepEqual(answer, {
+      assert.deepEqual(response, {
         errorCode: ErrorCode.INVALID_UPDATE_VERSION,
-        errorMessage: `The update failed for all features since the following feature had an error: Invalid update version ${level} for feature ${feature}. ${problem}`,
+        errorMessage: `The update failed for all features since the following feature had an error: Invalid update version ${level} for feature ${feature}. ${message}`,
       });
     });
   }
@@ -57,7 +57,7 @@ describe('UpdateFeatures', () => {
     [start, 'transaction.version', 0, SAFE_DOWNGRADE, undefined],
     [start, 'transaction.version', 2, UPGRADE, 2],
     [start, 'transaction.version', 2, SAFE_DOWNGRADE, 2],
-    [without, 'transaction.version', 2, UPGRADE, 2],
+    [withoutTransactions, 'transaction.version', 2, UPGRADE, 2],
     [start, 'metadata.version', 33, UPGRADE, 33],
     [start, 'group.version', 0, SAFE_DOWNGRADE, undefined],
     [start, 'kraft.version', 1, UPGRADE, 1],
@@ -65,8 +65,8 @@ describe('UpdateFeatures', () => {
   ];
   for (const [image, feature, level, upgradeType, after] of accepted) {
     it(`sets ${feature} from ${image.features.get(feature) ?? 0} to ${level}, upgrade type ${upgradeType}`, () => {
-      const { changes, answer } = update(image, feature, level, upgradeType);
-      assert.equal(answer.errorCode, ErrorCode.NONE);
+      const { changes, response } = update(image, feature, level, upgradeType);
+      assert.equal(response.errorCode, ErrorCode.NONE);
       assert.equal(applyChanges(image, changes).features.get(feature), after);
     });
   }
@@ -77,7 +77,7 @@ describe('UpdateFeatures', () => {
       { feature: 'transaction.version', maxVersionLevel: 1, upgradeType: SAFE_DOWNGRADE },
       { feature: 'nope', maxVersionLevel: 1, upgradeType: UPGRADE },
     ];
-    const { changes, answer } = updateFeatures(start, updates, { brokerId: 0, validateOnly: false });
-    assert.deepEqual([changes, answer.errorCode], [[], ErrorCode.INVALID_UPDATE_VERSION]);
+    const { changes, response } = updateFeatures(start, updates, { brokerId: 0, validateOnly: false });
+    assert.deepEqual([changes, response.errorCode], [[], ErrorCode.INVALID_UPDATE_VERSION]);
   });
 });

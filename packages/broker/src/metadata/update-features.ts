@@ -5,7 +5,7 @@
 //   safe downgrade    to a lower level without losing metadata
 //   unsafe downgrade  to a lower level even if metadata is lost; no feature here needs this
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { refusal, SUCCESS, type Outcome } from '../settings/outcome.ts';
+import { errorOutcome, SUCCESS, type Outcome } from '../settings/outcome.ts';
 import type { MetadataChange } from '../image/change.ts';
 import { KRAFT_VERSION, METADATA_VERSION, SUPPORTED_FEATURES } from '../image/features.ts';
 import type { MetadataImage } from '../image/image.ts';
@@ -26,34 +26,34 @@ export function updateFeatures(
   image: MetadataImage,
   updates: readonly FeatureUpdate[],
   { brokerId, validateOnly }: { readonly brokerId: number; readonly validateOnly: boolean },
-): { readonly changes: readonly MetadataChange[]; readonly answer: Outcome } {
+): { readonly changes: readonly MetadataChange[]; readonly response: Outcome } {
   const byFeature = new Map(updates.map((update) => [update.feature, update]));
   for (const update of byFeature.values()) {
-    const problem = updateProblem(image, update, brokerId);
-    if (problem !== undefined) {
+    const error = validateUpdate(image, update, brokerId);
+    if (error !== undefined) {
       const { feature, maxVersionLevel } = update;
       return {
         changes: [],
-        answer: refusal(
+        response: errorOutcome(
           ErrorCode.INVALID_UPDATE_VERSION,
-          `The update failed for all features since the following feature had an error: Invalid update version ${maxVersionLevel} for feature ${feature}. ${problem}`,
+          `The update failed for all features since the following feature had an error: Invalid update version ${maxVersionLevel} for feature ${feature}. ${error}`,
         ),
       };
     }
   }
   const levels = [...byFeature.values()]
-    .filter(({ feature, maxVersionLevel }) => maxVersionLevel !== levelOf(image, feature))
+    .filter(({ feature, maxVersionLevel }) => maxVersionLevel !== getFeatureLevel(image, feature))
     .map(({ feature, maxVersionLevel }): [string, number] => [feature, maxVersionLevel]);
   return {
     changes:
       validateOnly || levels.length === 0
         ? []
         : [{ kind: 'features-changed', levels: Object.fromEntries(levels) }],
-    answer: SUCCESS,
+    response: SUCCESS,
   };
 }
 
-function updateProblem(
+function validateUpdate(
   image: MetadataImage,
   { feature, maxVersionLevel: level, upgradeType }: FeatureUpdate,
   brokerId: number,
@@ -72,11 +72,11 @@ function updateProblem(
   }
   const { minVersion, maxVersion } = supported;
   // Every broker supports level 0 (disabled), except for metadata.version.
-  const without = level === 0 && feature !== METADATA_VERSION;
-  if (!without && (level < minVersion || level > maxVersion)) {
+  const disabling = level === 0 && feature !== METADATA_VERSION;
+  if (!disabling && (level < minVersion || level > maxVersion)) {
     return `Local controller ${brokerId} only supports versions ${minVersion}-${maxVersion}`;
   }
-  const current = levelOf(image, feature);
+  const current = getFeatureLevel(image, feature);
   if (level < current && upgradeType === UpgradeType.UPGRADE) {
     return "Can't downgrade the version of this feature without setting the upgrade type to either safe or unsafe downgrade.";
   }
@@ -86,6 +86,6 @@ function updateProblem(
     : undefined;
 }
 
-function levelOf(image: MetadataImage, feature: string): number {
+function getFeatureLevel(image: MetadataImage, feature: string): number {
   return image.features.get(feature) ?? 0;
 }

@@ -16,14 +16,14 @@ const NO_LEADER = -1;
  * Returns changes that create the missing topics, or that update epochs if the source has been used since an
  * earlier attempt.
  */
-export function topicsToBring(image: MetadataImage, target: MetadataImage): MetadataChange[] {
+export function topicChanges(image: MetadataImage, target: MetadataImage): MetadataChange[] {
   return [...image.topics.values()].flatMap(({ name, id, internal, partitions }): MetadataChange[] => {
     const states = partitions.map(withoutLeader);
-    const there = target.topics.get(name);
-    if (there === undefined)
+    const existing = target.topics.get(name);
+    if (existing === undefined)
       return [{ kind: 'topic-created', name, id, internal, partitions: states, configs: {} }];
     return states.flatMap((state, partition) =>
-      state.leaderEpoch === there.partitions[partition]?.leaderEpoch
+      state.leaderEpoch === existing.partitions[partition]?.leaderEpoch
         ? []
         : [{ kind: 'partition-changed', topic: name, partition, state }],
     );
@@ -36,16 +36,16 @@ function withoutLeader({ leaderEpoch, replicas }: PartitionImage): PartitionImag
 }
 
 /** Returns the changes for everything except topics. */
-export function restToBring(image: MetadataImage, target: MetadataImage): MetadataChange[] {
+export function remainingMetadataChanges(image: MetadataImage, target: MetadataImage): MetadataChange[] {
   const levels = new Map([
     ...Array.from(target.features.keys(), (name) => [name, 0] as const),
     ...image.features,
   ]);
   const changes: MetadataChange[] = [
-    ...configsToBring('topic', image.topicConfigs),
-    ...configsToBring('broker', image.brokerConfigs),
-    ...configsToBring('group', image.groupConfigs),
-    ...configsToBring('client-metrics', image.clientMetricsConfigs),
+    ...configChanges('topic', image.topicConfigs),
+    ...configChanges('broker', image.brokerConfigs),
+    ...configChanges('group', image.groupConfigs),
+    ...configChanges('client-metrics', image.clientMetricsConfigs),
     { kind: 'features-changed', levels: Object.fromEntries(levels) },
     ...Array.from(image.clientQuotas.values(), ({ entity, values }) => ({
       kind: 'client-quotas-changed' as const,
@@ -62,7 +62,7 @@ export function restToBring(image: MetadataImage, target: MetadataImage): Metada
   return changes;
 }
 
-function configsToBring(
+function configChanges(
   resource: ConfigResource,
   all: ReadonlyMap<string, ConfigOverrides>,
 ): MetadataChange[] {

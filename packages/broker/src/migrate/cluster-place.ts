@@ -7,17 +7,17 @@ import { admitToBucket } from '../cluster-ownership.ts';
 import type { Database, Statement } from '../database/database.ts';
 import { migrate as makeTables } from '../database/migrate.ts';
 import { checkPostgresConnections, openPostgres } from '../database/postgres-database.ts';
-import { openSharedLogStore } from '../log/cluster/shared-log-store.ts';
+import { openClusterLogStore } from '../log/cluster/shared-log-store.ts';
 import { hasStore } from '../log/cluster/store-identity.ts';
 import { openConfigCipher } from '../metadata/postgres/config-cipher.ts';
 import { openPostgresMetadataStore } from '../metadata/postgres/postgres-metadata-store.ts';
 import { checkServer } from '../metadata/postgres/server-check.ts';
 import type { Logger } from '../telemetry/logger.ts';
-import { Undo } from '../undo.ts';
+import { CleanupStack } from '../undo.ts';
 import { MigrateError } from './migrate-error.ts';
-import type { Place } from './migrate.ts';
+import type { MigrationEndpoint } from './migrate.ts';
 
-export interface ClusterPlaceOptions extends BucketOptions {
+export interface ClusterEndpointOptions extends BucketOptions {
   readonly postgres: string;
   readonly logger: Logger;
   readonly onFatal: (reason: Error) => void;
@@ -26,24 +26,24 @@ export interface ClusterPlaceOptions extends BucketOptions {
 /** Used only for the wait after a restart of PostgreSQL. */
 const OWNERSHIP_INTERVAL_MS = 6000;
 
-const ALIVE: Statement = {
+const LIVE_SESSIONS: Statement = {
   name: '',
   text: 'select host, broker_ids as "brokerIds" from sessions where lease_end > clock_timestamp() order by broker_ids',
 };
 
 /** @throws MigrateError, ClusterError, DatabaseError, ObjectStoreError or MetadataError */
-export async function openClusterPlace(options: ClusterPlaceOptions): Promise<Place> {
+export async function openClusterEndpoint(options: ClusterEndpointOptions): Promise<MigrationEndpoint> {
   const { clock, random, logger } = options;
-  const undo = new Undo(logger);
-  return undo.ifFails(async () => {
+  const cleanup = new CleanupStack(logger);
+  return cleanup.cleanUpOnError(async () => {
     await checkPostgresConnections({ url: options.postgres, clock });
     const database = await openPostgres({ url: options.postgres, clock });
-    undo.push(() => database.close());
+    cleanup.push(() => database.close());
     await makeTables(database);
     await checkServer(database);
-    await checkThatNobodyIsThere(database);
-    const objects = await openBucket({ ...options, isInUse: await hasStore(database) });
-    undo.push(async () => objects.close());
+    await checkNoBrokersRunning(database);
+    const objects = await openBucket({ ...options, mustExist: await hasStore(database) });
+    cleanup.push(async () => objects.close());
     // A migration never deletes objects, so it does not need to advance the generation.
     await admitToBucket({
       ...options,
@@ -54,16 +54,16 @@ export async function openClusterPlace(options: ClusterPlaceOptions): Promise<Pl
     });
     const cipher = await openConfigCipher({ database, objects, random });
     const metadata = await openPostgresMetadataStore({ ...options, database, cipher });
-    undo.push(() => metadata.close());
+    cleanup.push(() => metadata.close());
     const { onFatal } = options;
-    const logs = await openSharedLogStore({ database, objects, clock, random, logger, onFatal });
-    undo.push(() => logs.close());
-    return { metadata, logs, close: () => undo.run() };
+    const logs = await openClusterLogStore({ database, objects, clock, random, logger, onFatal });
+    cleanup.push(() => logs.close());
+    return { metadata, logs, close: () => cleanup.run() };
   });
 }
 
-async function checkThatNobodyIsThere(database: Database): Promise<void> {
-  const [first] = await database.query<{ host: string; brokerIds: readonly number[] }>(ALIVE);
+async function checkNoBrokersRunning(database: Database): Promise<void> {
+  const [first] = await database.query<{ host: string; brokerIds: readonly number[] }>(LIVE_SESSIONS);
   if (first === undefined) return;
   throw new MigrateError(
     'IN_USE',

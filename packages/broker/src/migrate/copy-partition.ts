@@ -12,10 +12,10 @@ import { emptyBatches } from '../log/empty-batches.ts';
 import type { AppendedBatch, PartitionLog } from '../log/partition-log.ts';
 import type { Partition } from '../partition/partition.ts';
 import { MigrateError } from './migrate-error.ts';
-import { epochsOf, readBatches } from './read-batches.ts';
+import { listEpochs, readBatches } from './read-batches.ts';
 
 /** The maximum size of a partition's batches that are not yet durable. */
-const UNDER_WAY_BYTES = 16 * 1024 * 1024;
+const IN_FLIGHT_BYTES = 16 * 1024 * 1024;
 
 /** @throws LogError or MigrateError */
 export async function copyPartition(
@@ -23,15 +23,15 @@ export async function copyPartition(
   target: Partition,
   progress: (bytes: number) => void,
 ): Promise<void> {
-  const epochs = epochsOf(source);
+  const epochs = listEpochs(source);
   const { log } = target;
-  let underWay = 0;
+  let inFlight = 0;
   const add = async (batch: AppendedBatch): Promise<void> => {
-    target.bring(batch);
-    underWay += batch.bytes.length;
-    if (underWay < UNDER_WAY_BYTES) return;
-    await allDurable(target);
-    underWay = 0;
+    target.importBatch(batch);
+    inFlight += batch.bytes.length;
+    if (inFlight < IN_FLIGHT_BYTES) return;
+    await awaitDurable(target);
+    inFlight = 0;
   };
   const fill = async (to: number): Promise<void> => {
     while (log.endOffset < to) {
@@ -45,7 +45,7 @@ export async function copyPartition(
     progress(batch.bytes.length);
   }
   await fill(source.durableEndOffset);
-  await allDurable(target);
+  await awaitDurable(target);
   if (source.startOffset > log.startOffset) await log.deleteBefore(source.startOffset);
 }
 
@@ -59,10 +59,10 @@ function epochAt(epochs: readonly EpochEntry[], offset: number): { epoch: number
   return { epoch: current?.epoch ?? 0, end: next === -1 ? Infinity : epochs[next]!.startOffset };
 }
 
-async function allDurable(target: Partition): Promise<void> {
+async function awaitDurable(target: Partition): Promise<void> {
   const { log, id } = target;
   const wanted = log.endOffset;
-  await target.settled();
+  await target.drain();
   if (log.durableEndOffset >= wanted) return;
   throw new MigrateError(
     'TARGET',

@@ -15,20 +15,20 @@ import { ScramMechanism } from '../image/scram-credential.ts';
 import type { Cluster } from '../metadata/postgres/cluster.ts';
 import { openCluster } from '../metadata/postgres/open-cluster.ts';
 import { Partition } from '../partition/partition.ts';
-import { topicConfigOf } from '../settings/topic-config.ts';
+import { getTopicConfig } from '../settings/topic-config.ts';
 import type { Storage } from '../storage.ts';
 import { silentLogger } from '../telemetry/logger.ts';
 import { testDatabase } from '../testing/test-database.ts';
-import { run as adoptKafka } from '../testing/adoptions.ts';
-import { KafkaFolder, batchAt } from '../testing/kafka-folder.ts';
-import { SimulatedCluster, contentOf, defaultSettings, folderPlace } from '../testing/migrations.ts';
-import { openClusterPlace } from './cluster-place.ts';
+import { runAdopt as adoptKafka } from '../testing/adoptions.ts';
+import { KafkaLogDirBuilder, batchAt } from '../testing/kafka-folder.ts';
+import { SimulatedClusterStorage, summarizeStorage, defaultConfig, localStorageOpener } from '../testing/migrations.ts';
+import { openClusterEndpoint } from './cluster-place.ts';
 import {
   migrate,
   type MigrateOptions,
   type MigrateProgress,
   type MigrateReport,
-  type Place,
+  type MigrationEndpoint,
 } from './migrate.ts';
 
 const SOURCE = '/moldau/data';
@@ -37,9 +37,9 @@ const SOURCE = '/moldau/data';
  * Creates a data directory with offset gaps, several epochs, an advanced start offset, and aborted and open
  * transactions.
  */
-async function folderWithEverything(): Promise<SimulatedDisk> {
+async function createRichSource(): Promise<SimulatedDisk> {
   const disk = new SimulatedDisk();
-  const kafka = new KafkaFolder(disk);
+  const kafka = new KafkaLogDirBuilder(disk);
   const producer = { producerId: 40, producerEpoch: 3, baseSequence: 0, transactional: true };
   kafka.topic('orders', { partitions: 3, configs: { 'retention.ms': '5000' } });
   kafka.segment('orders-0', 0, [batchAt(0, 5), batchAt(5, 5)]);
@@ -73,14 +73,14 @@ async function folderWithEverything(): Promise<SimulatedDisk> {
 }
 
 interface CrashingTarget {
-  open(clock: Clock): () => Promise<Place>;
+  open(clock: Clock): () => Promise<MigrationEndpoint>;
   crash(): void;
 }
 
 const TARGETS: Readonly<Record<string, (scheduler: SimulatedScheduler) => CrashingTarget>> = { directory(scheduler) {
     let disk = new SimulatedDisk({ scheduler });
     return {
-      open: (clock) => folderPlace(scheduler, disk, '/target', clock),
+      open: (clock) => localStorageOpener(scheduler, disk, '/target', clock),
       crash() {
         disk.powerCut();
         disk = disk.restart();
@@ -88,7 +88,7 @@ const TARGETS: Readonly<Record<string, (scheduler: SimulatedScheduler) => Crashi
     };
   },
   cluster(scheduler) {
-    const cluster = new SimulatedCluster(scheduler);
+    const cluster = new SimulatedClusterStorage(scheduler);
     return { open: () => cluster.open, crash: () => cluster.crash() };
   },
 };
@@ -96,19 +96,19 @@ const TARGETS: Readonly<Record<string, (scheduler: SimulatedScheduler) => Crashi
 describe('migrating', () => {
   it('copies topics and all their state to a cluster and back', async () => {
     const scheduler = SimulatedScheduler.fromSeed(1);
-    const disk = await folderWithEverything();
-    const folder = folderPlace(scheduler, disk, SOURCE);
-    await scheduler.run(setUp(folder));
-    const before = await scheduler.run(contentOf(folder));
+    const disk = await createRichSource();
+    const directory = localStorageOpener(scheduler, disk, SOURCE);
+    await scheduler.run(setUp(directory));
+    const before = await scheduler.run(summarizeStorage(directory));
     assert.deepEqual(before.logs['orders-1'], {
       ...before.logs['orders-1'],
       aborted: [{ producerId: 40, firstOffset: 0, lastOffset: 4, lastStableOffset: 5 }],
-      stable: 5,
+      lastStableOffset: 5,
       producers: ['40 3 5 5'],
     });
 
-    const cluster = new SimulatedCluster(scheduler);
-    const report = await scheduler.run(go({ from: folder, to: cluster.open }, scheduler));
+    const cluster = new SimulatedClusterStorage(scheduler);
+    const report = await scheduler.run(runMigration({ from: directory, to: cluster.open }, scheduler));
     assert.deepEqual(
       report.partitions.map(({ topic, partition, startOffset, endOffset }) => [
         topic,
@@ -123,26 +123,26 @@ describe('migrating', () => {
         ['table', 0, 0, 26],
       ],
     );
-    assert.deepEqual(await scheduler.run(contentOf(cluster.open)), before);
+    assert.deepEqual(await scheduler.run(summarizeStorage(cluster.open)), before);
 
-    const back = folderPlace(scheduler, disk, '/back');
-    await scheduler.run(go({ from: cluster.open, to: back }, scheduler));
-    assert.deepEqual(await scheduler.run(contentOf(back)), before);
-    assert.deepEqual(await scheduler.run(contentOf(folder)), before, 'the source is unchanged');
+    const back = localStorageOpener(scheduler, disk, '/back');
+    await scheduler.run(runMigration({ from: cluster.open, to: back }, scheduler));
+    assert.deepEqual(await scheduler.run(summarizeStorage(back)), before);
+    assert.deepEqual(await scheduler.run(summarizeStorage(directory)), before, 'the source is unchanged');
   });
 
-  for (const [what, makeTarget] of Object.entries(TARGETS))
-    it(`resumes after a crash at any point, into a ${what}`, async () => {
+  for (const [targetKind, makeTarget] of Object.entries(TARGETS))
+    it(`resumes after a crash at any point, into a ${targetKind}`, async () => {
       let interrupted = 0;
       for (let seed = 0; seed < 8; seed++) {
         const scheduler = SimulatedScheduler.fromSeed(seed);
-        let disk = await folderWithEverything();
+        let disk = await createRichSource();
         const target = makeTarget(scheduler);
-        const before = await scheduler.run(contentOf(folderPlace(scheduler, disk, SOURCE)));
+        const before = await scheduler.run(summarizeStorage(localStorageOpener(scheduler, disk, SOURCE)));
         for (let attempt = 1; ; attempt++) {
           const clock = scheduler.clock.forProcess();
-          const from = folderPlace(scheduler, disk, SOURCE, clock);
-          const migrated = go({ from, to: target.open(clock) }, scheduler);
+          const from = localStorageOpener(scheduler, disk, SOURCE, clock);
+          const migrated = runMigration({ from, to: target.open(clock) }, scheduler);
           await scheduler.runFor(scheduler.random.integer(10 * attempt));
           if ((await Promise.race([migrated, Promise.resolve()])) !== undefined) break;
           interrupted += 1;
@@ -151,7 +151,7 @@ describe('migrating', () => {
           disk = disk.restart();
           target.crash();
         }
-        const after = await scheduler.run(contentOf(target.open(scheduler.clock)));
+        const after = await scheduler.run(summarizeStorage(target.open(scheduler.clock)));
         assert.deepEqual(after, before, `seed ${seed}`);
       }
       assert.ok(interrupted > 12, `${interrupted} interruptions`);
@@ -159,32 +159,32 @@ describe('migrating', () => {
 
   it('blocks startup on an unfinished target and rejects a target with other data', async () => {
     const scheduler = SimulatedScheduler.fromSeed(1);
-    const disk = await folderWithEverything();
-    const from = folderPlace(scheduler, disk, SOURCE);
-    const to = folderPlace(scheduler, disk, '/target');
+    const disk = await createRichSource();
+    const from = localStorageOpener(scheduler, disk, SOURCE);
+    const to = localStorageOpener(scheduler, disk, '/target');
     const onProgress = (): never => {
       throw new Error('interrupted');
     };
-    await assert.rejects(scheduler.run(go({ from, to }, scheduler, { onProgress })), /interrupted/);
+    await assert.rejects(scheduler.run(runMigration({ from, to }, scheduler, { onProgress })), /interrupted/);
     await assert.rejects(scheduler.run(startWith(to)), { code: 'UNFINISHED', message: /moldau migrate/ });
 
-    const other = folderPlace(scheduler, new SimulatedDisk(), SOURCE);
-    await assert.rejects(scheduler.run(go({ from: other, to }, scheduler)), {
+    const other = localStorageOpener(scheduler, new SimulatedDisk(), SOURCE);
+    await assert.rejects(scheduler.run(runMigration({ from: other, to }, scheduler)), {
       code: 'SOURCE',
       message: /nothing to migrate/,
     });
     await scheduler.run(startWith(other));
-    await assert.rejects(scheduler.run(go({ from: other, to }, scheduler)), {
+    await assert.rejects(scheduler.run(runMigration({ from: other, to }, scheduler)), {
       code: 'TARGET',
       message: /topic orders differs/,
     });
-    await assert.rejects(scheduler.run(go({ from, to: other }, scheduler)), {
+    await assert.rejects(scheduler.run(runMigration({ from, to: other }, scheduler)), {
       code: 'TARGET',
       message: /The target contains another cluster/,
     });
 
-    await scheduler.run(go({ from, to }, scheduler));
-    await assert.rejects(scheduler.run(go({ from, to }, scheduler)), { message: /already been migrated/ });
+    await scheduler.run(runMigration({ from, to }, scheduler));
+    await assert.rejects(scheduler.run(runMigration({ from, to }, scheduler)), { message: /already been migrated/ });
     const image = await scheduler.run(startWith(to));
     const orders = image.topics.get('orders')!;
     assert.deepEqual(orders.partitions[0], { leader: 0, leaderEpoch: 6, replicas: [0], isr: [0] });
@@ -192,35 +192,35 @@ describe('migrating', () => {
 
   it('picks up changes to the source after an interruption, and detects a different source', async () => {
     const scheduler = SimulatedScheduler.fromSeed(1);
-    const disk = await folderWithEverything();
-    const from = folderPlace(scheduler, disk, SOURCE);
-    const cluster = new SimulatedCluster(scheduler);
+    const disk = await createRichSource();
+    const from = localStorageOpener(scheduler, disk, SOURCE);
+    const cluster = new SimulatedClusterStorage(scheduler);
     const onProgress = ({ step }: MigrateProgress): void => {
       if (step === 'compared') throw new Error('interrupted');
     };
     await assert.rejects(
-      scheduler.run(go({ from, to: cluster.open }, scheduler, { onProgress })),
+      scheduler.run(runMigration({ from, to: cluster.open }, scheduler, { onProgress })),
       /interrupted/,
     );
     const sameNames = new SimulatedDisk();
-    const kafka = new KafkaFolder(sameNames);
+    const kafka = new KafkaLogDirBuilder(sameNames);
     kafka.topic('orders', { partitions: 3 });
     kafka.segment('orders-0', 0, [batchAt(0, 14, { leaderEpoch: 4 })], 14);
     kafka.topic('table');
     await kafka.write();
     await adoptKafka(sameNames);
-    const other = folderPlace(scheduler, sameNames, SOURCE);
-    await assert.rejects(scheduler.run(go({ from: other, to: cluster.open }, scheduler)), {
+    const other = localStorageOpener(scheduler, sameNames, SOURCE);
+    await assert.rejects(scheduler.run(runMigration({ from: other, to: cluster.open }, scheduler)), {
       code: 'DIFFERENT',
       message: /-\d differs between the target .* empty the target/,
     });
 
     await scheduler.run(startWith(from));
     await scheduler.run(append(from, 'orders'));
-    await scheduler.run(go({ from, to: cluster.open }, scheduler));
+    await scheduler.run(runMigration({ from, to: cluster.open }, scheduler));
     const [source, target] = [
-      await scheduler.run(contentOf(from)),
-      await scheduler.run(contentOf(cluster.open)),
+      await scheduler.run(summarizeStorage(from)),
+      await scheduler.run(summarizeStorage(cluster.open)),
     ];
     assert.deepEqual(target, source);
     assert.equal(source.logs['orders-0']!.digest.endOffset, 15);
@@ -235,35 +235,35 @@ it(
   { skip: database.missing || bucket.missing },
   async () => {
     const scheduler = SimulatedScheduler.fromSeed(1);
-    const clock = new NodeClock({ holdsProcess: true });
+    const clock = new NodeClock({ keepAlive: true });
     const random = new NodeRandom();
     const onFatal = (reason: Error): void => assert.fail(reason);
-    const disk = await folderWithEverything();
-    const folder = folderPlace(scheduler, disk, SOURCE, clock);
-    const back = folderPlace(scheduler, disk, '/back', clock);
+    const disk = await createRichSource();
+    const directory = localStorageOpener(scheduler, disk, SOURCE, clock);
+    const back = localStorageOpener(scheduler, disk, '/back', clock);
     const common = { clock, random, logger: silentLogger(), onFatal };
-    const cluster = (): Promise<Place> =>
-      openClusterPlace({ ...common, ...bucket.options, postgres: database.url });
-    const settings = defaultSettings();
-    const before = await contentOf(folder);
+    const cluster = (): Promise<MigrationEndpoint> =>
+      openClusterEndpoint({ ...common, ...bucket.options, postgres: database.url });
+    const config = defaultConfig();
+    const before = await summarizeStorage(directory);
     const tables = await openPostgres({ url: database.url, clock });
     const start = (): Promise<Cluster> =>
-      openCluster({ ...common, database: tables, disk, folder: '/m', settings, leaseMs: 60_000, brokers: 1 });
+      openCluster({ ...common, database: tables, disk, directory: '/m', config, leaseMs: 60_000, brokers: 1 });
     const onProgress = (): never => {
       throw new Error('interrupted');
     };
-    await assert.rejects(migrate({ from: folder, to: cluster, settings, clock, onProgress }), /interrupted/);
+    await assert.rejects(migrate({ from: directory, to: cluster, config, clock, onProgress }), /interrupted/);
     await assert.rejects(start(), { code: 'UNFINISHED' });
-    await migrate({ from: folder, to: cluster, settings, clock });
-    assert.deepEqual(await contentOf(cluster), before);
+    await migrate({ from: directory, to: cluster, config, clock });
+    assert.deepEqual(await summarizeStorage(cluster), before);
     const elsewhere = { ...bucket.options, bucket: `${bucket.options.bucket}/elsewhere` };
-    await assert.rejects(openClusterPlace({ ...common, ...elsewhere, postgres: database.url }), {
+    await assert.rejects(openClusterEndpoint({ ...common, ...elsewhere, postgres: database.url }), {
       code: 'REFUSED',
       message: /are not in s3:.*elsewhere/,
     });
 
     const process = await start();
-    await assert.rejects(migrate({ from: cluster, to: back, settings, clock }), {
+    await assert.rejects(migrate({ from: cluster, to: back, config, clock }), {
       code: 'IN_USE',
       message: /broker 0 runs on/,
     });
@@ -271,27 +271,27 @@ it(
     await process.close();
     await tables.close();
 
-    await migrate({ from: cluster, to: back, settings, clock });
-    assert.deepEqual(await contentOf(back), before);
+    await migrate({ from: cluster, to: back, config, clock });
+    assert.deepEqual(await summarizeStorage(back), before);
   },
 );
 
 /** Appends one record to partition 0. */
-async function append(open: () => Promise<Place>, topic: string): Promise<void> {
+async function append(open: () => Promise<MigrationEndpoint>, topic: string): Promise<void> {
   const { logs, metadata, close } = await open();
   const { id, partitions } = metadata.image.topics.get(topic)!;
   const { leaderEpoch } = partitions[0]!;
   const partitionId = { topic, topicId: id, partition: 0 };
-  const config = topicConfigOf(metadata.image, defaultSettings(), topic);
+  const config = getTopicConfig(metadata.image, defaultConfig(), topic);
   const partition = new Partition(partitionId, config, new SimulatedClock());
   partition.observer.attach(await logs.open(partitionId, config.log, partition.observer, leaderEpoch));
-  partition.appendOwn(batchAt(0, 1), leaderEpoch, () => {});
-  await partition.settled();
+  partition.appendFromCoordinator(batchAt(0, 1), leaderEpoch, () => {});
+  await partition.drain();
   await close();
 }
 
 /** Does what a broker does with the storage at startup. */
-async function startWith(open: () => Promise<Place>): Promise<MetadataImage> {
+async function startWith(open: () => Promise<MigrationEndpoint>): Promise<MetadataImage> {
   const storage = (await open()) as Storage;
   try {
     await storage.join([{ id: 0, host: 'localhost', port: 9092, rack: null }]);
@@ -301,17 +301,17 @@ async function startWith(open: () => Promise<Place>): Promise<MetadataImage> {
   }
 }
 
-function go(
-  places: Pick<MigrateOptions, 'from' | 'to'>,
+function runMigration(
+  endpoints: Pick<MigrateOptions, 'from' | 'to'>,
   scheduler: SimulatedScheduler,
-  more: Partial<MigrateOptions> = {},
+  overrides: Partial<MigrateOptions> = {},
 ): Promise<MigrateReport> {
-  return migrate({ settings: defaultSettings(), clock: scheduler.clock, ...places, ...more });
+  return migrate({ config: defaultConfig(), clock: scheduler.clock, ...endpoints, ...overrides });
 }
 
 /** Adds configs, a quota, an ACL and a SCRAM user. */
-async function setUp(open: () => Promise<Place>): Promise<void> {
-  const place = await open();
+async function setUp(open: () => Promise<MigrationEndpoint>): Promise<void> {
+  const endpoint = await open();
   const acl = {
     resourceType: 2,
     resourceName: 'orders',
@@ -329,7 +329,7 @@ async function setUp(open: () => Promise<Place>): Promise<void> {
     storedKey: 'AA==',
     serverKey: 'AA==',
   };
-  await place.metadata.propose(() => ({
+  await endpoint.metadata.propose(() => ({
     changes: [
       { kind: 'configs-changed', resource: 'broker', name: '', configs: { 'log.retention.ms': '9000000' } },
       {
@@ -342,7 +342,7 @@ async function setUp(open: () => Promise<Place>): Promise<void> {
       { kind: 'acls-changed', added: [acl], removed: [] },
       { kind: 'scram-credentials-changed', added: [user], removed: [] },
     ],
-    answer: undefined,
+    response: undefined,
   }));
-  await place.close();
+  await endpoint.close();
 }

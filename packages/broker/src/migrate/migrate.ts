@@ -11,28 +11,28 @@ import type { Clock } from '@moldau/runtime';
 import { CommittedGroups } from '../adopt/committed-groups.ts';
 import type { MetadataImage, TopicImage } from '../image/image.ts';
 import { LogError, type PartitionId } from '../log/partition-log.ts';
-import { sideBySide } from '../log/side-by-side.ts';
+import { forEachConcurrent } from '../log/side-by-side.ts';
 import { Partition } from '../partition/partition.ts';
-import type { BrokerSettings } from '../settings/broker-settings.ts';
+import type { BrokerConfig } from '../settings/broker-settings.ts';
 import { GROUP_METADATA_TOPIC } from '../settings/internal-topics.ts';
-import { topicConfigOf } from '../settings/topic-config.ts';
+import { getTopicConfig } from '../settings/topic-config.ts';
 import type { Storage } from '../storage.ts';
-import { restToBring, topicsToBring } from './bring-metadata.ts';
+import { remainingMetadataChanges, topicChanges } from './bring-metadata.ts';
 import { copyPartition } from './copy-partition.ts';
 import { MigrateError } from './migrate-error.ts';
-import { digestOf } from './partition-digest.ts';
+import { computeDigest } from './partition-digest.ts';
 
 /** Copying a small partition is mostly waiting, so several are copied concurrently. */
-const PARTITIONS_AT_ONCE = 8;
+const PARTITION_CONCURRENCY = 8;
 
-export type Place = Pick<Storage, 'metadata' | 'logs' | 'close'>;
+export type MigrationEndpoint = Pick<Storage, 'metadata' | 'logs' | 'close'>;
 
 export interface MigrateOptions {
   /** Opens the source, which must not be in use. */
-  readonly from: () => Promise<Place>;
+  readonly from: () => Promise<MigrationEndpoint>;
   /** Opens the target. Called twice, so that verification sees the data as a fresh startup would. */
-  readonly to: () => Promise<Place>;
-  readonly settings: BrokerSettings;
+  readonly to: () => Promise<MigrationEndpoint>;
+  readonly config: BrokerConfig;
   readonly clock: Clock;
   /** Called frequently with the progress. */
   readonly onProgress?: (progress: MigrateProgress) => void;
@@ -79,14 +79,14 @@ export async function migrate(options: MigrateOptions): Promise<MigrateReport> {
 
 class Migration {
   readonly #options: MigrateOptions;
-  readonly #from: Place;
+  readonly #from: MigrationEndpoint;
   readonly #image: MetadataImage;
   readonly #ids: readonly PartitionId[];
   readonly #sources = new Map<PartitionId, Partition>();
   #bytes = 0;
   #totalBytes = 0;
 
-  constructor(options: MigrateOptions, from: Place) {
+  constructor(options: MigrateOptions, from: MigrationEndpoint) {
     this.#options = options;
     this.#from = from;
     this.#image = from.metadata.image;
@@ -98,11 +98,11 @@ class Migration {
   async run(): Promise<MigrateReport> {
     if (this.#image.clusterId === '')
       throw new MigrateError('SOURCE', 'There is nothing to migrate: no broker has ever started on the source.');
-    await this.#into((to) => this.#copy(to));
-    return this.#into((to) => this.#finish(to));
+    await this.#withTarget((to) => this.#copy(to));
+    return this.#withTarget((to) => this.#finish(to));
   }
 
-  async #into<Result>(work: (to: Place) => Promise<Result>): Promise<Result> {
+  async #withTarget<Result>(work: (to: MigrationEndpoint) => Promise<Result>): Promise<Result> {
     const to = await this.#options.to();
     try {
       return await work(to);
@@ -111,33 +111,33 @@ class Migration {
     }
   }
 
-  async #copy(to: Place): Promise<void> {
+  async #copy(to: MigrationEndpoint): Promise<void> {
     await to.metadata.propose((image) => {
       checkTarget(image, this.#image);
-      return { changes: topicsToBring(this.#image, image), answer: undefined };
+      return { changes: topicChanges(this.#image, image), response: undefined };
     });
-    await sideBySide(this.#ids, PARTITIONS_AT_ONCE, async (id) => {
+    await forEachConcurrent(this.#ids, PARTITION_CONCURRENCY, async (id) => {
       this.#sources.set(id, await this.#open(this.#from, id));
     });
     this.#totalBytes = this.#sources.values().reduce((sum, { log }) => sum + log.sizeInBytes, 0);
-    await sideBySide(this.#ids, PARTITIONS_AT_ONCE, async (id) => {
+    await forEachConcurrent(this.#ids, PARTITION_CONCURRENCY, async (id) => {
       const target = await this.#open(to, id);
       await copyPartition(this.#sources.get(id)!.log, target, (bytes) => this.#progress('copied', id, bytes));
     });
   }
 
-  async #finish(to: Place): Promise<MigrateReport> {
+  async #finish(to: MigrationEndpoint): Promise<MigrateReport> {
     const partitions: MigratedPartition[] = [];
     const groups = new CommittedGroups();
     this.#bytes = 0;
-    await sideBySide(this.#ids, PARTITIONS_AT_ONCE, async (id) => {
+    await forEachConcurrent(this.#ids, PARTITION_CONCURRENCY, async (id) => {
       const { topic, partition } = id;
-      const source = await digestOf(this.#sources.get(id)!.log, ({ bytes }) => {
+      const source = await computeDigest(this.#sources.get(id)!.log, ({ bytes }) => {
         this.#progress('compared', id, bytes.length);
-        if (topic === GROUP_METADATA_TOPIC) groups.take(bytes, 0);
+        if (topic === GROUP_METADATA_TOPIC) groups.addBatch(bytes, 0);
       });
-      const target = await digestOf((await this.#open(to, id)).log);
-      if (source.checksum !== target.checksum) throw different(id, source, target);
+      const target = await computeDigest((await this.#open(to, id)).log);
+      if (source.checksum !== target.checksum) throw mismatchError(id, source, target);
       partitions.push({ topic, partition, ...source });
     });
     if (this.#from.metadata.image !== this.#image)
@@ -145,15 +145,15 @@ class Migration {
         'SOURCE',
         'Brokers were started on the source during the migration. Stop them and retry.',
       );
-    await to.metadata.propose((image) => ({ changes: restToBring(this.#image, image), answer: undefined }));
+    await to.metadata.propose((image) => ({ changes: remainingMetadataChanges(this.#image, image), response: undefined }));
     partitions.sort((a, b) => (a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1));
     const { clusterId, topics } = this.#image;
     return { clusterId, topics: topics.size, partitions, groups: groups.count };
   }
 
-  async #open({ logs }: Place, id: PartitionId): Promise<Partition> {
-    const { settings, clock } = this.#options;
-    const config = topicConfigOf(this.#image, settings, id.topic);
+  async #open({ logs }: MigrationEndpoint, id: PartitionId): Promise<Partition> {
+    const { config: configs, clock } = this.#options;
+    const config = getTopicConfig(this.#image, configs, id.topic);
     // Disable retention and compaction during the copy and the comparison.
     const log = { ...config.log, deletes: false, compacts: false };
     const partition = new Partition(id, { ...config, log }, clock);
@@ -181,14 +181,14 @@ class Migration {
  */
 function checkTarget(target: MetadataImage, source: MetadataImage): void {
   if (target.clusterId !== '') {
-    const what = target.clusterId === source.clusterId ? 'this cluster, which has already been migrated' : 'another cluster';
+    const content = target.clusterId === source.clusterId ? 'this cluster, which has already been migrated' : 'another cluster';
     throw new MigrateError(
       'TARGET',
-      `The target contains ${what}. Migrate to a target on which no broker has started.`,
+      `The target contains ${content}. Migrate to a target on which no broker has started.`,
     );
   }
   for (const topic of target.topics.values()) {
-    if (isSame(topic, source.topics.get(topic.name))) continue;
+    if (isSameTopic(topic, source.topics.get(topic.name))) continue;
     throw new MigrateError(
       'TARGET',
       `The target has an unfinished migration from another source: topic ${topic.name} differs. ` + 'Empty the target and start over.',
@@ -196,22 +196,22 @@ function checkTarget(target: MetadataImage, source: MetadataImage): void {
   }
 }
 
-function isSame(topic: TopicImage, other: TopicImage | undefined): boolean {
+function isSameTopic(topic: TopicImage, other: TopicImage | undefined): boolean {
   return topic.id === other?.id && topic.partitions.length === other.partitions.length;
 }
 
-interface Offsets {
+interface OffsetBounds {
   readonly startOffset: number;
   readonly endOffset: number;
 }
 
-function different({ topic, partition }: PartitionId, source: Offsets, target: Offsets): MigrateError {
-  const [here, there] = [source, target].map(
+function mismatchError({ topic, partition }: PartitionId, source: OffsetBounds, target: OffsetBounds): MigrateError {
+  const [sourceRange, targetRange] = [source, target].map(
     ({ startOffset, endOffset }) => `${startOffset} to ${endOffset}`,
   );
   return new MigrateError(
     'DIFFERENT',
-    `${topic}-${partition} differs between the target (offsets ${there}) and the source (${here}). ` +
+    `${topic}-${partition} differs between the target (offsets ${targetRange}) and the source (${sourceRange}). ` +
       `If the source has been used since the migration began, empty the target and start over.`,
   );
 }

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { isEmptyBatch } from '../log/empty-batches.ts';
 import type { AppendedBatch, PartitionLog } from '../log/partition-log.ts';
-import { epochsOf, readBatches } from './read-batches.ts';
+import { listEpochs, readBatches } from './read-batches.ts';
 
 export interface PartitionDigest {
   /** SHA-256 of the offsets, the epochs and all batches except filler batches. */
@@ -16,13 +16,13 @@ export interface PartitionDigest {
  * @param visit called for every batch that is included in the digest
  * @throws LogError
  */
-export async function digestOf(
+export async function computeDigest(
   log: PartitionLog,
   visit: (batch: AppendedBatch) => void = () => {},
 ): Promise<PartitionDigest> {
   const { startOffset, durableEndOffset: endOffset } = log;
   const hash = createHash('sha256');
-  hash.update(JSON.stringify([startOffset, endOffset, epochsOf(log)]));
+  hash.update(JSON.stringify([startOffset, endOffset, listEpochs(log)]));
   let bytes = 0;
   for await (const batch of readBatches(log, startOffset)) {
     if (isEmptyBatch(batch.bytes, 0)) continue;

@@ -18,7 +18,7 @@ const READ_BYTES = 4 * 1024 * 1024;
 export async function* readBatches(log: PartitionLog, from: number): AsyncGenerator<AppendedBatch> {
   let offset = Math.max(from, log.startOffset);
   const upToOffset = log.durableEndOffset;
-  if (log.damage !== undefined) throw log.damage;
+  if (log.offlineError !== undefined) throw log.offlineError;
   while (offset < upToOffset) {
     const { buffers } = await log.read(offset, {
       maxBytes: READ_BYTES,
@@ -50,14 +50,14 @@ export async function* readBatches(log: PartitionLog, from: number): AsyncGenera
  * Returns the log's epochs with their start offsets, oldest first. The first epoch starts at the log start
  * offset.
  */
-export function epochsOf(log: PartitionLog): EpochEntry[] {
+export function listEpochs(log: PartitionLog): EpochEntry[] {
   const entries: EpochEntry[] = [];
   for (let epoch = log.latestEpoch; epoch !== undefined;) {
     // An epoch starts where the previous epoch ended.
-    const before = log.endOffsetOfEpoch(epoch - 1);
-    const startOffset = Math.max(before?.endOffset ?? 0, log.startOffset);
+    const previous = log.endOffsetForEpoch(epoch - 1);
+    const startOffset = Math.max(previous?.endOffset ?? 0, log.startOffset);
     entries.unshift({ epoch, startOffset });
-    epoch = startOffset > log.startOffset ? before?.epoch : undefined;
+    epoch = startOffset > log.startOffset ? previous?.epoch : undefined;
   }
   return entries;
 }

@@ -1,9 +1,9 @@
 // The result of an append, and the validation errors that reject a produced batch.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { LogError } from '../log/partition-log.ts';
-import type { RecordProblem } from './produce-problem.ts';
+import type { InvalidRecord } from './produce-problem.ts';
 
-export interface AppendOutcome {
+export interface AppendResult {
   readonly error: ErrorCode;
   readonly message: string | null;
   /** The offset of the first record, or -1 if nothing was appended. */
@@ -11,26 +11,26 @@ export interface AppendOutcome {
   /** Milliseconds since the Unix epoch if the topic uses LogAppendTime, else -1. */
   readonly logAppendTimeMs: number;
   /** The records that caused the rejection (KIP-467). Empty if the error concerns the whole batch. */
-  readonly recordProblems: readonly RecordProblem[];
+  readonly recordErrors: readonly InvalidRecord[];
 }
 
-const NO_RECORDS: readonly RecordProblem[] = [];
+const NO_RECORD_ERRORS: readonly InvalidRecord[] = [];
 
-export function success(baseOffset: number, logAppendTimeMs: number): AppendOutcome {
-  return { error: ErrorCode.NONE, message: null, baseOffset, logAppendTimeMs, recordProblems: NO_RECORDS };
+export function appendSuccess(baseOffset: number, logAppendTimeMs: number): AppendResult {
+  return { error: ErrorCode.NONE, message: null, baseOffset, logAppendTimeMs, recordErrors: NO_RECORD_ERRORS };
 }
 
-export function refusal(
+export function appendError(
   error: ErrorCode,
   message: string | null,
-  recordProblems = NO_RECORDS,
-): AppendOutcome {
-  return { error, message, baseOffset: -1, logAppendTimeMs: -1, recordProblems };
+  recordErrors = NO_RECORD_ERRORS,
+): AppendResult {
+  return { error, message, baseOffset: -1, logAppendTimeMs: -1, recordErrors };
 }
 
 /** Maps a log failure to a retriable produce error. A fenced leader returns NOT_LEADER_OR_FOLLOWER. */
-export function notStored({ code, message }: LogError): AppendOutcome {
-  return refusal(
+export function fromLogError({ code, message }: LogError): AppendResult {
+  return appendError(
     code === 'FENCED' ? ErrorCode.NOT_LEADER_OR_FOLLOWER : ErrorCode.KAFKA_STORAGE_ERROR,
     message,
   );

@@ -32,44 +32,44 @@ import { checkBatch } from '@moldau/protocol/records/check-batch.ts';
 import { readRecords } from '@moldau/protocol/records/record-reader.ts';
 import { buildBatch } from '@moldau/protocol/records/record-writer.ts';
 import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
-import { Turns } from '../fairness/turns.ts';
+import { CooperativeScheduler } from '../fairness/turns.ts';
 import { emptyImage } from '../image/apply-change.ts';
-import { brokerSettingsFrom } from '../settings/broker-settings.ts';
-import { topicConfigOf, type TopicConfig } from '../settings/topic-config.ts';
+import { parseBrokerConfig } from '../settings/broker-settings.ts';
+import { getTopicConfig, type TopicConfig } from '../settings/topic-config.ts';
 import { BatchPreparer, type PreparedBatch } from './batch-preparer.ts';
-import { recompressionOf } from './recompress.ts';
+import { findRecompression } from './recompress.ts';
 
-const settings = (compressionType: TopicConfig['compressionType']): TopicConfig => ({
-  ...topicConfigOf(emptyImage(), brokerSettingsFrom('', []).settings, 'topic'),
+const topicConfig = (compressionType: TopicConfig['compressionType']): TopicConfig => ({
+  ...getTopicConfig(emptyImage(), parseBrokerConfig('', []).config, 'topic'),
   compressionType,
   compressionGzipLevel: 9,
   compressionZstdLevel: -5,
 });
 
-const topicCodec = (codec: CodecName) => settings(codec === 'none' ? 'uncompressed' : codec);
+const topicCodec = (codec: CodecName) => topicConfig(codec === 'none' ? 'uncompressed' : codec);
 
-const turns = new Turns(new SimulatedClock());
-const now = new BatchPreparer(turns, Infinity);
-const later = new BatchPreparer(turns, 0);
+const scheduler = new CooperativeScheduler(new SimulatedClock());
+const syncPreparer = new BatchPreparer(scheduler, Infinity);
+const asyncPreparer = new BatchPreparer(scheduler, 0);
 const NOW = 2 ** 41;
 
 /** Prepares the batch synchronously. */
-function prepareNow(batch: Uint8Array, config: TopicConfig): PreparedBatch {
-  const prepared = now.prepare({ records: batch, nowMs: NOW, owner: turns }, config);
+function prepareSync(batch: Uint8Array, config: TopicConfig): PreparedBatch {
+  const prepared = syncPreparer.prepare({ records: batch, nowMs: NOW, owner: scheduler }, config);
   assert.ok(!(prepared instanceof Promise));
   return prepared;
 }
 
 /** Prepares the batch on the thread pool. */
-async function prepareLater(batch: Uint8Array, config: TopicConfig): Promise<PreparedBatch> {
-  const prepared = later.prepare({ records: batch, nowMs: NOW, owner: turns }, config);
+async function prepareAsync(batch: Uint8Array, config: TopicConfig): Promise<PreparedBatch> {
+  const prepared = asyncPreparer.prepare({ records: batch, nowMs: NOW, owner: scheduler }, config);
   assert.ok(prepared instanceof Promise);
   return await prepared;
 }
 
 /** Prepares the batch both ways and checks that the error codes agree. */
-async function errorOf(batch: Uint8Array, config: TopicConfig): Promise<ErrorCode> {
-  const errors = [prepareNow(batch, config), await prepareLater(batch, config)].map((prepared) =>
+async function prepareBothWays(batch: Uint8Array, config: TopicConfig): Promise<ErrorCode> {
+  const errors = [prepareSync(batch, config), await prepareAsync(batch, config)].map((prepared) =>
     prepared instanceof Uint8Array ? ErrorCode.NONE : prepared.error,
   );
   assert.equal(errors[0], errors[1]);
@@ -91,7 +91,7 @@ const records = array(
 );
 
 /** Returns the records in a comparable form. */
-const recordsOf = (batch: Uint8Array): unknown =>
+const describeRecords = (batch: Uint8Array): unknown =>
   [...readRecords(batch)].map(({ offset, timestamp, key, value, headers }) => ({
     offset,
     timestamp,
@@ -101,7 +101,7 @@ const recordsOf = (batch: Uint8Array): unknown =>
   }));
 
 /** Recomputes the CRC after a change. */
-function resealed(batch: Uint8Array): Uint8Array {
+function withFixedCrc(batch: Uint8Array): Uint8Array {
   new DataView(batch.buffer, batch.byteOffset).setInt32(BATCH_CRC_AT, batchComputedCrc(batch, 0));
   return batch;
 }
@@ -110,13 +110,13 @@ describe('recompression', () => {
   it('is needed only if the topic\'s codec differs from the batch\'s', () => {
     const gzip = buildBatch({ codec: 'gzip', records: [{ timestamp: 1 }] });
     const plain = buildBatch({ records: [{ timestamp: 1 }] });
-    assert.equal(recompressionOf(gzip, settings('producer')), undefined);
-    assert.equal(recompressionOf(gzip, settings('gzip')), undefined);
-    assert.equal(recompressionOf(plain, settings('uncompressed')), undefined);
-    assert.deepEqual(recompressionOf(gzip, settings('uncompressed')), { codec: 'none', level: undefined });
-    assert.deepEqual(recompressionOf(plain, settings('gzip')), { codec: 'gzip', level: 9 });
-    assert.deepEqual(recompressionOf(plain, settings('zstd')), { codec: 'zstd', level: -5 });
-    assert.deepEqual(recompressionOf(plain, settings('lz4')), { codec: 'lz4', level: undefined });
+    assert.equal(findRecompression(gzip, topicConfig('producer')), undefined);
+    assert.equal(findRecompression(gzip, topicConfig('gzip')), undefined);
+    assert.equal(findRecompression(plain, topicConfig('uncompressed')), undefined);
+    assert.deepEqual(findRecompression(gzip, topicConfig('uncompressed')), { codec: 'none', level: undefined });
+    assert.deepEqual(findRecompression(plain, topicConfig('gzip')), { codec: 'gzip', level: 9 });
+    assert.deepEqual(findRecompression(plain, topicConfig('zstd')), { codec: 'zstd', level: -5 });
+    assert.deepEqual(findRecompression(plain, topicConfig('lz4')), { codec: 'lz4', level: undefined });
   });
 
   it('preserves records and producer fields for any pair of codecs, synchronously and asynchronously', () =>
@@ -132,16 +132,16 @@ describe('recompression', () => {
         });
         const config = topicCodec(codec);
         // Do not compare bytes, because a library may compress differently on another thread.
-        for (const made of [prepareNow(batch, config), await prepareLater(batch, config)]) {
-          assert.ok(made instanceof Uint8Array);
-          assert.equal(checkBatch(made, 0, made.length, 'producer'), undefined);
-          assert.equal(CODEC_NAMES[batchCodecId(made, 0)], codec);
-          assert.deepEqual(recordsOf(made), recordsOf(batch));
-          assert.equal(batchProducerId(made, 0), 77);
-          assert.equal(batchProducerEpoch(made, 0), 3);
-          assert.equal(batchBaseSequence(made, 0), 2 ** 31 - 2);
-          assert.equal(batchIsTransactional(made, 0), transactional);
-          assert.equal(batchMaxTimestamp(made, 0), Math.max(...list.map(({ timestamp }) => timestamp)));
+        for (const result of [prepareSync(batch, config), await prepareAsync(batch, config)]) {
+          assert.ok(result instanceof Uint8Array);
+          assert.equal(checkBatch(result, 0, result.length, 'producer'), undefined);
+          assert.equal(CODEC_NAMES[batchCodecId(result, 0)], codec);
+          assert.deepEqual(describeRecords(result), describeRecords(batch));
+          assert.equal(batchProducerId(result, 0), 77);
+          assert.equal(batchProducerEpoch(result, 0), 3);
+          assert.equal(batchBaseSequence(result, 0), 2 ** 31 - 2);
+          assert.equal(batchIsTransactional(result, 0), transactional);
+          assert.equal(batchMaxTimestamp(result, 0), Math.max(...list.map(({ timestamp }) => timestamp)));
         }
       }),
       { numRuns: 60 },
@@ -150,21 +150,21 @@ describe('recompression', () => {
 
 describe('a produced batch', () => {
   it('is prepared asynchronously if it is large before or after decompression', async () => {
-    const preparer = new BatchPreparer(turns, 1000);
+    const preparer = new BatchPreparer(scheduler, 1000);
     const prepare = (batch: Uint8Array, config: TopicConfig) =>
-      preparer.prepare({ records: batch, nowMs: NOW, owner: turns }, config);
+      preparer.prepare({ records: batch, nowMs: NOW, owner: scheduler }, config);
     const large = buildBatch({ records: [{ timestamp: 1, value: Buffer.alloc(2000) }] });
     const packed = buildBatch({ codec: 'gzip', records: [{ timestamp: 1, value: Buffer.alloc(2000) }] });
     assert.ok(packed.length < 200);
     for (const batch of [large, packed]) {
       for (const type of ['producer', 'zstd'] as const) {
-        const prepared = prepare(batch, settings(type));
+        const prepared = prepare(batch, topicConfig(type));
         assert.ok(prepared instanceof Promise);
         assert.ok((await prepared) instanceof Uint8Array);
       }
     }
     assert.ok(
-      prepare(buildBatch({ codec: 'gzip', records: [{ timestamp: 1 }] }), settings('zstd')) instanceof
+      prepare(buildBatch({ codec: 'gzip', records: [{ timestamp: 1 }] }), topicConfig('zstd')) instanceof
         Uint8Array,
     );
   });
@@ -174,7 +174,7 @@ describe('a produced batch', () => {
       const batch = buildBatch({ codec, records: [{ timestamp: 1, value: Buffer.alloc(300, 'abc') }] });
       batch.fill(0xff, RECORD_BATCH_OVERHEAD + 9, RECORD_BATCH_OVERHEAD + 20);
       for (const type of ['producer', 'uncompressed'] as const)
-        assert.equal(await errorOf(batch, settings(type)), ErrorCode.INVALID_RECORD, codec);
+        assert.equal(await prepareBothWays(batch, topicConfig(type)), ErrorCode.INVALID_RECORD, codec);
     }
   });
 
@@ -186,18 +186,18 @@ describe('a produced batch', () => {
         view.setInt32(BATCH_RECORD_COUNT_AT, count);
         view.setInt32(BATCH_LAST_OFFSET_DELTA_AT, count - 1);
         for (const type of ['producer', 'zstd'] as const)
-          assert.equal(await errorOf(resealed(batch), settings(type)), ErrorCode.INVALID_RECORD, codec);
+          assert.equal(await prepareBothWays(withFixedCrc(batch), topicConfig(type)), ErrorCode.INVALID_RECORD, codec);
       }
     }
   });
 
   it('gets the largest record timestamp in its header', async () => {
     for (const codec of CODEC_NAMES) {
-      for (const prepare of [prepareNow, prepareLater]) {
+      for (const prepare of [prepareSync, prepareAsync]) {
         const batch = buildBatch({ codec, records: [{ timestamp: 7 }, { timestamp: 5 }] });
         new DataView(batch.buffer, batch.byteOffset).setBigInt64(BATCH_MAX_TIMESTAMP_AT, 2n ** 60n);
-        const made = await prepare(resealed(batch), settings('producer'));
-        assert.equal(made, batch);
+        const result = await prepare(withFixedCrc(batch), topicConfig('producer'));
+        assert.equal(result, batch);
         assert.equal(batchMaxTimestamp(batch, 0), 7);
         assert.equal(checkBatch(batch, 0, batch.length, 'producer'), undefined);
       }
@@ -208,9 +208,9 @@ describe('a produced batch', () => {
     const payload = compress('zstd', new Uint8Array(MAX_DECOMPRESSED_SIZE + 1));
     const batch = withPayload('zstd', payload);
     for (const type of ['producer', 'gzip'] as const) {
-      const made = await prepareLater(batch, settings(type));
-      assert.ok(!(made instanceof Uint8Array));
-      assert.equal(made.error, ErrorCode.INVALID_RECORD);
+      const result = await prepareAsync(batch, topicConfig(type));
+      assert.ok(!(result instanceof Uint8Array));
+      assert.equal(result.error, ErrorCode.INVALID_RECORD);
     }
   });
 
@@ -222,9 +222,9 @@ describe('a produced batch', () => {
         uint8Array({ minLength: 1, maxLength: 200 }),
         async (from, codec, payload) => {
           const batch = withPayload(from, payload);
-          for (const config of [topicCodec(codec), settings('producer')]) {
-            if ((await errorOf(batch, config)) !== ErrorCode.NONE) continue;
-            assert.equal([...readRecords(prepareNow(batch, config) as Uint8Array)].length, 1);
+          for (const config of [topicCodec(codec), topicConfig('producer')]) {
+            if ((await prepareBothWays(batch, config)) !== ErrorCode.NONE) continue;
+            assert.equal([...readRecords(prepareSync(batch, config) as Uint8Array)].length, 1);
           }
         },
       ),
@@ -233,8 +233,8 @@ describe('a produced batch', () => {
 
   it('completes even if more batches arrive than the thread pool admits', async () => {
     const batch = () => buildBatch({ records: [{ timestamp: 1, value: Buffer.alloc(2000) }] });
-    const made = await Promise.all(Array.from({ length: 20 }, () => prepareLater(batch(), settings('gzip'))));
-    assert.ok(made.every((each) => each instanceof Uint8Array && batchCodecId(each, 0) === 1));
+    const result = await Promise.all(Array.from({ length: 20 }, () => prepareAsync(batch(), topicConfig('gzip'))));
+    assert.ok(result.every((each) => each instanceof Uint8Array && batchCodecId(each, 0) === 1));
   });
 });
 
@@ -244,5 +244,5 @@ function withPayload(codec: CodecName, payload: Uint8Array): Uint8Array {
   batch.set(buildBatch({ codec, records: [{ timestamp: 1 }] }).subarray(0, RECORD_BATCH_OVERHEAD));
   batch.set(payload, RECORD_BATCH_OVERHEAD);
   new DataView(batch.buffer).setInt32(8, batch.length - 12);
-  return resealed(batch);
+  return withFixedCrc(batch);
 }

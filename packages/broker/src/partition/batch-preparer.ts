@@ -17,7 +17,7 @@ import {
   compress,
   compressAsync,
   decompressAsync,
-  decompressInPieces,
+  decompressChunks,
 } from '@moldau/protocol/compression/compression.ts';
 import {
   batchCodecId,
@@ -26,25 +26,25 @@ import {
   setBatchMaxTimestamp,
 } from '@moldau/protocol/records/batch-header.ts';
 import { RecordError } from '@moldau/protocol/records/record-error.ts';
-import { Decompression, decompressSmall } from '../fairness/decompression.ts';
-import type { Turns } from '../fairness/turns.ts';
+import { Decompressor, decompressSmall } from '../fairness/decompression.ts';
+import type { CooperativeScheduler } from '../fairness/turns.ts';
 import type { TopicConfig } from '../settings/topic-config.ts';
-import { unreadable, type ProduceProblem } from './produce-problem.ts';
-import { ProducedRecords } from './produced-records.ts';
-import { recompressionOf, withRecords, type Recompression } from './recompress.ts';
+import { unreadableRecordsError, type BatchValidationError } from './produce-problem.ts';
+import { BatchRecordValidator } from './produced-records.ts';
+import { findRecompression, rebuildBatch, type Recompression } from './recompress.ts';
 
 /**
  * An uncompressed batch up to this size is scanned synchronously, which takes 1 ms with tiny records. Equals
  * the default `max.message.bytes`.
  */
-const WALKED_AT_ONCE_BYTES = 1_048_588;
+const MAX_SYNC_SCAN_BYTES = 1_048_588;
 /** The number of bytes scanned between chances to yield to the event loop. */
-const WALKED_BETWEEN_PAUSES_BYTES = 256 * 1024;
+const BYTES_PER_YIELD = 256 * 1024;
 /** The fixed cost of a batch, expressed in scanned bytes. */
-const BATCH_BYTES = 1024;
+const BATCH_COST_BYTES = 1024;
 
 /** The batch to append, or the reason for rejecting it. */
-export type PreparedBatch = Uint8Array | ProduceProblem;
+export type PreparedBatch = Uint8Array | BatchValidationError;
 
 export interface ProducedBatch {
   /** The header must have passed `validateProducedBatch`. Its max timestamp is corrected in place. */
@@ -56,16 +56,16 @@ export interface ProducedBatch {
 }
 
 export class BatchPreparer {
-  readonly #turns: Turns;
-  readonly #decompression: Decompression;
-  readonly #walkedAtOnce: number;
-  #walkedSincePause = 0;
+  readonly #scheduler: CooperativeScheduler;
+  readonly #decompression: Decompressor;
+  readonly #maxSyncScanBytes: number;
+  #bytesSinceYield = 0;
 
   /** @param maxSyncBytes pass Infinity to do all work on the event loop, as the simulation requires */
-  constructor(turns: Turns, atOnceBytes?: number, decompression = new Decompression(atOnceBytes)) {
-    this.#turns = turns;
+  constructor(scheduler: CooperativeScheduler, maxSyncBytes?: number, decompression = new Decompressor(maxSyncBytes)) {
+    this.#scheduler = scheduler;
     this.#decompression = decompression;
-    this.#walkedAtOnce = atOnceBytes ?? WALKED_AT_ONCE_BYTES;
+    this.#maxSyncScanBytes = maxSyncBytes ?? MAX_SYNC_SCAN_BYTES;
   }
 
   /**
@@ -73,92 +73,92 @@ export class BatchPreparer {
    */
   prepare(batch: ProducedBatch, config: TopicConfig): PreparedBatch | Promise<PreparedBatch> {
     const { records, owner } = batch;
-    this.#walkedSincePause += records.length + BATCH_BYTES;
-    if (batchCodecId(records, 0) !== 0 || this.#walkedSincePause >= WALKED_BETWEEN_PAUSES_BYTES) {
-      const pause = this.#pause(owner);
-      if (pause !== undefined) return pause.then(() => this.#prepare(batch, config));
+    this.#bytesSinceYield += records.length + BATCH_COST_BYTES;
+    if (batchCodecId(records, 0) !== 0 || this.#bytesSinceYield >= BYTES_PER_YIELD) {
+      const yielded = this.#maybeYield(owner);
+      if (yielded !== undefined) return yielded.then(() => this.#prepare(batch, config));
     }
     return this.#prepare(batch, config);
   }
 
-  #pause(owner: object): Promise<void> | undefined {
-    this.#walkedSincePause = 0;
-    return this.#turns.pause(owner);
+  #maybeYield(owner: object): Promise<void> | undefined {
+    this.#bytesSinceYield = 0;
+    return this.#scheduler.yieldIfNeeded(owner);
   }
 
   #prepare(batch: ProducedBatch, config: TopicConfig): PreparedBatch | Promise<PreparedBatch> {
     const { records: bytes, nowMs, owner } = batch;
-    const to = recompressionOf(bytes, config);
+    const recompression = findRecompression(bytes, config);
     try {
-      const prepared = this.#atOnce(bytes, to, new ProducedRecords(bytes, config, nowMs));
+      const prepared = this.#prepareSync(bytes, recompression, new BatchRecordValidator(bytes, config, nowMs));
       if (prepared !== undefined) return prepared;
     } catch (error) {
-      return problemOf(error);
+      return toValidationError(error);
     }
-    return this.#later(bytes, to, new ProducedRecords(bytes, config, nowMs), owner).catch(problemOf);
+    return this.#prepareAsync(bytes, recompression, new BatchRecordValidator(bytes, config, nowMs), owner).catch(toValidationError);
   }
 
   /** Returns undefined if the batch is too large to process synchronously. */
-  #atOnce(
+  #prepareSync(
     batch: Uint8Array,
-    to: Recompression | undefined,
-    records: ProducedRecords,
+    recompression: Recompression | undefined,
+    records: BatchRecordValidator,
   ): PreparedBatch | undefined {
     const codec = batchCodecId(batch, 0);
-    if (codec === 0 && to === undefined) {
-      if (batch.length > this.#walkedAtOnce) return undefined;
+    if (codec === 0 && recompression === undefined) {
+      if (batch.length > this.#maxSyncScanBytes) return undefined;
       records.push(batch, RECORD_BATCH_OVERHEAD, batch.length);
-      return records.finish() ?? stamped(batch, records);
+      return records.finish() ?? withMaxTimestamp(batch, records);
     }
-    const payload = decompressSmall(codec, payloadOf(batch), this.#decompression.atOnceBytes);
+    const payload = decompressSmall(codec, recordBytes(batch), this.#decompression.maxInlineBytes);
     if (payload === undefined) return undefined;
     records.push(payload, 0, payload.length);
-    const problem = records.finish();
-    if (problem !== undefined) return problem;
-    if (to === undefined) return stamped(batch, records);
-    return withRecords(batch, to.codec, compress(to.codec, payload, to.level), records.maxTimestamp);
+    const error = records.finish();
+    if (error !== undefined) return error;
+    if (recompression === undefined) return withMaxTimestamp(batch, records);
+    return rebuildBatch(batch, recompression.codec, compress(recompression.codec, payload, recompression.level), records.maxTimestamp);
   }
 
-  async #later(
+  async #prepareAsync(
     batch: Uint8Array,
-    to: Recompression | undefined,
-    records: ProducedRecords,
+    recompression: Recompression | undefined,
+    records: BatchRecordValidator,
     owner: object,
   ): Promise<PreparedBatch> {
     const codec = batchCodecId(batch, 0);
-    if (codec === 0 && to === undefined) {
-      await this.#walk(records, batch, RECORD_BATCH_OVERHEAD, owner);
-      return records.finish() ?? stamped(batch, records);
+    if (codec === 0 && recompression === undefined) {
+      await this.#scan(records, batch, RECORD_BATCH_OVERHEAD, owner);
+      return records.finish() ?? withMaxTimestamp(batch, records);
     }
-    const { places } = this.#decompression;
-    await places.take(owner);
+    const { semaphore } = this.#decompression;
+    await semaphore.acquire(owner);
     try {
-      if (to === undefined) {
-        for await (const piece of decompressInPieces(codec, payloadOf(batch)))
-          await this.#walk(records, piece, 0, owner);
-        return records.finish() ?? stamped(batch, records);
+      if (recompression === undefined) {
+        for await (const chunk of decompressChunks(codec, recordBytes(batch)))
+          await this.#scan(records, chunk, 0, owner);
+        return records.finish() ?? withMaxTimestamp(batch, records);
       }
-      const payload = await decompressAsync(codec, payloadOf(batch));
-      await this.#walk(records, payload, 0, owner);
-      const problem = records.finish();
-      if (problem !== undefined) return problem;
-      const compressed = await compressAsync(to.codec, payload, to.level);
-      return withRecords(batch, to.codec, compressed, records.maxTimestamp);
+      const payload = await decompressAsync(codec, recordBytes(batch));
+      await this.#scan(records, payload, 0, owner);
+      const error = records.finish();
+      if (error !== undefined) return error;
+      const compressed = await compressAsync(recompression.codec, payload, recompression.level);
+      return rebuildBatch(batch, recompression.codec, compressed, records.maxTimestamp);
     } finally {
-      places.leave();
+      semaphore.release();
     }
   }
 
-  async #walk(records: ProducedRecords, bytes: Uint8Array, from: number, owner: object): Promise<void> {
-    for (let at = from; at < bytes.length; at += WALKED_BETWEEN_PAUSES_BYTES) {
-      const pause = this.#pause(owner);
-      if (pause !== undefined) await pause;
-      records.push(bytes, at, Math.min(at + WALKED_BETWEEN_PAUSES_BYTES, bytes.length));
+  async #scan(records: BatchRecordValidator, bytes: Uint8Array, from: number, owner: object): Promise<void> {
+    for (let at = from; at < bytes.length; at += BYTES_PER_YIELD) {
+      const yielded = this.#maybeYield(owner);
+      if (yielded !== undefined) await yielded;
+      records.push(bytes, at, Math.min(at + BYTES_PER_YIELD, bytes.length));
     }
   }
 }
 
-function payloadOf(batch: Uint8Array): Uint8Array {
+function recordBytes(batch: Uint8Array): Uint8Array {
   return batch.subarray(RECORD_BATCH_OVERHEAD);
 }
 
@@ -166,13 +166,13 @@ function payloadOf(batch: Uint8Array): Uint8Array {
  * Sets the header's max timestamp from the records, whatever the producer wrote. Timestamp searches rely on
  * it.
  */
-function stamped(batch: Uint8Array, { maxTimestamp }: ProducedRecords): Uint8Array {
+function withMaxTimestamp(batch: Uint8Array, { maxTimestamp }: BatchRecordValidator): Uint8Array {
   if (batchMaxTimestamp(batch, 0) !== maxTimestamp)
     setBatchMaxTimestamp(batch, 0, 'CreateTime', maxTimestamp);
   return batch;
 }
 
-function problemOf(error: unknown): ProduceProblem {
-  if (error instanceof CompressionError || error instanceof RecordError) return unreadable(error);
+function toValidationError(error: unknown): BatchValidationError {
+  if (error instanceof CompressionError || error instanceof RecordError) return unreadableRecordsError(error);
   throw error;
 }

@@ -4,10 +4,10 @@ import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { batchBaseOffset, batchSizeInBytes } from '@moldau/protocol/records/batch-header.ts';
 import { BATCH_FAILURE_ERRORS, checkBatch, type BatchFailure } from '@moldau/protocol/records/check-batch.ts';
 import type { TopicConfig } from '../settings/topic-config.ts';
-import type { ProduceProblem } from './produce-problem.ts';
-import { recompressionOf } from './recompress.ts';
+import type { BatchValidationError } from './produce-problem.ts';
+import { findRecompression } from './recompress.ts';
 
-const EXPLANATIONS: Readonly<Record<BatchFailure, string>> = {
+const FAILURE_MESSAGES: Readonly<Record<BatchFailure, string>> = {
   'too-short': 'The record batch is shorter than its header says.',
   'length-out-of-bounds': 'The length in the record batch header is smaller than the header itself.',
   'old-magic': 'The record batch uses message format 0 or 1. This broker requires format 2 (Kafka 0.11 or later).',
@@ -28,7 +28,7 @@ const EXPLANATIONS: Readonly<Record<BatchFailure, string>> = {
 };
 
 /** Validates the header and size of a batch. Returns undefined if they are valid. */
-export function checkProduced(records: Uint8Array, config: TopicConfig): ProduceProblem | undefined {
+export function validateProducedBatch(records: Uint8Array, config: TopicConfig): BatchValidationError | undefined {
   if (records.length === 0)
     return {
       error: ErrorCode.INVALID_RECORD,
@@ -36,7 +36,7 @@ export function checkProduced(records: Uint8Array, config: TopicConfig): Produce
     };
   const failure = checkBatch(records, 0, records.length, 'producer');
   if (failure !== undefined)
-    return { error: ErrorCode[BATCH_FAILURE_ERRORS[failure]], message: EXPLANATIONS[failure] };
+    return { error: ErrorCode[BATCH_FAILURE_ERRORS[failure]], message: FAILURE_MESSAGES[failure] };
   const size = batchSizeInBytes(records, 0);
   if (size !== records.length) {
     return {
@@ -44,7 +44,7 @@ export function checkProduced(records: Uint8Array, config: TopicConfig): Produce
       message: 'A produce request may contain only one record batch per partition.',
     };
   }
-  const tooLarge = sizeProblem(size, config);
+  const tooLarge = validateMessageSize(size, config);
   if (tooLarge !== undefined) return tooLarge;
   const baseOffset = batchBaseOffset(records, 0);
   if (baseOffset !== 0) {
@@ -54,15 +54,15 @@ export function checkProduced(records: Uint8Array, config: TopicConfig): Produce
     };
   }
   // A batch that will be recompressed is checked afterwards.
-  if (recompressionOf(records, config) === undefined) {
-    const tooLong = segmentSizeProblem(size, config);
+  if (findRecompression(records, config) === undefined) {
+    const tooLong = validateSegmentSize(size, config);
     if (tooLong !== undefined) return tooLong;
   }
   return undefined;
 }
 
 /** Checks the batch against `max.message.bytes`. A recompressed batch is checked both before and after. */
-export function sizeProblem(size: number, config: TopicConfig): ProduceProblem | undefined {
+export function validateMessageSize(size: number, config: TopicConfig): BatchValidationError | undefined {
   if (size <= config.maxMessageBytes) return undefined;
   return {
     error: ErrorCode.MESSAGE_TOO_LARGE,
@@ -71,7 +71,7 @@ export function sizeProblem(size: number, config: TopicConfig): ProduceProblem |
 }
 
 /** Checks that the batch fits in a segment. */
-export function segmentSizeProblem(size: number, config: TopicConfig): ProduceProblem | undefined {
+export function validateSegmentSize(size: number, config: TopicConfig): BatchValidationError | undefined {
   if (size <= config.log.segmentBytes) return undefined;
   return {
     error: ErrorCode.RECORD_LIST_TOO_LARGE,

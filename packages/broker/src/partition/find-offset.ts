@@ -16,8 +16,8 @@ import {
 } from '@moldau/protocol/records/batch-header.ts';
 import { RecordError } from '@moldau/protocol/records/record-error.ts';
 import { RecordCursor } from '@moldau/protocol/records/record-reader.ts';
-import type { Decompression } from '../fairness/decompression.ts';
-import type { Turns } from '../fairness/turns.ts';
+import type { Decompressor } from '../fairness/decompression.ts';
+import type { CooperativeScheduler } from '../fairness/turns.ts';
 import type { FoundBatch } from '../log/partition-log.ts';
 import type { Partition } from './partition.ts';
 
@@ -43,16 +43,16 @@ export interface FoundOffset {
 }
 
 /** The resources for a search, and the owner that they are charged to. */
-export interface SearchMeans {
-  readonly turns: Turns;
-  readonly decompression: Decompression;
+export interface SearchContext {
+  readonly scheduler: CooperativeScheduler;
+  readonly decompression: Decompressor;
   readonly owner: object;
 }
 
 /** The number of records scanned between chances to yield to the event loop. */
-const RECORDS_BETWEEN_PAUSES = 2048;
+const RECORDS_PER_YIELD = 2048;
 
-const NOTHING: FoundOffset = { error: ErrorCode.NONE, offset: -1, timestamp: -1, leaderEpoch: -1 };
+const NOT_FOUND: FoundOffset = { error: ErrorCode.NONE, offset: -1, timestamp: -1, leaderEpoch: -1 };
 
 /**
  * Finds the offset for `timestamp`, which is in milliseconds since the Unix epoch or one of the special
@@ -63,49 +63,49 @@ export async function findOffset(
   timestamp: number,
   readCommitted: boolean,
   leaderEpoch: number,
-  means: SearchMeans,
+  context: SearchContext,
 ): Promise<FoundOffset> {
   const log = partition.log;
   const end = readCommitted ? partition.lastStableOffset : partition.highWatermark;
   switch (timestamp) {
     case LATEST_TIMESTAMP:
-      return { ...NOTHING, offset: end, leaderEpoch: log.latestEpoch ?? leaderEpoch };
+      return { ...NOT_FOUND, offset: end, leaderEpoch: log.latestEpoch ?? leaderEpoch };
     case EARLIEST_TIMESTAMP:
     case EARLIEST_LOCAL_TIMESTAMP:
-      return { ...NOTHING, offset: partition.logStartOffset, leaderEpoch: log.latestEpoch ?? leaderEpoch };
+      return { ...NOT_FOUND, offset: partition.logStartOffset, leaderEpoch: log.latestEpoch ?? leaderEpoch };
     case MAX_TIMESTAMP:
-      return below(end, await findLargest(partition, means));
+      return ifBefore(end, await findLargest(partition, context));
     case LATEST_TIERED_TIMESTAMP:
     case EARLIEST_PENDING_UPLOAD_TIMESTAMP:
-      return NOTHING;
+      return NOT_FOUND;
     default:
-      if (timestamp < 0) return { ...NOTHING, error: ErrorCode.UNSUPPORTED_VERSION };
-      return below(end, await findFirst(partition, timestamp, means));
+      if (timestamp < 0) return { ...NOT_FOUND, error: ErrorCode.UNSUPPORTED_VERSION };
+      return ifBefore(end, await findFirst(partition, timestamp, context));
   }
 }
 
-const below = (end: number, found: FoundOffset): FoundOffset => (found.offset < end ? found : NOTHING);
+const ifBefore = (end: number, found: FoundOffset): FoundOffset => (found.offset < end ? found : NOT_FOUND);
 
 /**
  * The first record of `timestamp` or later. A batch's max timestamp can belong to a record that
  * DeleteRecords or compaction has removed, so a candidate batch may have no match.
  */
-async function findFirst(partition: Partition, timestamp: number, means: SearchMeans): Promise<FoundOffset> {
+async function findFirst(partition: Partition, timestamp: number, context: SearchContext): Promise<FoundOffset> {
   for (let from = 0; ;) {
     const batch = await partition.log.findByTimestamp(timestamp, from);
-    if (batch === undefined) return NOTHING;
-    const found = await searchBatch(batch.bytes, timestamp, partition.logStartOffset, means);
+    if (batch === undefined) return NOT_FOUND;
+    const found = await searchBatch(batch.bytes, timestamp, partition.logStartOffset, context);
     if (found.timestamp >= timestamp) return found;
     from = batchNextOffset(batch.bytes, 0);
-    await means.turns.pause(means.owner);
+    await context.scheduler.yieldIfNeeded(context.owner);
   }
 }
 
 /** The first record with the largest timestamp, ignoring records before the log start offset. */
-async function findLargest(partition: Partition, means: SearchMeans): Promise<FoundOffset> {
+async function findLargest(partition: Partition, context: SearchContext): Promise<FoundOffset> {
   const start = partition.logStartOffset;
   const search = async (batch: FoundBatch | undefined): Promise<FoundOffset> =>
-    batch === undefined ? NOTHING : searchBatch(batch.bytes, batchMaxTimestamp(batch.bytes, 0), start, means);
+    batch === undefined ? NOT_FOUND : searchBatch(batch.bytes, batchMaxTimestamp(batch.bytes, 0), start, context);
   const first = await partition.log.findMaxTimestamp();
   const found = await search(first);
   if (first === undefined || first.baseOffset >= start) return found;
@@ -122,22 +122,22 @@ async function searchBatch(
   batch: Uint8Array,
   timestamp: number,
   start: number,
-  { turns, decompression, owner }: SearchMeans,
+  { scheduler, decompression, owner }: SearchContext,
 ): Promise<FoundOffset> {
   // An empty batch can declare a codec but have no payload to decompress.
-  if (batchRecordCount(batch, 0) === 0) return NOTHING;
+  if (batchRecordCount(batch, 0) === 0) return NOT_FOUND;
   const bytes = batch.subarray(RECORD_BATCH_OVERHEAD, batchSizeInBytes(batch, 0));
   const compressed = { codec: batchCodecId(batch, 0), bytes };
   const found = { error: ErrorCode.NONE, leaderEpoch: batchLeaderEpoch(batch, 0), offset: -1, timestamp: -1 };
   try {
-    await decompression.lookInto(compressed, owner, async (records) => {
+    await decompression.withDecompressed(compressed, owner, async (records) => {
       const cursor = new RecordCursor(batch, 0, records, 0, records.length);
-      for (let count = 1; found.timestamp < timestamp && cursor.nextTime(); count++) {
+      for (let count = 1; found.timestamp < timestamp && cursor.nextTimestamp(); count++) {
         if (cursor.offset >= start && cursor.timestamp > found.timestamp) {
           found.offset = cursor.offset;
           found.timestamp = cursor.timestamp;
         }
-        if (count % RECORDS_BETWEEN_PAUSES === 0) await turns.pause(owner);
+        if (count % RECORDS_PER_YIELD === 0) await scheduler.yieldIfNeeded(owner);
       }
     });
   } catch (error) {
@@ -146,5 +146,5 @@ async function searchBatch(
     found.offset = Math.max(start, batchBaseOffset(batch, 0));
     found.timestamp = batchMaxTimestamp(batch, 0);
   }
-  return found.offset < 0 ? NOTHING : found;
+  return found.offset < 0 ? NOT_FOUND : found;
 }

@@ -13,31 +13,31 @@ import type { Logger } from '../telemetry/logger.ts';
 import { Partition } from './partition.ts';
 
 /** The polling interval, which bounds how far a follower lags behind the leader. */
-const CATCH_UP_MS = 20;
+const CATCH_UP_INTERVAL_MS = 20;
 /** Active readers fetch at least every `fetch.max.wait.ms`, which is 500 ms by default. */
-const FORGOTTEN_AFTER_MS = 10_000;
+const IDLE_TIMEOUT_MS = 10_000;
 
-export interface FollowedPartitionsOptions {
+export interface FollowerPartitionsOptions {
   readonly logs: FollowedLogs;
   readonly clock: Clock;
   readonly logger: Logger;
-  configOf(topic: string): TopicConfig;
+  getConfig(topic: string): TopicConfig;
 }
 
-interface Followed {
+interface FollowerEntry {
   readonly partition: Partition;
   /** Undefined while the log is being opened. */
   log: PartitionLog | undefined;
-  askedAtMs: number;
+  lastUsedMs: number;
 }
 
-export class FollowedPartitions {
-  readonly #options: FollowedPartitionsOptions;
-  readonly #followed = new Map<string, Followed>();
+export class FollowerPartitions {
+  readonly #options: FollowerPartitionsOptions;
+  readonly #followed = new Map<string, FollowerEntry>();
   #timer: Timer | undefined;
   #closed = false;
 
-  constructor(options: FollowedPartitionsOptions) {
+  constructor(options: FollowerPartitionsOptions) {
     this.#options = options;
   }
 
@@ -48,15 +48,15 @@ export class FollowedPartitions {
   get({ id: topicId, name }: TopicImage, index: number): Partition | undefined {
     const key = `${index} ${topicId}`;
     const nowMs = this.#options.clock.monotonic();
-    const known = this.#followed.get(key);
-    if (known !== undefined) {
-      known.askedAtMs = nowMs;
-      return known.log === undefined ? undefined : known.partition;
+    const existing = this.#followed.get(key);
+    if (existing !== undefined) {
+      existing.lastUsedMs = nowMs;
+      return existing.log === undefined ? undefined : existing.partition;
     }
     if (this.#closed) return undefined;
     const id = { topic: name, topicId, partition: index };
-    const partition = new Partition(id, this.#options.configOf(name), this.#options.clock);
-    const followed: Followed = { partition, log: undefined, askedAtMs: nowMs };
+    const partition = new Partition(id, this.#options.getConfig(name), this.#options.clock);
+    const followed: FollowerEntry = { partition, log: undefined, lastUsedMs: nowMs };
     this.#followed.set(key, followed);
     void this.#open(key, followed);
     return undefined;
@@ -65,10 +65,10 @@ export class FollowedPartitions {
   close(): void {
     this.#closed = true;
     this.#timer?.cancel();
-    for (const key of this.#followed.keys()) this.#forget(key);
+    for (const key of this.#followed.keys()) this.#evict(key);
   }
 
-  async #open(key: string, followed: Followed): Promise<void> {
+  async #open(key: string, followed: FollowerEntry): Promise<void> {
     const { logs, logger } = this.#options;
     const { partition } = followed;
     try {
@@ -79,8 +79,8 @@ export class FollowedPartitions {
       }
       partition.observer.attach(log);
       followed.log = log;
-      if (this.#closed) this.#forget(key);
-      else this.#timer ??= this.#later();
+      if (this.#closed) this.#evict(key);
+      else this.#timer ??= this.#scheduleCatchUp();
     } catch (error) {
       this.#followed.delete(key);
       const { topic, partition: index } = partition.id;
@@ -91,23 +91,23 @@ export class FollowedPartitions {
     }
   }
 
-  #later(): Timer {
-    return this.#options.clock.setTimer(CATCH_UP_MS, () => void this.#catchUp());
+  #scheduleCatchUp(): Timer {
+    return this.#options.clock.setTimer(CATCH_UP_INTERVAL_MS, () => void this.#catchUp());
   }
 
   async #catchUp(): Promise<void> {
-    const oldestMs = this.#options.clock.monotonic() - FORGOTTEN_AFTER_MS;
-    for (const [key, { askedAtMs }] of this.#followed) if (askedAtMs < oldestMs) this.#forget(key);
+    const oldestMs = this.#options.clock.monotonic() - IDLE_TIMEOUT_MS;
+    for (const [key, { lastUsedMs }] of this.#followed) if (lastUsedMs < oldestMs) this.#evict(key);
     const logs = [...this.#followed.values()].flatMap(({ log }) => (log === undefined ? [] : [log]));
     if (logs.length > 0) {
       // If the database is unavailable, keep serving the records that are already known.
-      const over = new Set(await this.#options.logs.catchUp(logs).catch(() => []));
-      for (const [key, { log }] of this.#followed) if (log !== undefined && over.has(log)) this.#forget(key);
+      const stale = new Set(await this.#options.logs.catchUp(logs).catch(() => []));
+      for (const [key, { log }] of this.#followed) if (log !== undefined && stale.has(log)) this.#evict(key);
     }
-    this.#timer = this.#closed || this.#followed.size === 0 ? undefined : this.#later();
+    this.#timer = this.#closed || this.#followed.size === 0 ? undefined : this.#scheduleCatchUp();
   }
 
-  #forget(key: string): void {
+  #evict(key: string): void {
     const followed = this.#followed.get(key);
     if (followed?.log === undefined) return;
     this.#followed.delete(key);

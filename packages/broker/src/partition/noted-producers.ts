@@ -11,13 +11,13 @@
 // Invariant: the counts equal the actual sizes of the lists.
 
 /** Maximum number of entries in one list. */
-export const MAX_NOTES_OF_PARTITION = 1000;
+export const MAX_PENDING_PER_PARTITION = 1000;
 /** Measured upper bound on the size of an entry. */
-export const NOTE_BYTES = 200;
+export const PENDING_ENTRY_BYTES = 200;
 
-export class NotedProducers {
+export class PendingProducerLimit {
   readonly #max: number;
-  #notes = 0;
+  #entries = 0;
   #lists = 0;
 
   constructor(max: number) {
@@ -25,18 +25,18 @@ export class NotedProducers {
   }
 
   get size(): number {
-    return this.#notes;
+    return this.#entries;
   }
 
   /** Whether a list of this size must evict an entry before it adds another. */
   isFull(size: number): boolean {
     if (size === 0) return false;
-    return size >= MAX_NOTES_OF_PARTITION || (this.#notes >= this.#max && size * this.#lists >= this.#notes);
+    return size >= MAX_PENDING_PER_PARTITION || (this.#entries >= this.#max && size * this.#lists >= this.#entries);
   }
 
   /** Must be called whenever the size of a list changes. */
-  changed(before: number, after: number): void {
-    this.#notes += after - before;
+  onResize(before: number, after: number): void {
+    this.#entries += after - before;
     this.#lists += (after > 0 ? 1 : 0) - (before > 0 ? 1 : 0);
   }
 }

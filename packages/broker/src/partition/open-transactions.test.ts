@@ -10,30 +10,30 @@ test('the oldest transaction without a durable marker determines the first unsta
   transactions.begin(2, 14);
   transactions.begin(3, 20);
   transactions.end(2, 14, 21);
-  transactions.durable(22);
+  transactions.onDurable(22);
   assert.equal(transactions.firstUnstableOffset, 10);
   transactions.end(1, 10, 22);
   assert.equal(transactions.firstUnstableOffset, 10, 'the marker is appended but not durable');
   assert.equal(transactions.firstOpenOffset, 20);
-  transactions.durable(22);
+  transactions.onDurable(22);
   assert.equal(transactions.firstUnstableOffset, 10, 'the marker itself is not durable');
-  transactions.durable(23);
+  transactions.onDurable(23);
   assert.equal(transactions.firstUnstableOffset, 20);
 });
 
 test('a discard reopens ended transactions and removes newly begun ones', () => {
   const transactions = new OpenTransactions();
   transactions.begin(1, 0);
-  transactions.durable(1);
+  transactions.onDurable(1);
   transactions.end(1, 0, 1);
   transactions.begin(1, 2);
   transactions.end(1, 2, 3);
   transactions.discard(1);
   assert.equal(transactions.firstOpenOffset, 0);
-  transactions.durable(9);
+  transactions.onDurable(9);
   assert.equal(transactions.firstUnstableOffset, 0);
   transactions.end(1, 0, 9);
-  transactions.durable(10);
+  transactions.onDurable(10);
   assert.equal(transactions.firstUnstableOffset, undefined);
 });
 
@@ -42,7 +42,7 @@ test('accepts snapshot entries in any order', () => {
   for (const offset of [30, 10, 20]) transactions.begin(offset, offset);
   assert.equal(transactions.firstOpenOffset, 10);
   transactions.end(10, 10, 40);
-  transactions.durable(41);
+  transactions.onDurable(41);
   assert.equal(transactions.firstUnstableOffset, 20);
 });
 
@@ -53,9 +53,9 @@ test('memory stays bounded with 100,000 transactions after a hanging one', () =>
   for (let i = 1; i <= 100_000; i++, offset += 2) {
     transactions.begin(i, offset);
     transactions.end(i, offset, offset + 1);
-    transactions.durable(offset + 2);
+    transactions.onDurable(offset + 2);
   }
-  assert(transactions.remembered < 200, `${transactions.remembered} entries are retained`);
+  assert(transactions.entryCount < 200, `${transactions.entryCount} entries are retained`);
   assert.equal(transactions.firstUnstableOffset, 0);
 });
 
@@ -75,36 +75,36 @@ test('matches a naive list model', () => {
   fc.assert(
     fc.property(fc.array(action, { maxLength: 300 }), (actions) => {
       const transactions = new OpenTransactions();
-      let known: Open[] = [];
+      let model: Open[] = [];
       let end = 0;
       let durable = 0;
-      for (const each of actions) {
-        const open = known.filter((transaction) => transaction.endedAt === undefined);
-        if (each.kind === 'begin') {
-          known.push({ producerId: end, firstOffset: end, endedAt: undefined });
+      for (const step of actions) {
+        const open = model.filter((transaction) => transaction.endedAt === undefined);
+        if (step.kind === 'begin') {
+          model.push({ producerId: end, firstOffset: end, endedAt: undefined });
           transactions.begin(end, end);
           end += 1;
-        } else if (each.kind === 'end' && open.length > 0) {
-          const transaction = open[each.which % open.length]!;
+        } else if (step.kind === 'end' && open.length > 0) {
+          const transaction = open[step.which % open.length]!;
           transaction.endedAt = end;
           transactions.end(transaction.producerId, transaction.firstOffset, end);
           end += 1;
-        } else if (each.kind === 'durable') {
+        } else if (step.kind === 'durable') {
           durable = end;
-          known = known.filter(({ endedAt }) => endedAt === undefined || endedAt >= durable);
-          transactions.durable(durable);
-        } else if (each.kind === 'discard') {
+          model = model.filter(({ endedAt }) => endedAt === undefined || endedAt >= durable);
+          transactions.onDurable(durable);
+        } else if (step.kind === 'discard') {
           end = durable;
-          known = known.filter(({ firstOffset }) => firstOffset < end);
-          for (const transaction of known)
+          model = model.filter(({ firstOffset }) => firstOffset < end);
+          for (const transaction of model)
             if (transaction.endedAt !== undefined && transaction.endedAt >= end)
               transaction.endedAt = undefined;
           transactions.discard(end);
         }
-        assert.equal(transactions.firstUnstableOffset, known[0]?.firstOffset);
+        assert.equal(transactions.firstUnstableOffset, model[0]?.firstOffset);
         assert.equal(
           transactions.firstOpenOffset,
-          known.find((transaction) => transaction.endedAt === undefined)?.firstOffset,
+          model.find((transaction) => transaction.endedAt === undefined)?.firstOffset,
         );
       }
     }),

@@ -20,52 +20,52 @@ interface Transaction {
   readonly producerId: number;
   readonly firstOffset: number;
   /** The offset of its marker. */
-  endedAt: number | undefined;
+  markerOffset: number | undefined;
   /** True once the marker is durable. */
-  settled: boolean;
+  completed: boolean;
 }
 
 /** The minimum number of completed entries for which the array is compacted. */
-const SWEEP_AT_LEAST = 64;
+const MIN_ENTRIES_TO_COMPACT = 64;
 
 export class OpenTransactions {
   /** Sorted by first offset. Entries before `#head` have been removed. */
-  #inOrder: Transaction[] = [];
+  #entries: Transaction[] = [];
   #head = 0;
   /** No transaction before this index is open. */
   #firstOpen = 0;
-  #settled = 0;
+  #completed = 0;
   /** Transactions whose marker is not yet durable, in marker order. */
   #ended: Transaction[] = [];
 
   /** The first offset of the oldest transaction without a durable marker, or undefined if there is none. */
   get firstUnstableOffset(): number | undefined {
-    return this.#inOrder[this.#head]?.firstOffset;
+    return this.#entries[this.#head]?.firstOffset;
   }
 
   /** The first offset of the oldest transaction without any marker, or undefined if there is none. */
   get firstOpenOffset(): number | undefined {
     let index = Math.max(this.#firstOpen, this.#head);
-    while (this.#inOrder[index]?.endedAt !== undefined) index += 1;
+    while (this.#entries[index]?.markerOffset !== undefined) index += 1;
     this.#firstOpen = index;
-    return this.#inOrder[index]?.firstOffset;
+    return this.#entries[index]?.firstOffset;
   }
 
   /** The number of entries in memory, including completed ones that have not been compacted away. */
-  get remembered(): number {
-    return this.#inOrder.length;
+  get entryCount(): number {
+    return this.#entries.length;
   }
 
   /** Records that a transaction began with the batch at `firstOffset`. */
   begin(producerId: number, firstOffset: number): void {
-    const begun: Transaction = { producerId, firstOffset, endedAt: undefined, settled: false };
-    const last = this.#inOrder.at(-1);
+    const transaction: Transaction = { producerId, firstOffset, markerOffset: undefined, completed: false };
+    const last = this.#entries.at(-1);
     if (last === undefined || last.firstOffset <= firstOffset) {
-      this.#inOrder.push(begun);
+      this.#entries.push(transaction);
       return;
     }
     // Only snapshot entries arrive out of order.
-    this.#inOrder.splice(this.#indexOf(firstOffset), 0, begun);
+    this.#entries.splice(this.#indexOf(firstOffset), 0, transaction);
     this.#firstOpen = 0;
   }
 
@@ -73,32 +73,32 @@ export class OpenTransactions {
   end(producerId: number, firstOffset: number, markerOffset: number): void {
     let index = this.#indexOf(firstOffset);
     while (
-      this.#inOrder[index]?.firstOffset === firstOffset &&
-      this.#inOrder[index]?.producerId !== producerId
+      this.#entries[index]?.firstOffset === firstOffset &&
+      this.#entries[index]?.producerId !== producerId
     )
       index += 1;
-    const transaction = this.#inOrder[index];
+    const transaction = this.#entries[index];
     assert(transaction?.firstOffset === firstOffset, 'a marker must end an open transaction');
-    transaction.endedAt = markerOffset;
+    transaction.markerOffset = markerOffset;
     this.#ended.push(transaction);
   }
 
   /** Completes the transactions whose markers are before `endOffset`, which is now durable. */
-  durable(endOffset: number): void {
+  onDurable(endOffset: number): void {
     let count = 0;
     for (const transaction of this.#ended) {
-      if ((transaction.endedAt as number) >= endOffset) break;
-      transaction.settled = true;
+      if ((transaction.markerOffset as number) >= endOffset) break;
+      transaction.completed = true;
       count += 1;
     }
     if (count === 0) return;
     this.#ended.splice(0, count);
-    this.#settled += count;
-    while (this.#inOrder[this.#head]?.settled) {
+    this.#completed += count;
+    while (this.#entries[this.#head]?.completed) {
       this.#head += 1;
-      this.#settled -= 1;
+      this.#completed -= 1;
     }
-    this.#sweep();
+    this.#compact();
   }
 
   /**
@@ -107,44 +107,44 @@ export class OpenTransactions {
    */
   discard(endOffset: number): void {
     while (
-      this.#inOrder.length > this.#head &&
-      (this.#inOrder.at(-1) as Transaction).firstOffset >= endOffset
+      this.#entries.length > this.#head &&
+      (this.#entries.at(-1) as Transaction).firstOffset >= endOffset
     )
-      this.#inOrder.pop();
+      this.#entries.pop();
     this.#ended = this.#ended.filter((transaction) => {
-      if ((transaction.endedAt as number) < endOffset) return true;
-      transaction.endedAt = undefined;
+      if ((transaction.markerOffset as number) < endOffset) return true;
+      transaction.markerOffset = undefined;
       return false;
     });
     this.#firstOpen = 0;
   }
 
   clear(): void {
-    this.#inOrder = [];
+    this.#entries = [];
     this.#ended = [];
     this.#head = 0;
     this.#firstOpen = 0;
-    this.#settled = 0;
+    this.#completed = 0;
   }
 
   /** The index of the first transaction that began at `firstOffset` or later. */
   #indexOf(firstOffset: number): number {
     let low = this.#head;
-    let high = this.#inOrder.length;
+    let high = this.#entries.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if ((this.#inOrder[middle] as Transaction).firstOffset < firstOffset) low = middle + 1;
+      if ((this.#entries[middle] as Transaction).firstOffset < firstOffset) low = middle + 1;
       else high = middle;
     }
     return low;
   }
 
-  #sweep(): void {
-    const gone = this.#head + this.#settled;
-    if (gone < SWEEP_AT_LEAST || gone * 2 < this.#inOrder.length) return;
-    this.#inOrder = this.#inOrder.filter((transaction, index) => index >= this.#head && !transaction.settled);
+  #compact(): void {
+    const removable = this.#head + this.#completed;
+    if (removable < MIN_ENTRIES_TO_COMPACT || removable * 2 < this.#entries.length) return;
+    this.#entries = this.#entries.filter((transaction, index) => index >= this.#head && !transaction.completed);
     this.#head = 0;
     this.#firstOpen = 0;
-    this.#settled = 0;
+    this.#completed = 0;
   }
 }

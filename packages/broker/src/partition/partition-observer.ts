@@ -16,13 +16,13 @@ import {
   batchProducerId,
 } from '@moldau/protocol/records/batch-header.ts';
 import type { AbortedTransaction } from '../log/aborted-transaction.ts';
-import { loggedMarker } from '../log/logged-marker.ts';
-import type { LastOfProducer, LogError, LogObserver, PartitionLog } from '../log/partition-log.ts';
+import { readMarker } from '../log/logged-marker.ts';
+import type { ProducerLastRecord, LogError, LogObserver, PartitionLog } from '../log/partition-log.ts';
 import { PendingAppends } from './pending-appends.ts';
 import type { ProducerMemory } from './producer-memory.ts';
 import { decodeProducerSnapshot, encodeProducerSnapshot } from './producer-snapshot.ts';
-import { ProducerState } from './producer-state.ts';
-import { sequencedBatch } from './sequenced-batch.ts';
+import { ProducerStateManager } from './producer-state.ts';
+import { readSequencedBatch } from './sequenced-batch.ts';
 
 /** Waits for records. `wake` may be called spuriously, so the waiter must check for itself. */
 export interface PartitionWaiter {
@@ -30,7 +30,7 @@ export interface PartitionWaiter {
 }
 
 export class PartitionObserver implements LogObserver {
-  readonly producers: ProducerState;
+  readonly producers: ProducerStateManager;
   readonly pending = new PendingAppends();
   readonly waiters = new Set<PartitionWaiter>();
   /** The offset after the last record that consumers may see. */
@@ -40,7 +40,7 @@ export class PartitionObserver implements LogObserver {
   #replayedAborts: AbortedTransaction[] = [];
 
   constructor(producerMemory: ProducerMemory | undefined) {
-    this.producers = new ProducerState(producerMemory);
+    this.producers = new ProducerStateManager(producerMemory);
   }
 
   /**
@@ -50,8 +50,8 @@ export class PartitionObserver implements LogObserver {
     assert(this.#log === undefined, 'a log is already attached to the partition');
     this.#log = log;
     this.highWatermark = log.durableEndOffset;
-    this.producers.durable(this.highWatermark);
-    for (const aborted of this.#replayedAborts) log.noteAborted(aborted);
+    this.producers.onDurable(this.highWatermark);
+    for (const aborted of this.#replayedAborts) log.recordAborted(aborted);
     this.#replayedAborts = [];
   }
 
@@ -67,14 +67,14 @@ export class PartitionObserver implements LogObserver {
   durable(endOffset: number): void {
     if (endOffset <= this.highWatermark) return;
     this.highWatermark = endOffset;
-    this.producers.durable(endOffset);
-    this.pending.durable(endOffset);
+    this.producers.onDurable(endOffset);
+    this.pending.onDurable(endOffset);
     this.wake();
   }
 
   discarded(endOffset: number, error: LogError): void {
     this.producers.discard(endOffset);
-    this.pending.discarded(endOffset, error);
+    this.pending.onDiscarded(endOffset, error);
   }
 
   startMoved(): void {
@@ -89,7 +89,7 @@ export class PartitionObserver implements LogObserver {
     return Math.min(this.highWatermark, Math.max(unstable, this.log.startOffset));
   }
 
-  lastOfProducer(producerId: number): LastOfProducer | undefined {
+  lastRecordForProducer(producerId: number): ProducerLastRecord | undefined {
     const entry = this.producers.get(producerId);
     return entry && { lastDataOffset: entry.batches.at(-1)?.lastOffset ?? -1, epoch: entry.epoch };
   }
@@ -108,20 +108,20 @@ export class PartitionObserver implements LogObserver {
     return true;
   }
 
-  replay(bytes: Uint8Array, at: number): void {
-    if (batchProducerId(bytes, at) < 0) return;
-    const timestamp = batchMaxTimestamp(bytes, at);
-    const offset = batchBaseOffset(bytes, at);
-    if (!batchIsControl(bytes, at)) {
-      this.producers.replay(sequencedBatch(bytes, at), offset, timestamp, timestamp);
+  replay(bytes: Uint8Array, position: number): void {
+    if (batchProducerId(bytes, position) < 0) return;
+    const timestamp = batchMaxTimestamp(bytes, position);
+    const offset = batchBaseOffset(bytes, position);
+    if (!batchIsControl(bytes, position)) {
+      this.producers.replay(readSequencedBatch(bytes, position), offset, timestamp, timestamp);
       return;
     }
-    const marker = loggedMarker(bytes, at);
+    const marker = readMarker(bytes, position);
     if (marker === undefined) return;
     const aborted = this.producers.replayMarker(marker, offset, timestamp, timestamp);
     if (aborted === undefined) return;
     // On a follower, replay continues after the log is attached.
     if (this.#log === undefined) this.#replayedAborts.push(aborted);
-    else this.#log.noteAborted(aborted);
+    else this.#log.recordAborted(aborted);
   }
 }

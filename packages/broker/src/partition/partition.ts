@@ -21,7 +21,7 @@ import {
 } from '@moldau/protocol/records/batch-header.ts';
 import { buildEndTransactionBatch } from '@moldau/protocol/records/control-record.ts';
 import { expiryNow, type Clock } from '@moldau/runtime';
-import type { BatchMemory } from '../log/batch-memory.ts';
+import type { PooledBuffer } from '../log/batch-memory.ts';
 import {
   LogError,
   type AppendedBatch,
@@ -30,30 +30,30 @@ import {
   type PartitionLog,
   type ReadLimits,
 } from '../log/partition-log.ts';
-import { Turns } from '../fairness/turns.ts';
+import { CooperativeScheduler } from '../fairness/turns.ts';
 import type { TopicConfig } from '../settings/topic-config.ts';
-import { notStored, refusal, success, type AppendOutcome } from './append-outcome.ts';
+import { fromLogError, appendError, appendSuccess, type AppendResult } from './append-outcome.ts';
 import { BatchPreparer } from './batch-preparer.ts';
-import { checkProduced } from './check-produced.ts';
+import { validateProducedBatch } from './check-produced.ts';
 import { PartitionObserver, type PartitionWaiter } from './partition-observer.ts';
-import { ProducedAppends, type ProducedAppend } from './produced-appends.ts';
+import { AppendQueue, type ProducedAppend } from './produced-appends.ts';
 import type { ProducerMemory } from './producer-memory.ts';
-import type { ProducerState } from './producer-state.ts';
-import { sequencedBatch } from './sequenced-batch.ts';
+import type { ProducerStateManager } from './producer-state.ts';
+import { readSequencedBatch } from './sequenced-batch.ts';
 import type { TransactionMarker } from './transaction-marker.ts';
 import {
-  ENDED,
+  TRANSACTION_ENDED_MESSAGE,
   TransactionVerifications,
   type TransactionGate,
   type Verified,
 } from './transaction-verifications.ts';
 
-export type { AppendOutcome } from './append-outcome.ts';
+export type { AppendResult } from './append-outcome.ts';
 
 /** One partition's record batch from a produce request. */
 export type ProducedRequest = Omit<ProducedAppend, 'nowMs' | 'verified'>;
 
-const SAFE_END = Number.MAX_SAFE_INTEGER;
+const MAX_OFFSET = Number.MAX_SAFE_INTEGER;
 
 export class Partition {
   readonly id: PartitionId;
@@ -64,7 +64,7 @@ export class Partition {
   #config: TopicConfig;
   /** The highest leader epoch of any append so far. */
   #leaderEpoch = 0;
-  readonly #appends: ProducedAppends;
+  readonly #appends: AppendQueue;
   readonly #producerMemory: ProducerMemory | undefined;
   #closed = false;
 
@@ -72,7 +72,7 @@ export class Partition {
     id: PartitionId,
     config: TopicConfig,
     clock: Clock,
-    preparer = new BatchPreparer(new Turns(clock)),
+    preparer = new BatchPreparer(new CooperativeScheduler(clock)),
     producerMemory?: ProducerMemory,
   ) {
     this.id = id;
@@ -82,13 +82,13 @@ export class Partition {
     this.observer = new PartitionObserver(producerMemory);
     this.verifications = new TransactionVerifications(
       ({ producerId, producerEpoch }) => this.producers.isInTransaction(producerId, producerEpoch),
-      producerMemory?.noted,
+      producerMemory?.pendingLimit,
     );
-    this.#appends = new ProducedAppends({
+    this.#appends = new AppendQueue({
       preparer,
       config: () => this.#config,
       append: (append) => {
-        if (append.verified?.() === false) append.done(refusal(ErrorCode.INVALID_TXN_STATE, ENDED));
+        if (append.verified?.() === false) append.done(appendError(ErrorCode.INVALID_TXN_STATE, TRANSACTION_ENDED_MESSAGE));
         else this.#appendVerified(append);
       },
     });
@@ -98,7 +98,7 @@ export class Partition {
     return this.observer.log;
   }
 
-  get producers(): ProducerState {
+  get producers(): ProducerStateManager {
     return this.observer.producers;
   }
 
@@ -137,9 +137,9 @@ export class Partition {
    */
   append(request: ProducedRequest, gate?: TransactionGate): void {
     const { records, done } = request;
-    const problem = checkProduced(records, this.#config);
-    if (problem !== undefined) {
-      done(refusal(problem.error, problem.message));
+    const invalid = validateProducedBatch(records, this.#config);
+    if (invalid !== undefined) {
+      done(appendError(invalid.error, invalid.message));
       return;
     }
     const nowMs = this.#clock.now();
@@ -147,24 +147,24 @@ export class Partition {
       this.#appends.append({ ...request, nowMs });
       return;
     }
-    const batch = sequencedBatch(records, 0);
+    const batch = readSequencedBatch(records, 0);
     const fenced = this.producers.checkEpoch(batch);
     if (fenced !== undefined) {
-      done(refusal(fenced.error, fenced.message));
+      done(appendError(fenced.error, fenced.message));
       return;
     }
-    const settle = (error: ErrorCode, message: string | null, verified: Verified): void => {
+    const onVerified = (error: ErrorCode, message: string | null, verified: Verified): void => {
       if (error === ErrorCode.NONE) this.#appends.append({ ...request, nowMs, verified });
-      else done(refusal(error, message));
+      else done(appendError(error, message));
     };
-    this.verifications.verify({ batch, gate, settle }, nowMs);
+    this.verifications.verify({ batch, gate, onVerified }, nowMs);
   }
 
   #appendVerified({ records, memory, leaderEpoch, owner, done }: ProducedAppend): void {
     const idempotent = batchProducerId(records, 0) >= 0;
     if (idempotent && !this.#checkSequence(records, done)) return;
     const timestampType = this.#config.messageTimestampType;
-    const client = idempotent ? this.#producerMemory?.clientOf(owner) : undefined;
+    const client = idempotent ? this.#producerMemory?.getClientId(owner) : undefined;
     this.#appendChecked(records, memory, leaderEpoch, timestampType, this.#clock.now(), done, client);
   }
 
@@ -172,7 +172,7 @@ export class Partition {
    * Appends a batch built by one of this broker's coordinators. The only validation is the producer epoch
    * check for transactional batches, which carry offset commits and have no sequence.
    */
-  appendOwn(records: Uint8Array, leaderEpoch: number, done: (outcome: AppendOutcome) => void): void {
+  appendFromCoordinator(records: Uint8Array, leaderEpoch: number, done: (outcome: AppendResult) => void): void {
     if (batchProducerId(records, 0) >= 0 && !this.#checkSequence(records, done)) return;
     this.#appendChecked(records, undefined, leaderEpoch, 'CreateTime', this.#clock.now(), done);
   }
@@ -181,10 +181,10 @@ export class Partition {
    * Appends a transaction marker. The last stable offset advances once it is durable. The marker is appended
    * even without an open transaction, because its epoch fences late batches.
    */
-  appendMarker(marker: TransactionMarker, leaderEpoch: number, done: (outcome: AppendOutcome) => void): void {
-    const refused = this.producers.checkMarker(marker);
-    if (refused !== undefined) {
-      done(refusal(refused.error, refused.message));
+  appendMarker(marker: TransactionMarker, leaderEpoch: number, done: (outcome: AppendResult) => void): void {
+    const rejection = this.producers.checkMarker(marker);
+    if (rejection !== undefined) {
+      done(appendError(rejection.error, rejection.message));
       return;
     }
     const nowMs = this.#clock.now();
@@ -199,26 +199,26 @@ export class Partition {
     });
     const offset = this.#appendBytes(batch, undefined, leaderEpoch, 'CreateTime', nowMs, done);
     if (offset === undefined) return;
-    this.verifications.appended(producerId);
+    this.verifications.onAppended(producerId);
     const aborted = this.producers.appendMarker(marker, offset, nowMs, nowMs);
-    if (aborted !== undefined) this.log.noteAborted(aborted);
+    if (aborted !== undefined) this.log.recordAborted(aborted);
   }
 
   /**
    * Returns true if the batch should be appended. Otherwise it is a duplicate or invalid, and `done` has been
    * taken care of.
    */
-  #checkSequence(records: Uint8Array, done: (outcome: AppendOutcome) => void): boolean {
-    const batch = sequencedBatch(records, 0);
-    const verdict = this.producers.check(batch, this.verifications.of(batch.producerId));
-    if (verdict.kind === 'next') return true;
-    if (verdict.kind === 'refused') {
-      this.#refuse(refusal(verdict.error, verdict.message), done);
+  #checkSequence(records: Uint8Array, done: (outcome: AppendResult) => void): boolean {
+    const batch = readSequencedBatch(records, 0);
+    const result = this.producers.check(batch, this.verifications.get(batch.producerId));
+    if (result.kind === 'next') return true;
+    if (result.kind === 'rejected') {
+      this.#reject(appendError(result.error, result.message), done);
       return false;
     }
-    const appendTime = this.#config.messageTimestampType === 'LogAppendTime' ? verdict.of.timestamp : -1;
-    const outcome = success(verdict.of.baseOffset, appendTime);
-    const { lastOffset } = verdict.of;
+    const appendTime = this.#config.messageTimestampType === 'LogAppendTime' ? result.original.timestamp : -1;
+    const outcome = appendSuccess(result.original.baseOffset, appendTime);
+    const { lastOffset } = result.original;
     if (lastOffset < this.highWatermark) done(outcome);
     else this.observer.pending.addDuplicate({ lastOffset, outcome, done });
     return false;
@@ -229,65 +229,65 @@ export class Partition {
    * stale leader's error would make the client bump its epoch and resend batches that the new leader has
    * stored.
    */
-  #refuse(outcome: AppendOutcome, done: (outcome: AppendOutcome) => void): void {
-    const confirmed = this.log.confirm?.();
+  #reject(outcome: AppendResult, done: (outcome: AppendResult) => void): void {
+    const confirmed = this.log.confirmLeadership?.();
     if (confirmed === undefined) done(outcome);
-    else void answerOnce(confirmed, outcome, done);
+    else void completeAfterConfirmation(confirmed, outcome, done);
   }
 
   /** Appends a validated batch and updates the producer state. */
   #appendChecked(
     records: Uint8Array,
-    memory: BatchMemory | undefined,
+    memory: PooledBuffer | undefined,
     leaderEpoch: number,
     timestampType: TimestampType,
     nowMs: number,
-    done: (outcome: AppendOutcome) => void,
+    done: (outcome: AppendResult) => void,
     client?: number,
   ): void {
     const baseOffset = this.#appendBytes(records, memory, leaderEpoch, timestampType, nowMs, done);
     if (batchProducerId(records, 0) < 0) return;
-    const batch = sequencedBatch(records, 0);
+    const batch = readSequencedBatch(records, 0);
     if (baseOffset === undefined) {
-      this.producers.refused(batch);
+      this.producers.onAppendRejected(batch);
       return;
     }
     this.producers.append(batch, baseOffset, batchMaxTimestamp(records, 0), nowMs, client);
-    if (batch.transactional) this.verifications.appended(batch.producerId);
+    if (batch.transactional) this.verifications.onAppended(batch.producerId);
   }
 
   /**
    * Imports an existing batch unchanged. No other appends may run concurrently.
    * @throws LogError if the batch was not added
    */
-  bring(batch: AppendedBatch): void {
-    this.log.bring([batch]);
+  importBatch(batch: AppendedBatch): void {
+    this.log.importBatches([batch]);
     this.observer.replay(batch.bytes, 0);
   }
 
   /** Returns the base offset, or undefined if the append was rejected and `done` was called. */
   #appendBytes(
     records: Uint8Array,
-    memory: BatchMemory | undefined,
+    memory: PooledBuffer | undefined,
     leaderEpoch: number,
     timestampType: TimestampType,
     nowMs: number,
-    done: (outcome: AppendOutcome) => void,
+    done: (outcome: AppendResult) => void,
   ): number | undefined {
     if (this.#closed) {
-      done(refusal(ErrorCode.NOT_LEADER_OR_FOLLOWER, 'The partition is closed on this broker.'));
+      done(appendError(ErrorCode.NOT_LEADER_OR_FOLLOWER, 'The partition is closed on this broker.'));
       return undefined;
     }
     if (leaderEpoch < this.#leaderEpoch) {
-      done(refusal(ErrorCode.NOT_LEADER_OR_FOLLOWER, 'The partition leader changed while the request was being processed.'));
+      done(appendError(ErrorCode.NOT_LEADER_OR_FOLLOWER, 'The partition leader changed while the request was being processed.'));
       return undefined;
     }
     this.#leaderEpoch = leaderEpoch;
     const log = this.log;
     const baseOffset = log.endOffset;
     const lastOffset = baseOffset + batchLastOffsetDelta(records, 0);
-    if (lastOffset >= SAFE_END) {
-      done(refusal(ErrorCode.INVALID_RECORD, 'The partition has reached the maximum offset of 2^53.'));
+    if (lastOffset >= MAX_OFFSET) {
+      done(appendError(ErrorCode.INVALID_RECORD, 'The partition has reached the maximum offset of 2^53.'));
       return undefined;
     }
     setBatchBaseOffset(records, 0, baseOffset);
@@ -298,10 +298,10 @@ export class Partition {
       log.append([{ bytes: records, memory, baseOffset, lastOffset, leaderEpoch, maxTimestamp }]);
     } catch (error) {
       if (!(error instanceof LogError)) throw error;
-      done(notStored(error));
+      done(fromLogError(error));
       return undefined;
     }
-    const outcome = success(baseOffset, timestampType === 'LogAppendTime' ? nowMs : -1);
+    const outcome = appendSuccess(baseOffset, timestampType === 'LogAppendTime' ? nowMs : -1);
     this.observer.pending.add({ lastOffset, outcome, done });
     return baseOffset;
   }
@@ -315,11 +315,11 @@ export class Partition {
   }
 
   /** Resolves when all appends so far are durable or discarded. */
-  settled(): Promise<void> {
+  drain(): Promise<void> {
     const lastOffset = this.log.endOffset - 1;
     if (lastOffset < this.highWatermark) return Promise.resolve();
     return new Promise((resolve) => {
-      this.observer.pending.addDuplicate({ lastOffset, outcome: success(-1, -1), done: () => resolve() });
+      this.observer.pending.addDuplicate({ lastOffset, outcome: appendSuccess(-1, -1), done: () => resolve() });
     });
   }
 
@@ -354,16 +354,16 @@ export class Partition {
   }
 }
 
-async function answerOnce(
+async function completeAfterConfirmation(
   confirmed: Promise<void>,
-  outcome: AppendOutcome,
-  done: (outcome: AppendOutcome) => void,
+  outcome: AppendResult,
+  done: (outcome: AppendResult) => void,
 ): Promise<void> {
-  let answer = outcome;
+  let response = outcome;
   try {
     await confirmed;
   } catch (error) {
-    answer = notStored(error as LogError);
+    response = fromLogError(error as LogError);
   }
-  done(answer);
+  done(response);
 }

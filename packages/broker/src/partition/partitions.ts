@@ -14,23 +14,23 @@ import type { Clock, Timer } from '@moldau/runtime';
 import { LogError, type LogStore, type PartitionId, type SharedLogStore } from '../log/partition-log.ts';
 import type { MetadataImage, PartitionImage, TopicImage } from '../image/image.ts';
 import type { MetadataStore } from '../metadata/metadata-store.ts';
-import { withDynamicConfigs, type BrokerSettings } from '../settings/broker-settings.ts';
-import { topicConfigOf, topicConfigsOf, type TopicConfig } from '../settings/topic-config.ts';
+import { withDynamicConfigs, type BrokerConfig } from '../settings/broker-settings.ts';
+import { getTopicConfig, createTopicConfigLookup, type TopicConfig } from '../settings/topic-config.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import type { BatchPreparer } from './batch-preparer.ts';
-import { FollowedPartitions } from './followed-partitions.ts';
+import { FollowerPartitions } from './followed-partitions.ts';
 import { Partition } from './partition.ts';
 import type { ProducerMemory } from './producer-memory.ts';
 
 /** Delay before retrying a partition that failed to open. */
 const RETRY_MS = 500;
 
-export interface PartitionsOptions {
+export interface PartitionManagerOptions {
   readonly metadata: MetadataStore;
   readonly logs: LogStore;
   /** Cluster engine only: the same log store, and the IDs of this process's brokers. */
   readonly shared?: { readonly logs: SharedLogStore; readonly brokerIds: ReadonlySet<number> } | undefined;
-  readonly settings: BrokerSettings;
+  readonly config: BrokerConfig;
   readonly clock: Clock;
   readonly preparer: BatchPreparer;
   readonly producerMemory: ProducerMemory;
@@ -38,7 +38,7 @@ export interface PartitionsOptions {
 }
 
 /** A partition that has been opened. It may have been closed since. */
-interface Opened {
+interface OpenPartition {
   readonly partition: Partition;
   /** The leader epoch in which it was opened. */
   readonly leaderEpoch: number;
@@ -49,30 +49,30 @@ interface Topic {
   readonly id: string;
   readonly name: string;
   /** By partition index. Undefined for partitions that are not open. */
-  readonly opened: (Opened | undefined)[];
+  readonly opened: (OpenPartition | undefined)[];
 }
 
-export class Partitions {
-  readonly #options: PartitionsOptions;
+export class PartitionManager {
+  readonly #options: PartitionManagerOptions;
   readonly #byId = new Map<string, Topic>();
   readonly #byName = new Map<string, Topic>();
   /** The tail of each topic's serialized work queue, by topic name. */
   readonly #work = new Map<string, Promise<void>>();
-  readonly #followers: FollowedPartitions | undefined;
+  readonly #followers: FollowerPartitions | undefined;
   #unsubscribe: () => void = () => {};
   #expiry: Timer | undefined;
   readonly #retries = new Map<string, Timer>();
 
-  constructor(options: PartitionsOptions) {
+  constructor(options: PartitionManagerOptions) {
     this.#options = options;
-    const { metadata, shared, settings, clock, logger } = options;
+    const { metadata, shared, config, clock, logger } = options;
     this.#followers =
       shared &&
-      new FollowedPartitions({
+      new FollowerPartitions({
         logs: shared.logs.followed,
         clock,
         logger,
-        configOf: (topic) => topicConfigOf(metadata.image, settings, topic),
+        getConfig: (topic) => getTopicConfig(metadata.image, config, topic),
       });
   }
 
@@ -83,16 +83,16 @@ export class Partitions {
   async start(): Promise<void> {
     const { metadata, logs, shared } = this.#options;
     const image = metadata.image;
-    for (const id of await logs.stored()) {
+    for (const id of await logs.listPartitions()) {
       if (image.topicNamesById.get(id.topicId) !== id.topic) await logs.remove(id);
     }
-    this.#unsubscribe = metadata.subscribe((next, previous, topics) => this.#follow(next, previous, topics));
-    const bring = (name: string): Promise<void> =>
-      this.#after(name, () => this.#bring(name)).catch((error: unknown) => {
+    this.#unsubscribe = metadata.subscribe((next, previous, topics) => this.#onMetadataChange(next, previous, topics));
+    const reconcile = (name: string): Promise<void> =>
+      this.#enqueue(name, () => this.#reconcile(name)).catch((error: unknown) => {
         if (shared === undefined || !isUnreadable(error)) throw error;
-        this.#failed(name, error);
+        this.#onFailure(name, error);
       });
-    await Promise.all([...image.topics.keys()].map(bring));
+    await Promise.all([...image.topics.keys()].map(reconcile));
     this.#scheduleExpiry();
   }
 
@@ -102,18 +102,18 @@ export class Partitions {
   }
 
   /** Whether partitions led by other processes can be read here. */
-  get follows(): boolean {
+  get supportsFollowerFetch(): boolean {
     return this.#followers !== undefined;
   }
 
   /** Returns a read-only view of a partition that another process leads. See FollowerPartitions. */
-  followed(topic: TopicImage, index: number): Partition | undefined {
+  getFollower(topic: TopicImage, index: number): Partition | undefined {
     return this.#followers?.get(topic, index);
   }
 
   *all(): IterableIterator<Partition> {
     for (const { opened } of this.#byId.values()) {
-      for (const each of opened) if (each !== undefined) yield each.partition;
+      for (const entry of opened) if (entry !== undefined) yield entry.partition;
     }
   }
 
@@ -124,7 +124,7 @@ export class Partitions {
       const { id = '', partitions = [] } = topics.get(name) ?? {};
       const opened = this.#byId.get(id)?.opened;
       return partitions.flatMap((partition, index) => {
-        const leaderEpoch = this.#epochHere(partition);
+        const leaderEpoch = this.#localEpoch(partition);
         const isOpen = leaderEpoch === opened?.[index]?.leaderEpoch;
         return leaderEpoch === undefined || isOpen ? [] : [`${name}-${index}`];
       });
@@ -132,7 +132,7 @@ export class Partitions {
   }
 
   /** Resolves when the queued work for one topic, or for all topics, has succeeded or failed. */
-  async settled(topic?: string): Promise<void> {
+  async whenIdle(topic?: string): Promise<void> {
     await (topic === undefined ? Promise.all(this.#work.values()) : this.#work.get(topic));
   }
 
@@ -145,20 +145,20 @@ export class Partitions {
     for (const partition of this.all()) partition.close();
   }
 
-  #follow(image: MetadataImage, previous: MetadataImage, changed: ReadonlySet<string>): void {
+  #onMetadataChange(image: MetadataImage, previous: MetadataImage, changed: ReadonlySet<string>): void {
     for (const name of changed) {
       const topic = image.topics.get(name);
       const before = previous.topics.get(name);
       if (topic === before) continue;
-      this.#leave(topic, before);
-      this.#queue(name);
+      this.#closeMoved(topic, before);
+      this.#scheduleReconcile(name);
     }
     // Broker configs supply defaults for every topic.
-    const everywhere = image.brokerConfigs !== previous.brokerConfigs;
-    const configOf = topicConfigsOf(image, this.#options.settings);
-    for (const name of everywhere ? image.topics.keys() : changed) {
-      if (everywhere || image.topicConfigs.get(name) !== previous.topicConfigs.get(name))
-        this.#configure(image, name, configOf);
+    const affectsAllTopics = image.brokerConfigs !== previous.brokerConfigs;
+    const getConfig = createTopicConfigLookup(image, this.#options.config);
+    for (const name of affectsAllTopics ? image.topics.keys() : changed) {
+      if (affectsAllTopics || image.topicConfigs.get(name) !== previous.topicConfigs.get(name))
+        this.#configure(image, name, getConfig);
     }
   }
 
@@ -166,19 +166,19 @@ export class Partitions {
    * Closes partitions whose leadership has moved and wakes waiting fetches, so that they fail now and not at
    * their timeout.
    */
-  #leave(topic: TopicImage | undefined, before: TopicImage | undefined): void {
+  #closeMoved(topic: TopicImage | undefined, before: TopicImage | undefined): void {
     const opened = before === undefined ? undefined : this.#byId.get(before.id)?.opened;
-    for (const [index, each] of (opened ?? []).entries()) {
-      if (each === undefined || topic?.id !== before?.id) continue;
-      if (this.#epochHere(topic?.partitions[index]) === each.leaderEpoch) each.partition.wake();
-      else each.partition.close();
+    for (const [index, entry] of (opened ?? []).entries()) {
+      if (entry === undefined || topic?.id !== before?.id) continue;
+      if (this.#localEpoch(topic?.partitions[index]) === entry.leaderEpoch) entry.partition.wake();
+      else entry.partition.close();
     }
   }
 
   /**
    * Returns the leader epoch in which the partition must be open here, or undefined if it must not be open.
    */
-  #epochHere(partition: PartitionImage | undefined): number | undefined {
+  #localEpoch(partition: PartitionImage | undefined): number | undefined {
     const { shared } = this.#options;
     if (partition === undefined) return undefined;
     // The local engine has a single process, so a log never needs reopening for a new epoch.
@@ -186,60 +186,60 @@ export class Partitions {
     return shared.brokerIds.has(partition.leader) ? partition.leaderEpoch : undefined;
   }
 
-  #queue(name: string): void {
-    this.#after(name, () => this.#bring(name)).catch((error: unknown) => this.#failed(name, error));
+  #scheduleReconcile(name: string): void {
+    this.#enqueue(name, () => this.#reconcile(name)).catch((error: unknown) => this.#onFailure(name, error));
   }
 
-  #failed(name: string, error: unknown): void {
+  #onFailure(name: string, error: unknown): void {
     const { logger, clock, shared } = this.#options;
     logger.error({ event: 'partition.reconcile_failed', topic: name, err: error }, 'failed to apply a topic change to the partition logs');
     if (shared === undefined || this.#retries.has(name)) return;
-    const again = (): void => {
+    const retry = (): void => {
       this.#retries.delete(name);
-      this.#queue(name);
+      this.#scheduleReconcile(name);
     };
-    this.#retries.set(name, clock.setTimer(RETRY_MS, again));
+    this.#retries.set(name, clock.setTimer(RETRY_MS, retry));
   }
 
   /** Runs `work` after the topic's earlier work has succeeded or failed. */
-  #after(name: string, work: () => Promise<void>): Promise<void> {
+  #enqueue(name: string, work: () => Promise<void>): Promise<void> {
     const done = (this.#work.get(name) ?? Promise.resolve()).then(work);
-    const settled = done
+    const tail = done
       .catch(() => {})
       .then(() => {
-        if (this.#work.get(name) === settled) this.#work.delete(name);
+        if (this.#work.get(name) === tail) this.#work.delete(name);
       });
-    this.#work.set(name, settled);
+    this.#work.set(name, tail);
     return done;
   }
 
   /** Opens, closes and removes the topic's partitions to match the current image. */
-  async #bring(name: string): Promise<void> {
+  async #reconcile(name: string): Promise<void> {
     const image = this.#options.metadata.image;
     const topic = image.topics.get(name);
     const before = this.#byName.get(name);
     if (before !== undefined && before.id !== topic?.id) await this.#remove(before);
     if (topic === undefined) return;
-    const here = this.#byName.get(name) ?? { id: topic.id, name, opened: [] };
-    this.#byName.set(name, here);
-    this.#byId.set(topic.id, here);
+    const local = this.#byName.get(name) ?? { id: topic.id, name, opened: [] };
+    this.#byName.set(name, local);
+    this.#byId.set(topic.id, local);
     const moved = topic.partitions.flatMap((partition, index) => {
-      const leaderEpoch = this.#epochHere(partition);
-      return leaderEpoch === here.opened[index]?.leaderEpoch ? [] : [{ index, leaderEpoch }];
+      const leaderEpoch = this.#localEpoch(partition);
+      return leaderEpoch === local.opened[index]?.leaderEpoch ? [] : [{ index, leaderEpoch }];
     });
     if (moved.length === 0) return;
-    const config = topicConfigOf(image, this.#options.settings, name);
+    const config = getTopicConfig(image, this.#options.config, name);
     const results = await Promise.allSettled(
-      moved.map(({ index, leaderEpoch }) => this.#move(here, index, leaderEpoch, config)),
+      moved.map(({ index, leaderEpoch }) => this.#reopen(local, index, leaderEpoch, config)),
     );
     // Apply config changes that arrived while the logs were being opened.
-    const { metadata, settings } = this.#options;
+    const { metadata, config: configs } = this.#options;
     if (metadata.image !== image)
-      this.#configure(metadata.image, name, topicConfigsOf(metadata.image, settings));
+      this.#configure(metadata.image, name, createTopicConfigLookup(metadata.image, configs));
     for (const result of results) if (result.status === 'rejected') throw result.reason;
   }
 
-  async #move(
+  async #reopen(
     topic: Topic,
     index: number,
     leaderEpoch: number | undefined,
@@ -251,7 +251,7 @@ export class Partitions {
     if (before !== undefined) {
       before.close();
       await shared?.logs.release(id);
-      forget(before);
+      releaseProducers(before);
       topic.opened[index] = undefined;
     }
     if (leaderEpoch === undefined) return;
@@ -259,7 +259,7 @@ export class Partitions {
     try {
       partition.observer.attach(await logs.open(id, config.log, partition.observer, leaderEpoch));
     } catch (error) {
-      forget(partition);
+      releaseProducers(partition);
       // A later image will name the new leader.
       if (error instanceof LogError && error.code === 'FENCED') return;
       throw error;
@@ -270,24 +270,24 @@ export class Partitions {
   async #remove(topic: Topic): Promise<void> {
     this.#byId.delete(topic.id);
     this.#byName.delete(topic.name);
-    for (const [index, each] of topic.opened.entries()) {
-      each?.partition.close();
+    for (const [index, entry] of topic.opened.entries()) {
+      entry?.partition.close();
       await this.#options.logs.remove({ topic: topic.name, topicId: topic.id, partition: index });
-      if (each !== undefined) forget(each.partition);
+      if (entry !== undefined) releaseProducers(entry.partition);
     }
   }
 
-  #configure(image: MetadataImage, name: string, configOf: (topic: string) => TopicConfig): void {
+  #configure(image: MetadataImage, name: string, getConfig: (topic: string) => TopicConfig): void {
     const topic = this.#byName.get(name);
     if (topic === undefined || topic.id !== image.topics.get(name)?.id) return;
-    const config = configOf(name);
-    for (const each of topic.opened) each?.partition.configure(config);
+    const config = getConfig(name);
+    for (const entry of topic.opened) entry?.partition.configure(config);
   }
 
   #scheduleExpiry(): void {
-    const { clock, settings, metadata } = this.#options;
-    this.#expiry = clock.setTimer(settings.producerIdExpirationCheckIntervalMs, () => {
-      const { producerIdExpirationMs } = withDynamicConfigs(settings, metadata.image.brokerConfigs.get(''));
+    const { clock, config, metadata } = this.#options;
+    this.#expiry = clock.setTimer(config.producerIdExpirationCheckIntervalMs, () => {
+      const { producerIdExpirationMs } = withDynamicConfigs(config, metadata.image.brokerConfigs.get(''));
       for (const partition of this.all()) partition.expireProducers(producerIdExpirationMs);
       this.#scheduleExpiry();
     });
@@ -298,7 +298,7 @@ const isUnreadable = (error: unknown): boolean =>
   error instanceof LogError && (error.code === 'IO' || error.code === 'CORRUPT');
 
 /** Releases the memory charged for the partition's producers. */
-function forget({ producers, verifications }: Partition): void {
+function releaseProducers({ producers, verifications }: Partition): void {
   producers.clear();
-  verifications.leave();
+  verifications.release();
 }

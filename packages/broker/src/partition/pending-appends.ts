@@ -5,17 +5,17 @@
 // - Each entry completes exactly once. Appends complete in offset order.
 // - No entry succeeds before all of its records are durable.
 import type { LogError } from '../log/partition-log.ts';
-import { notStored, type AppendOutcome } from './append-outcome.ts';
+import { fromLogError, type AppendResult } from './append-outcome.ts';
 
 export interface PendingAppend {
   readonly lastOffset: number;
   /** The result to report once it is durable. */
-  readonly outcome: AppendOutcome;
-  readonly done: (outcome: AppendOutcome) => void;
+  readonly outcome: AppendResult;
+  readonly done: (outcome: AppendResult) => void;
 }
 
 /** Completed entries are removed from the front of the array once there are this many. */
-const TRIM_AT = 1024;
+const TRIM_THRESHOLD = 1024;
 
 export class PendingAppends {
   /** Oldest first. Entries before `#start` have completed. */
@@ -33,7 +33,7 @@ export class PendingAppends {
   }
 
   /** Completes the entries before `endOffset`, which is now durable. */
-  durable(endOffset: number): void {
+  onDurable(endOffset: number): void {
     while (this.#start < this.#appends.length) {
       const next = this.#appends[this.#start] as PendingAppend;
       if (next.lastOffset >= endOffset) break;
@@ -42,20 +42,20 @@ export class PendingAppends {
     }
     this.#trim();
     if (this.#duplicates.length === 0) return;
-    const settled = this.#duplicates.filter((pending) => pending.lastOffset < endOffset);
+    const completed = this.#duplicates.filter((pending) => pending.lastOffset < endOffset);
     this.#duplicates = this.#duplicates.filter((pending) => pending.lastOffset >= endOffset);
-    for (const pending of settled) pending.done(pending.outcome);
+    for (const pending of completed) pending.done(pending.outcome);
   }
 
   /** Fails the entries from `endOffset` on, which the log has discarded. */
-  discarded(endOffset: number, error: LogError): void {
+  onDiscarded(endOffset: number, error: LogError): void {
     const lost = [...this.#appends.slice(this.#start), ...this.#duplicates];
     this.#appends = [];
     this.#start = 0;
     this.#duplicates = [];
     for (const pending of lost) {
       if (pending.lastOffset < endOffset) pending.done(pending.outcome);
-      else pending.done(notStored(error));
+      else pending.done(fromLogError(error));
     }
   }
 
@@ -63,7 +63,7 @@ export class PendingAppends {
     if (this.#start === this.#appends.length) {
       this.#appends.length = 0;
       this.#start = 0;
-    } else if (this.#start > TRIM_AT) {
+    } else if (this.#start > TRIM_THRESHOLD) {
       this.#appends = this.#appends.slice(this.#start);
       this.#start = 0;
     }

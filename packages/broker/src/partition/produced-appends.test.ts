@@ -4,25 +4,25 @@ import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { batchCodecId } from '@moldau/protocol/records/batch-header.ts';
 import { buildBatch } from '@moldau/protocol/records/record-writer.ts';
 import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
-import { Turns } from '../fairness/turns.ts';
+import { CooperativeScheduler } from '../fairness/turns.ts';
 import { emptyImage } from '../image/apply-change.ts';
-import { brokerSettingsFrom } from '../settings/broker-settings.ts';
-import { topicConfigOf, type TopicConfig } from '../settings/topic-config.ts';
+import { parseBrokerConfig } from '../settings/broker-settings.ts';
+import { getTopicConfig, type TopicConfig } from '../settings/topic-config.ts';
 import { BatchPreparer } from './batch-preparer.ts';
-import { ProducedAppends } from './produced-appends.ts';
+import { AppendQueue } from './produced-appends.ts';
 
-const DEFAULTS = topicConfigOf(emptyImage(), brokerSettingsFrom('', []).settings, 'topic');
+const DEFAULTS = getTopicConfig(emptyImage(), parseBrokerConfig('', []).config, 'topic');
 
 const CONNECTION = {};
 
 /**
  * Records appended and rejected batches as lines. Batches above `maxSyncBytes` are prepared asynchronously.
  */
-function world(config: Partial<TopicConfig>, atOnceBytes = Number.POSITIVE_INFINITY) {
+function setUp(config: Partial<TopicConfig>, maxSyncBytes = Number.POSITIVE_INFINITY) {
   const lines: string[] = [];
   let current: TopicConfig = { ...DEFAULTS, ...config };
-  const appends = new ProducedAppends({
-    preparer: new BatchPreparer(new Turns(new SimulatedClock()), atOnceBytes),
+  const appends = new AppendQueue({
+    preparer: new BatchPreparer(new CooperativeScheduler(new SimulatedClock()), maxSyncBytes),
     config: () => current,
     append: ({ records, leaderEpoch }) => lines.push(`${leaderEpoch}: codec ${batchCodecId(records, 0)}`),
   });
@@ -50,14 +50,14 @@ function world(config: Partial<TopicConfig>, atOnceBytes = Number.POSITIVE_INFIN
 const plain = (size = 10) => buildBatch({ records: [{ timestamp: 1, value: Buffer.alloc(size, 'ab') }] });
 
 test('appends synchronously if the topic keeps the producer\'s codec', () => {
-  const { append, lines } = world({});
+  const { append, lines } = setUp({});
   append(plain(), 1);
   append(buildBatch({ codec: 'gzip', records: [{ timestamp: 1 }] }), 2);
   assert.deepEqual(lines, ['1: codec 0', '2: codec 1']);
 });
 
 test('an asynchronous batch delays later batches of its connection, whatever their codec', async () => {
-  const { append, lines, until } = world({ compressionType: 'zstd' }, 1000);
+  const { append, lines, until } = setUp({ compressionType: 'zstd' }, 1000);
   append(plain(5000), 1);
   append(plain(), 2);
   append(buildBatch({ codec: 'zstd', records: [{ timestamp: 1 }] }), 3);
@@ -70,7 +70,7 @@ test('an asynchronous batch delays later batches of its connection, whatever the
 });
 
 test('an asynchronous batch does not delay other connections', async () => {
-  const { append, lines, until } = world({ compressionType: 'zstd' }, 1000);
+  const { append, lines, until } = setUp({ compressionType: 'zstd' }, 1000);
   append(plain(5000), 1);
   append(plain(), 2);
   append(plain(), 3, {});
@@ -80,13 +80,13 @@ test('an asynchronous batch does not delay other connections', async () => {
 });
 
 test('rejects unreadable batches in order', async () => {
-  const damaged = buildBatch({ codec: 'zstd', records: [{ timestamp: 1, value: Buffer.alloc(5000) }] });
-  damaged.fill(1, 70);
+  const corrupt = buildBatch({ codec: 'zstd', records: [{ timestamp: 1, value: Buffer.alloc(5000) }] });
+  corrupt.fill(1, 70);
   const large = buildBatch({ codec: 'gzip', records: [{ timestamp: 1, value: Buffer.alloc(90_000) }] });
   large.fill(1, 75);
-  const { append, lines, until } = world({ compressionType: 'lz4' }, 1000);
+  const { append, lines, until } = setUp({ compressionType: 'lz4' }, 1000);
   append(plain(5000), 1);
-  append(damaged, 2);
+  append(corrupt, 2);
   append(large, 3);
   append(plain(), 4);
   await until(4);
@@ -100,7 +100,7 @@ test('rejects unreadable batches in order', async () => {
 
 test('checks the size again after recompression', () => {
   const packed = buildBatch({ codec: 'gzip', records: [{ timestamp: 1, value: Buffer.alloc(3000) }] });
-  const { append, lines, configure } = world({ compressionType: 'uncompressed', maxMessageBytes: 1000 });
+  const { append, lines, configure } = setUp({ compressionType: 'uncompressed', maxMessageBytes: 1000 });
   append(packed, 1);
   configure({ maxMessageBytes: 5000, log: { ...DEFAULTS.log, segmentBytes: 2000 } });
   append(packed, 2);

@@ -9,18 +9,18 @@
 // - Every batch is appended or rejected exactly once.
 // - Batches of one connection keep their order. Connections never wait for each other.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import type { BatchMemory } from '../log/batch-memory.ts';
+import type { PooledBuffer } from '../log/batch-memory.ts';
 import type { TopicConfig } from '../settings/topic-config.ts';
-import { refusal, type AppendOutcome } from './append-outcome.ts';
+import { appendError, type AppendResult } from './append-outcome.ts';
 import type { BatchPreparer, PreparedBatch, ProducedBatch } from './batch-preparer.ts';
-import { segmentSizeProblem, sizeProblem } from './check-produced.ts';
+import { validateSegmentSize, validateMessageSize } from './check-produced.ts';
 import type { Verified } from './transaction-verifications.ts';
 
 export interface ProducedAppend extends ProducedBatch {
   /** The pooled buffer that holds the records. The caller retains it until `done` is called. */
-  readonly memory: BatchMemory | undefined;
+  readonly memory: PooledBuffer | undefined;
   readonly leaderEpoch: number;
-  readonly done: (outcome: AppendOutcome) => void;
+  readonly done: (outcome: AppendResult) => void;
   /**
    * Set for the first batch of a transaction. Checked just before the append, because the transaction may end
    * while the batch waits.
@@ -28,7 +28,7 @@ export interface ProducedAppend extends ProducedBatch {
   readonly verified?: Verified | undefined;
 }
 
-export interface ProducedAppendsOptions {
+export interface AppendQueueOptions {
   readonly preparer: BatchPreparer;
   /** Returns the current topic config. */
   readonly config: () => TopicConfig;
@@ -36,19 +36,19 @@ export interface ProducedAppendsOptions {
   readonly append: (append: ProducedAppend) => void;
 }
 
-export class ProducedAppends {
-  readonly #options: ProducedAppendsOptions;
+export class AppendQueue {
+  readonly #options: AppendQueueOptions;
   /** The queued batches of each connection that has a batch in preparation. */
   readonly #waiting = new Map<object, ProducedAppend[]>();
 
-  constructor(options: ProducedAppendsOptions) {
+  constructor(options: AppendQueueOptions) {
     this.#options = options;
   }
 
   append(append: ProducedAppend): void {
-    const before = this.#waiting.get(append.owner);
-    if (before !== undefined) {
-      before.push(append);
+    const queue = this.#waiting.get(append.owner);
+    if (queue !== undefined) {
+      queue.push(append);
       return;
     }
     const prepared = this.#prepare(append);
@@ -64,8 +64,8 @@ export class ProducedAppends {
     while (waiting.length > 0) {
       // Completing a batch can enqueue more, which the next iteration handles.
       for (const next of waiting.splice(0)) {
-        const later = this.#prepare(next);
-        this.#finish(next, later instanceof Promise ? await later : later);
+        const result = this.#prepare(next);
+        this.#finish(next, result instanceof Promise ? await result : result);
       }
     }
     this.#waiting.delete(owner);
@@ -74,9 +74,9 @@ export class ProducedAppends {
   #prepare(append: ProducedAppend): PreparedBatch | Promise<PreparedBatch> {
     try {
       const prepared = this.#options.preparer.prepare(append, this.#options.config());
-      return prepared instanceof Promise ? prepared.catch(troubleOf) : prepared;
+      return prepared instanceof Promise ? prepared.catch(toRetriableError) : prepared;
     } catch (error) {
-      return troubleOf(error);
+      return toRetriableError(error);
     }
   }
 
@@ -86,18 +86,18 @@ export class ProducedAppends {
       this.#options.append(append);
       return;
     }
-    let problem = prepared instanceof Uint8Array ? undefined : prepared;
+    let invalid = prepared instanceof Uint8Array ? undefined : prepared;
     if (prepared instanceof Uint8Array) {
       const config = this.#options.config();
-      problem = sizeProblem(prepared.length, config) ?? segmentSizeProblem(prepared.length, config);
-      if (problem === undefined) this.#options.append({ ...append, records: prepared, memory: undefined });
+      invalid = validateMessageSize(prepared.length, config) ?? validateSegmentSize(prepared.length, config);
+      if (invalid === undefined) this.#options.append({ ...append, records: prepared, memory: undefined });
     }
-    if (problem !== undefined) done(refusal(problem.error, problem.message, problem.records));
+    if (invalid !== undefined) done(appendError(invalid.error, invalid.message, invalid.records));
   }
 }
 
 /** Maps a system error to a retriable produce error. */
-function troubleOf(error: unknown): PreparedBatch {
+function toRetriableError(error: unknown): PreparedBatch {
   return {
     error: ErrorCode.KAFKA_STORAGE_ERROR,
     message: `Failed to validate the record batch: ${error instanceof Error ? error.message : String(error)}`,

@@ -2,22 +2,22 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
 import { ProducerMemory } from './producer-memory.ts';
-import { ProducerState } from './producer-state.ts';
+import { ProducerStateManager } from './producer-state.ts';
 
 const MAX_BYTES = 500_000;
 /** Assuming one batch per producer. */
 const PRODUCERS_THAT_FIT = 1000;
 
 /** Creates partitions that share `MAX_BYTES`. Every write is durable immediately. */
-function scene() {
+function setUp() {
   const clock = new SimulatedClock();
   const memory = new ProducerMemory(clock, MAX_BYTES);
   let offset = 0;
   return {
     clock,
     memory,
-    partition: () => new ProducerState(memory),
-    write: (state: ProducerState, producerId: number, connection: object, more = {}): void => {
+    partition: () => new ProducerStateManager(memory),
+    write: (state: ProducerStateManager, producerId: number, connection: object, overrides = {}): void => {
       const sequence = (state.get(producerId)?.batches.at(-1)?.lastSequence ?? -1) + 1;
       const batch = {
         producerId,
@@ -25,17 +25,17 @@ function scene() {
         baseSequence: sequence,
         lastOffsetDelta: 0,
         transactional: false,
-        ...more,
+        ...overrides,
       };
-      state.append(batch, offset, clock.now(), clock.now(), memory.clientOf(connection));
+      state.append(batch, offset, clock.now(), clock.now(), memory.getClientId(connection));
       offset += 1;
-      state.durable(offset);
+      state.onDurable(offset);
     },
   };
 }
 
 test('a client with unlimited producer IDs stays within the limit and evicts only its own entries', () => {
-  const { clock, memory, partition, write } = scene();
+  const { clock, memory, partition, write } = setUp();
   const [quiet, attacked] = [partition(), partition()];
   const honest = {};
   for (const state of [quiet, attacked]) write(state, 1, honest);
@@ -53,30 +53,30 @@ test('a client with unlimited producer IDs stays within the limit and evicts onl
 test('one write scans at most 1024 entries at the limit', () => {
   const clock = new SimulatedClock();
   const memory = new ProducerMemory(clock, 10 * MAX_BYTES);
-  const state = new ProducerState(memory);
+  const state = new ProducerStateManager(memory);
   const entries = state.entries.bind(state);
-  let looked = 0;
+  let scanned = 0;
   state.entries = function* () {
     for (const entry of entries()) {
-      looked += 1;
+      scanned += 1;
       yield entry;
     }
   };
-  let most = 0;
+  let maxScanned = 0;
   for (let producerId = 0; producerId < 20 * PRODUCERS_THAT_FIT; producerId++) {
     clock.advance(1);
-    looked = 0;
+    scanned = 0;
     const batch = { producerId, producerEpoch: 0, baseSequence: 0, lastOffsetDelta: 0, transactional: false };
     state.append(batch, producerId, 0, clock.now());
-    state.durable(producerId + 1);
-    most = Math.max(most, looked);
+    state.onDurable(producerId + 1);
+    maxScanned = Math.max(maxScanned, scanned);
     assert.ok(memory.bytes <= 10 * MAX_BYTES);
   }
-  assert.ok(most > 0 && most <= 1024, `${most}`);
+  assert.ok(maxScanned > 0 && maxScanned <= 1024, `${maxScanned}`);
 });
 
 test('evicts the longest-idle producer among equal clients and then accepts any sequence from it', () => {
-  const { clock, partition, write } = scene();
+  const { clock, partition, write } = setUp();
   const state = partition();
   for (let producerId = 0; producerId <= PRODUCERS_THAT_FIT; producerId++) {
     write(state, producerId, {});
@@ -89,7 +89,7 @@ test('evicts the longest-idle producer among equal clients and then accepts any 
 });
 
 test('never evicts a producer with an open transaction or a non-durable batch', () => {
-  const { clock, memory, partition, write } = scene();
+  const { clock, memory, partition, write } = setUp();
   const [open, pending] = [partition(), partition()];
   for (let producerId = 0; producerId < PRODUCERS_THAT_FIT; producerId++) {
     write(open, producerId, open, { transactional: true });
@@ -100,10 +100,10 @@ test('never evicts a producer with an open transaction or a non-durable batch', 
       lastOffsetDelta: 0,
       transactional: false,
     };
-    pending.append(batch, producerId, 0, clock.now(), memory.clientOf(open));
+    pending.append(batch, producerId, 0, clock.now(), memory.getClientId(open));
   }
   assert.deepEqual([open.size, pending.size], [PRODUCERS_THAT_FIT, PRODUCERS_THAT_FIT]);
-  pending.durable(PRODUCERS_THAT_FIT);
+  pending.onDurable(PRODUCERS_THAT_FIT);
   clock.advance(1);
   for (let producerId = 0; producerId < PRODUCERS_THAT_FIT; producerId++) write(partition(), producerId, {});
   assert.equal(open.size, PRODUCERS_THAT_FIT);
@@ -111,7 +111,7 @@ test('never evicts a producer with an open transaction or a non-durable batch', 
 });
 
 test('releases the memory of discarded, expired and cleared entries', () => {
-  const { memory, partition, write } = scene();
+  const { memory, partition, write } = setUp();
   const [first, second, third] = [partition(), partition(), partition()];
   for (const state of [first, second]) write(state, 1, {});
   const batch = {

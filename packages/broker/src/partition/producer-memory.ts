@@ -16,8 +16,8 @@
 // - The byte count equals the total of all producer states.
 // - One scan covers at most one slice, because it blocks the event loop.
 import type { Clock } from '@moldau/runtime';
-import { NOTE_BYTES, NotedProducers } from './noted-producers.ts';
-import type { ProducerEntry, ProducerState } from './producer-state.ts';
+import { PENDING_ENTRY_BYTES, PendingProducerLimit } from './noted-producers.ts';
+import type { ProducerStateEntry, ProducerStateManager } from './producer-state.ts';
 
 /** Measured heap sizes. */
 const ENTRY_BYTES = 350;
@@ -25,45 +25,45 @@ const BATCH_BYTES = 150;
 /** The client of entries that were recovered from the log or written by a coordinator. */
 export const NO_CLIENT = 0;
 
-export function producerBytes(entry: ProducerEntry | undefined): number {
+export function producerBytes(entry: ProducerStateEntry | undefined): number {
   return entry === undefined ? 0 : ENTRY_BYTES + entry.batches.length * BATCH_BYTES;
 }
 
 /** The number of entries examined in one scan. */
-const PORTION = 1024;
+const SCAN_SLICE_ENTRIES = 1024;
 /**
  * One in SAMPLE_INTERVAL scanned entries is sampled, and SAMPLE_COUNT samples are retained. Together they
  * cover about as many entries as fit in memory.
  */
-const SAMPLED = 32;
-const SAMPLES = 2048;
+const SAMPLE_INTERVAL = 32;
+const SAMPLE_COUNT = 2048;
 /** Minimum growth between scans, which matters if a scan finds nothing to evict. */
-const NEXT_LOOK_BYTES = 8192;
+const SCAN_INTERVAL_BYTES = 8192;
 
-type Seen = readonly [state: ProducerState, producerId: number, entry: ProducerEntry];
+type ScannedEntry = readonly [state: ProducerStateManager, producerId: number, entry: ProducerStateEntry];
 
 export class ProducerMemory {
   /** Gets one sixteenth of the memory, for producers that have not appended yet. */
-  readonly noted: NotedProducers;
+  readonly pendingLimit: PendingProducerLimit;
   readonly #clock: Clock;
   /** Eviction starts at this size, early enough to finish a full round before the limit. */
-  readonly #shortBytes: number;
-  readonly #states = new Set<ProducerState>();
+  readonly #evictionThresholdBytes: number;
+  readonly #states = new Set<ProducerStateManager>();
   readonly #clients = new WeakMap<object, number>();
   #lastClient = NO_CLIENT;
   /** The number of entries per client. */
-  readonly #entriesOf = new Map<number, number>();
+  readonly #entryCountByClient = new Map<number, number>();
   #bytes = 0;
-  #nextLookBytes: number;
+  #nextScanBytes: number;
   #round = this.#entries();
   readonly #samples: number[] = [];
-  #seen = 0;
+  #scanned = 0;
 
   constructor(clock: Clock, maxBytes: number) {
     this.#clock = clock;
-    this.noted = new NotedProducers(maxBytes / 16 / NOTE_BYTES);
-    this.#shortBytes = maxBytes * (15 / 16) * (31 / 32);
-    this.#nextLookBytes = this.#shortBytes;
+    this.pendingLimit = new PendingProducerLimit(maxBytes / 16 / PENDING_ENTRY_BYTES);
+    this.#evictionThresholdBytes = maxBytes * (15 / 16) * (31 / 32);
+    this.#nextScanBytes = this.#evictionThresholdBytes;
   }
 
   get bytes(): number {
@@ -71,7 +71,7 @@ export class ProducerMemory {
   }
 
   /** Returns a numeric ID for the connection, so that entries do not keep the connection object alive. */
-  clientOf(connection: object): number {
+  getClientId(connection: object): number {
     let client = this.#clients.get(connection);
     if (client === undefined) {
       client = this.#lastClient += 1;
@@ -81,7 +81,7 @@ export class ProducerMemory {
   }
 
   /** Called by ProducerStateManager whenever an entry is added, replaced or removed. */
-  changed(state: ProducerState, before: ProducerEntry | undefined, after: ProducerEntry | undefined): void {
+  onEntryChanged(state: ProducerStateManager, before: ProducerStateEntry | undefined, after: ProducerStateEntry | undefined): void {
     if (before?.client !== after?.client) {
       if (before !== undefined) this.#count(before.client, -1);
       if (after !== undefined) this.#count(after.client, 1);
@@ -91,52 +91,52 @@ export class ProducerMemory {
     this.#bytes += bytes;
     if (state.size === 0) this.#states.delete(state);
     else this.#states.add(state);
-    if (bytes > 0 && this.#bytes > this.#nextLookBytes) this.#forgetSome();
+    if (bytes > 0 && this.#bytes > this.#nextScanBytes) this.#evictSome();
   }
 
-  #count(client: number, more: number): void {
-    const count = (this.#entriesOf.get(client) ?? 0) + more;
-    if (count === 0) this.#entriesOf.delete(client);
-    else this.#entriesOf.set(client, count);
+  #count(client: number, delta: number): void {
+    const count = (this.#entryCountByClient.get(client) ?? 0) + delta;
+    if (count === 0) this.#entryCountByClient.delete(client);
+    else this.#entryCountByClient.set(client, count);
   }
 
   /** Iterates once over all entries. Tolerates concurrent additions and removals. */
-  *#entries(): Generator<Seen, void> {
+  *#entries(): Generator<ScannedEntry, void> {
     for (const state of this.#states)
       for (const [producerId, entry] of state.entries()) yield [state, producerId, entry];
   }
 
-  #forgetSome(): void {
+  #evictSome(): void {
     const nowMs = this.#clock.now();
-    const weight = ({ client, lastSeenMs }: ProducerEntry): number =>
-      Math.max(1, nowMs - lastSeenMs) * (client === NO_CLIENT ? 1 : (this.#entriesOf.get(client) ?? 1));
-    const portion = this.#nextPortion();
-    for (const [, , entry] of portion) {
-      if (this.#seen % SAMPLED === 0) this.#samples[(this.#seen / SAMPLED) % SAMPLES] = weight(entry);
-      this.#seen += 1;
+    const weight = ({ client, lastSeenMs }: ProducerStateEntry): number =>
+      Math.max(1, nowMs - lastSeenMs) * (client === NO_CLIENT ? 1 : (this.#entryCountByClient.get(client) ?? 1));
+    const slice = this.#nextSlice();
+    for (const [, , entry] of slice) {
+      if (this.#scanned % SAMPLE_INTERVAL === 0) this.#samples[(this.#scanned / SAMPLE_INTERVAL) % SAMPLE_COUNT] = weight(entry);
+      this.#scanned += 1;
     }
     const sorted = Float64Array.from(this.#samples).sort();
-    const heavy = sorted[Math.floor(sorted.length * (3 / 4))] ?? 0;
-    const pending = new Map<ProducerState, ReadonlySet<number>>();
-    for (const [state, producerId, entry] of portion) {
-      if (weight(entry) < heavy || entry.transactionFirstOffset >= 0) continue;
-      let ofState = pending.get(state);
-      if (ofState === undefined) pending.set(state, (ofState = state.pending()));
-      if (!ofState.has(producerId)) state.forget(producerId);
+    const weightThreshold = sorted[Math.floor(sorted.length * (3 / 4))] ?? 0;
+    const pending = new Map<ProducerStateManager, ReadonlySet<number>>();
+    for (const [state, producerId, entry] of slice) {
+      if (weight(entry) < weightThreshold || entry.transactionFirstOffset >= 0) continue;
+      let pendingIds = pending.get(state);
+      if (pendingIds === undefined) pending.set(state, (pendingIds = state.pendingProducerIds()));
+      if (!pendingIds.has(producerId)) state.remove(producerId);
     }
-    this.#nextLookBytes = Math.max(this.#shortBytes, this.#bytes + NEXT_LOOK_BYTES);
+    this.#nextScanBytes = Math.max(this.#evictionThresholdBytes, this.#bytes + SCAN_INTERVAL_BYTES);
   }
 
-  #nextPortion(): Seen[] {
-    const portion: Seen[] = [];
-    while (portion.length < PORTION) {
+  #nextSlice(): ScannedEntry[] {
+    const slice: ScannedEntry[] = [];
+    while (slice.length < SCAN_SLICE_ENTRIES) {
       const { value } = this.#round.next();
       if (value === undefined) {
         this.#round = this.#entries();
         break;
       }
-      portion.push(value);
+      slice.push(value);
     }
-    return portion;
+    return slice;
   }
 }

@@ -12,22 +12,22 @@
 // Invariants: a rejection changes no state, and a batch is never accepted after a sequence gap.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { addToSequence } from '@moldau/protocol/records/batch-header.ts';
-import type { ProducedBatch, ProducerEntry } from './producer-state.ts';
+import type { BatchMetadata, ProducerStateEntry } from './producer-state.ts';
 import type { SequencedBatch } from './sequenced-batch.ts';
 import type { TransactionMarker } from './transaction-marker.ts';
 
-export interface Refused {
-  readonly kind: 'refused';
+export interface Rejection {
+  readonly kind: 'rejected';
   readonly error: ErrorCode;
   readonly message: string;
 }
 
-export type SequenceVerdict =
+export type SequenceCheck =
   | { readonly kind: 'next' }
-  | { readonly kind: 'duplicate'; readonly of: ProducedBatch }
-  | Refused;
+  | { readonly kind: 'duplicate'; readonly original: BatchMetadata }
+  | Rejection;
 
-const NEXT: SequenceVerdict = { kind: 'next' };
+const NEXT: SequenceCheck = { kind: 'next' };
 /** At this epoch, the coordinator can no longer bump the epoch for a marker. */
 const MAX_PRODUCER_EPOCH = 32_767;
 /** From this transaction version on, a marker has a higher epoch than the batches of its transaction. */
@@ -46,30 +46,30 @@ export interface Verification {
  * checked.
  */
 export function checkSequenced(
-  entry: ProducerEntry | undefined,
+  entry: ProducerStateEntry | undefined,
   batch: SequencedBatch,
   verification?: Verification,
-): SequenceVerdict {
+): SequenceCheck {
   const fenced = checkEpoch(entry, batch);
   if (fenced !== undefined) return fenced;
-  const verdict = batch.baseSequence < 0 ? NEXT : checkSequence(entry, batch, verification);
-  if (verdict.kind === 'next' && (entry?.transactionFirstOffset ?? -1) >= 0 && !batch.transactional) {
-    return refused(
+  const result = batch.baseSequence < 0 ? NEXT : checkSequence(entry, batch, verification);
+  if (result.kind === 'next' && (entry?.transactionFirstOffset ?? -1) >= 0 && !batch.transactional) {
+    return rejection(
       ErrorCode.INVALID_TXN_STATE,
       `Producer ${batch.producerId} sent a non-transactional batch while it has an open transaction.`,
     );
   }
-  return verdict;
+  return result;
 }
 
 function checkSequence(
-  entry: ProducerEntry | undefined,
+  entry: ProducerStateEntry | undefined,
   batch: SequencedBatch,
   verification: Verification | undefined,
-): SequenceVerdict {
+): SequenceCheck {
   const sameEpoch = entry?.epoch === batch.producerEpoch;
-  const repeated = sameEpoch ? duplicateOf(entry, batch) : undefined;
-  if (repeated !== undefined) return { kind: 'duplicate', of: repeated };
+  const repeated = sameEpoch ? findDuplicate(entry, batch) : undefined;
+  if (repeated !== undefined) return { kind: 'duplicate', original: repeated };
   if (verification !== undefined) {
     const { lowestSequence, bumpsEpochs } = verification;
     if (bumpsEpochs && batch.baseSequence !== 0 && (entry?.batches.length ?? 0) === 0)
@@ -86,10 +86,10 @@ function checkSequence(
   return batch.baseSequence === expected ? NEXT : outOfOrder(batch, `the expected sequence is ${expected}`);
 }
 
-function duplicateOf(entry: ProducerEntry, batch: SequencedBatch): ProducedBatch | undefined {
+function findDuplicate(entry: ProducerStateEntry, batch: SequencedBatch): BatchMetadata | undefined {
   const lastSequence = addToSequence(batch.baseSequence, batch.lastOffsetDelta);
   return entry.batches.find(
-    (known) => known.firstSequence === batch.baseSequence && known.lastSequence === lastSequence,
+    (stored) => stored.firstSequence === batch.baseSequence && stored.lastSequence === lastSequence,
   );
 }
 
@@ -98,9 +98,9 @@ function duplicateOf(entry: ProducerEntry, batch: SequencedBatch): ProducedBatch
  * still fences.
  */
 export function checkMarker(
-  entry: ProducerEntry | undefined,
+  entry: ProducerStateEntry | undefined,
   marker: TransactionMarker,
-): Refused | undefined {
+): Rejection | undefined {
   if (entry === undefined) return undefined;
   const { producerId, producerEpoch, coordinatorEpoch, transactionVersion } = marker;
   const bumped = transactionVersion >= EPOCH_BUMPING_VERSION;
@@ -109,13 +109,13 @@ export function checkMarker(
     producerEpoch === entry.epoch &&
     (entry.transactionFirstOffset < 0 || producerEpoch === MAX_PRODUCER_EPOCH);
   if (producerEpoch < entry.epoch || (bumped && producerEpoch === entry.epoch && !repeated)) {
-    return refused(
+    return rejection(
       ErrorCode.INVALID_PRODUCER_EPOCH,
       `A marker with epoch ${producerEpoch} cannot end a transaction of producer ${producerId}, which has written with epoch ${entry.epoch}.`,
     );
   }
   if (coordinatorEpoch < entry.coordinatorEpoch) {
-    return refused(
+    return rejection(
       ErrorCode.TRANSACTION_COORDINATOR_FENCED,
       `The marker for producer ${producerId} has coordinator epoch ${coordinatorEpoch}, which is ` + `older than the current coordinator epoch ${entry.coordinatorEpoch}.`,
     );
@@ -124,21 +124,21 @@ export function checkMarker(
 }
 
 /** Returns an error if the batch's epoch is older than the producer's current epoch. */
-export function checkEpoch(entry: ProducerEntry | undefined, batch: SequencedBatch): Refused | undefined {
+export function checkEpoch(entry: ProducerStateEntry | undefined, batch: SequencedBatch): Rejection | undefined {
   if (entry === undefined || batch.producerEpoch >= entry.epoch) return undefined;
-  return refused(
+  return rejection(
     ErrorCode.INVALID_PRODUCER_EPOCH,
     `Producer ${batch.producerId} sent epoch ${batch.producerEpoch}, which is older than the ` + `current epoch ${entry.epoch}. Another instance has fenced it.`,
   );
 }
 
-function outOfOrder(batch: SequencedBatch, why: string): Refused {
-  return refused(
+function outOfOrder(batch: SequencedBatch, reason: string): Rejection {
+  return rejection(
     ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,
-    `Producer ${batch.producerId} (epoch ${batch.producerEpoch}) sent sequence ${batch.baseSequence}, but ${why}.`,
+    `Producer ${batch.producerId} (epoch ${batch.producerEpoch}) sent sequence ${batch.baseSequence}, but ${reason}.`,
   );
 }
 
-function refused(error: ErrorCode, message: string): Refused {
-  return { kind: 'refused', error, message };
+function rejection(error: ErrorCode, message: string): Rejection {
+  return { kind: 'rejected', error, message };
 }

@@ -21,92 +21,92 @@ import { crc32c } from '@moldau/protocol/crc32c.ts';
 import { addToSequence } from '@moldau/protocol/records/batch-header.ts';
 import { NO_CLIENT } from './producer-memory.ts';
 import {
-  PRODUCER_WINDOW,
-  type ProducedBatch,
-  type ProducerEntry,
-  type ProducerState,
+  NUM_BATCHES_TO_RETAIN,
+  type BatchMetadata,
+  type ProducerStateEntry,
+  type ProducerStateManager,
 } from './producer-state.ts';
 
 const VERSION = 1;
-const CRC_AT = 2;
-const ENTRIES_AT = 6;
+const CRC_OFFSET = 2;
+const ENTRIES_OFFSET = 6;
 const ENTRY_SIZE = 46;
 const TRAILER_MAGIC = 0x4d57494e;
 const WINDOW_BATCH_SIZE = 32;
 const MAX_SEQUENCE = 0x7fff_ffff;
 
 /** Returns the file's contents, or undefined if there are no producers. */
-export function encodeProducerSnapshot(state: ProducerState): Uint8Array | undefined {
+export function encodeProducerSnapshot(state: ProducerStateManager): Uint8Array | undefined {
   if (state.size === 0) return undefined;
   let batches = 0;
   for (const [, entry] of state.entries()) batches += entry.batches.length;
   const bytes = Buffer.alloc(
-    ENTRIES_AT + 4 + state.size * (ENTRY_SIZE + 1) + 4 + batches * WINDOW_BATCH_SIZE,
+    ENTRIES_OFFSET + 4 + state.size * (ENTRY_SIZE + 1) + 4 + batches * WINDOW_BATCH_SIZE,
   );
   bytes.writeInt16BE(VERSION, 0);
-  let at = bytes.writeInt32BE(state.size, ENTRIES_AT);
-  for (const [producerId, entry] of state.entries()) at = writeEntry(bytes, at, producerId, entry);
-  at = bytes.writeUInt32BE(TRAILER_MAGIC, at);
-  for (const [, entry] of state.entries()) at = writeWindow(bytes, at, entry);
-  bytes.writeUInt32BE(crc32c(bytes, ENTRIES_AT), CRC_AT);
+  let position = bytes.writeInt32BE(state.size, ENTRIES_OFFSET);
+  for (const [producerId, entry] of state.entries()) position = writeEntry(bytes, position, producerId, entry);
+  position = bytes.writeUInt32BE(TRAILER_MAGIC, position);
+  for (const [, entry] of state.entries()) position = writeWindow(bytes, position, entry);
+  bytes.writeUInt32BE(crc32c(bytes, ENTRIES_OFFSET), CRC_OFFSET);
   return bytes;
 }
 
-function writeEntry(bytes: Buffer, start: number, producerId: number, entry: ProducerEntry): number {
+function writeEntry(bytes: Buffer, start: number, producerId: number, entry: ProducerStateEntry): number {
   const last = entry.batches.at(-1);
-  let at = writeInt64(bytes, producerId, start);
-  at = bytes.writeInt16BE(entry.epoch, at);
-  at = bytes.writeInt32BE(last?.lastSequence ?? -1, at);
-  at = writeInt64(bytes, last?.lastOffset ?? -1, at);
-  at = bytes.writeInt32BE(last === undefined ? 0 : last.lastOffset - last.baseOffset, at);
-  at = writeInt64(bytes, entry.lastSeenMs, at);
-  at = bytes.writeInt32BE(entry.coordinatorEpoch, at);
-  return writeInt64(bytes, entry.transactionFirstOffset, at);
+  let position = writeInt64(bytes, producerId, start);
+  position = bytes.writeInt16BE(entry.epoch, position);
+  position = bytes.writeInt32BE(last?.lastSequence ?? -1, position);
+  position = writeInt64(bytes, last?.lastOffset ?? -1, position);
+  position = bytes.writeInt32BE(last === undefined ? 0 : last.lastOffset - last.baseOffset, position);
+  position = writeInt64(bytes, entry.lastSeenMs, position);
+  position = bytes.writeInt32BE(entry.coordinatorEpoch, position);
+  return writeInt64(bytes, entry.transactionFirstOffset, position);
 }
 
-function writeWindow(bytes: Buffer, start: number, entry: ProducerEntry): number {
-  let at = bytes.writeInt8(entry.batches.length, start);
+function writeWindow(bytes: Buffer, start: number, entry: ProducerStateEntry): number {
+  let position = bytes.writeInt8(entry.batches.length, start);
   for (const batch of entry.batches) {
-    at = bytes.writeInt32BE(batch.firstSequence, at);
-    at = bytes.writeInt32BE(batch.lastSequence, at);
-    at = writeInt64(bytes, batch.baseOffset, at);
-    at = writeInt64(bytes, batch.lastOffset, at);
-    at = writeInt64(bytes, batch.timestamp, at);
+    position = bytes.writeInt32BE(batch.firstSequence, position);
+    position = bytes.writeInt32BE(batch.lastSequence, position);
+    position = writeInt64(bytes, batch.baseOffset, position);
+    position = writeInt64(bytes, batch.lastOffset, position);
+    position = writeInt64(bytes, batch.timestamp, position);
   }
-  return at;
+  return position;
 }
 
 /** Returns the entries by producer ID, or undefined if the file is corrupt or has an unknown version. */
-export function decodeProducerSnapshot(content: Uint8Array): Map<number, ProducerEntry> | undefined {
+export function decodeProducerSnapshot(content: Uint8Array): Map<number, ProducerStateEntry> | undefined {
   const bytes = Buffer.from(content.buffer, content.byteOffset, content.byteLength);
-  if (bytes.length < ENTRIES_AT + 4 || bytes.readInt16BE(0) !== VERSION) return undefined;
-  if (bytes.readUInt32BE(CRC_AT) !== crc32c(bytes, ENTRIES_AT)) return undefined;
-  const count = bytes.readInt32BE(ENTRIES_AT);
-  const entriesEnd = ENTRIES_AT + 4 + count * ENTRY_SIZE;
+  if (bytes.length < ENTRIES_OFFSET + 4 || bytes.readInt16BE(0) !== VERSION) return undefined;
+  if (bytes.readUInt32BE(CRC_OFFSET) !== crc32c(bytes, ENTRIES_OFFSET)) return undefined;
+  const count = bytes.readInt32BE(ENTRIES_OFFSET);
+  const entriesEnd = ENTRIES_OFFSET + 4 + count * ENTRY_SIZE;
   if (count < 0 || entriesEnd > bytes.length) return undefined;
   const windows = readWindows(bytes, entriesEnd, count);
-  const entries = new Map<number, ProducerEntry>();
+  const entries = new Map<number, ProducerStateEntry>();
   for (let i = 0; i < count; i++) {
-    const at = ENTRIES_AT + 4 + i * ENTRY_SIZE;
-    const lastSequence = bytes.readInt32BE(at + 10);
-    const lastOffset = readInt64(bytes, at + 14);
-    const delta = bytes.readInt32BE(at + 22);
-    const timestamp = readInt64(bytes, at + 26);
-    const last: ProducedBatch = {
+    const position = ENTRIES_OFFSET + 4 + i * ENTRY_SIZE;
+    const lastSequence = bytes.readInt32BE(position + 10);
+    const lastOffset = readInt64(bytes, position + 14);
+    const delta = bytes.readInt32BE(position + 22);
+    const timestamp = readInt64(bytes, position + 26);
+    const last: BatchMetadata = {
       firstSequence: lastSequence >= delta ? lastSequence - delta : MAX_SEQUENCE - (delta - lastSequence - 1),
       lastSequence,
       baseOffset: lastOffset - delta,
       lastOffset,
       timestamp,
     };
-    const known = lastSequence < 0 ? [] : [last];
-    entries.set(readInt64(bytes, at), {
-      epoch: bytes.readInt16BE(at + 8),
-      batches: windows?.[i] ?? known,
+    const fallback = lastSequence < 0 ? [] : [last];
+    entries.set(readInt64(bytes, position), {
+      epoch: bytes.readInt16BE(position + 8),
+      batches: windows?.[i] ?? fallback,
       lastSeenMs: timestamp,
       lastTimestamp: timestamp,
-      coordinatorEpoch: bytes.readInt32BE(at + 34),
-      transactionFirstOffset: readInt64(bytes, at + 38),
+      coordinatorEpoch: bytes.readInt32BE(position + 34),
+      transactionFirstOffset: readInt64(bytes, position + 38),
       client: NO_CLIENT,
     });
   }
@@ -117,23 +117,23 @@ export function decodeProducerSnapshot(content: Uint8Array): Map<number, Produce
  * Reads the trailer. Returns undefined if it is missing or inconsistent, in which case only Kafka's part is
  * used.
  */
-function readWindows(bytes: Buffer, start: number, count: number): ProducedBatch[][] | undefined {
-  let at = start + 4;
-  if (at > bytes.length || bytes.readUInt32BE(start) !== TRAILER_MAGIC) return undefined;
-  const windows: ProducedBatch[][] = [];
+function readWindows(bytes: Buffer, start: number, count: number): BatchMetadata[][] | undefined {
+  let position = start + 4;
+  if (position > bytes.length || bytes.readUInt32BE(start) !== TRAILER_MAGIC) return undefined;
+  const windows: BatchMetadata[][] = [];
   for (let i = 0; i < count; i++) {
-    if (at >= bytes.length) return undefined;
-    const size = bytes.readInt8(at);
-    at += 1;
-    if (size < 0 || size > PRODUCER_WINDOW || at + size * WINDOW_BATCH_SIZE > bytes.length) return undefined;
-    const batches: ProducedBatch[] = [];
-    for (let b = 0; b < size; b++, at += WINDOW_BATCH_SIZE) {
-      const batch: ProducedBatch = {
-        firstSequence: bytes.readInt32BE(at),
-        lastSequence: bytes.readInt32BE(at + 4),
-        baseOffset: readInt64(bytes, at + 8),
-        lastOffset: readInt64(bytes, at + 16),
-        timestamp: readInt64(bytes, at + 24),
+    if (position >= bytes.length) return undefined;
+    const size = bytes.readInt8(position);
+    position += 1;
+    if (size < 0 || size > NUM_BATCHES_TO_RETAIN || position + size * WINDOW_BATCH_SIZE > bytes.length) return undefined;
+    const batches: BatchMetadata[] = [];
+    for (let b = 0; b < size; b++, position += WINDOW_BATCH_SIZE) {
+      const batch: BatchMetadata = {
+        firstSequence: bytes.readInt32BE(position),
+        lastSequence: bytes.readInt32BE(position + 4),
+        baseOffset: readInt64(bytes, position + 8),
+        lastOffset: readInt64(bytes, position + 16),
+        timestamp: readInt64(bytes, position + 24),
       };
       if (addToSequence(batch.firstSequence, batch.lastOffset - batch.baseOffset) !== batch.lastSequence)
         return undefined;
@@ -144,11 +144,11 @@ function readWindows(bytes: Buffer, start: number, count: number): ProducedBatch
   return windows;
 }
 
-function writeInt64(bytes: Buffer, value: number, at: number): number {
-  bytes.writeInt32BE(Math.floor(value / 0x1_0000_0000), at);
-  return bytes.writeUInt32BE(value >>> 0, at + 4);
+function writeInt64(bytes: Buffer, value: number, position: number): number {
+  bytes.writeInt32BE(Math.floor(value / 0x1_0000_0000), position);
+  return bytes.writeUInt32BE(value >>> 0, position + 4);
 }
 
-function readInt64(bytes: Buffer, at: number): number {
-  return bytes.readInt32BE(at) * 0x1_0000_0000 + bytes.readUInt32BE(at + 4);
+function readInt64(bytes: Buffer, position: number): number {
+  return bytes.readInt32BE(position) * 0x1_0000_0000 + bytes.readUInt32BE(position + 4);
 }

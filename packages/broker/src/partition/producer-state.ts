@@ -19,18 +19,18 @@ import {
   checkEpoch,
   checkMarker,
   checkSequenced,
-  type Refused,
-  type SequenceVerdict,
+  type Rejection,
+  type SequenceCheck,
   type Verification,
 } from './producer-rules.ts';
-import { RefusedSequences } from './refused-sequences.ts';
+import { RejectedSequences } from './refused-sequences.ts';
 import type { SequencedBatch } from './sequenced-batch.ts';
 import type { TransactionMarker } from './transaction-marker.ts';
 
 /** Matches the maximum `max.in.flight.requests.per.connection` of an idempotent producer. */
-export const PRODUCER_WINDOW = 5;
+export const NUM_BATCHES_TO_RETAIN = 5;
 
-export interface ProducedBatch {
+export interface BatchMetadata {
   readonly firstSequence: number;
   readonly lastSequence: number;
   readonly baseOffset: number;
@@ -38,10 +38,10 @@ export interface ProducedBatch {
   readonly timestamp: number;
 }
 
-export interface ProducerEntry {
+export interface ProducerStateEntry {
   readonly epoch: number;
   /** Oldest first, at most `NUM_BATCHES_TO_RETAIN`. */
-  readonly batches: readonly ProducedBatch[];
+  readonly batches: readonly BatchMetadata[];
   /** The broker time of the last append in milliseconds, for `producer.id.expiration.ms`. */
   readonly lastSeenMs: number;
   /** The max timestamp of the last batch or marker. */
@@ -54,47 +54,47 @@ export interface ProducerEntry {
   readonly client: number;
 }
 
-interface Undo {
+interface UndoRecord {
   readonly lastOffset: number;
   readonly producerId: number;
-  readonly before: ProducerEntry | undefined;
+  readonly before: ProducerStateEntry | undefined;
 }
 
-export class ProducerState {
+export class ProducerStateManager {
   readonly transactions = new OpenTransactions();
   readonly #memory: ProducerMemory | undefined;
   /** Modified only by #set. */
-  readonly #entries = new Map<number, ProducerEntry>();
-  readonly #rejectedSequences: RefusedSequences;
+  readonly #entries = new Map<number, ProducerStateEntry>();
+  readonly #rejectedSequences: RejectedSequences;
   /** Non-durable appends, oldest first. Entries before `#undoStart` are already durable. */
-  #undo: Undo[] = [];
+  #undo: UndoRecord[] = [];
   #undoStart = 0;
 
   /** @param memory the limit that entries are charged to. Without it, they are unlimited. */
   constructor(memory?: ProducerMemory) {
     this.#memory = memory;
-    this.#rejectedSequences = new RefusedSequences(memory?.noted);
+    this.#rejectedSequences = new RejectedSequences(memory?.pendingLimit);
   }
 
   get size(): number {
     return this.#entries.size;
   }
 
-  get(producerId: number): ProducerEntry | undefined {
+  get(producerId: number): ProducerStateEntry | undefined {
     return this.#entries.get(producerId);
   }
 
-  entries(): IterableIterator<[number, ProducerEntry]> {
+  entries(): IterableIterator<[number, ProducerStateEntry]> {
     return this.#entries.entries();
   }
 
   /** Validates the batch without changing any state. */
-  check(batch: SequencedBatch, verification?: Verification): SequenceVerdict {
+  check(batch: SequencedBatch, verification?: Verification): SequenceCheck {
     const entry = this.#entries.get(batch.producerId);
-    const refused =
+    const lowestRejected =
       entry === undefined ? this.#rejectedSequences.lowest(batch.producerId, batch.producerEpoch) : undefined;
-    if (refused === undefined) return checkSequenced(entry, batch, verification);
-    const lowestSequence = Math.min(refused, verification?.lowestSequence ?? refused);
+    if (lowestRejected === undefined) return checkSequenced(entry, batch, verification);
+    const lowestSequence = Math.min(lowestRejected, verification?.lowestSequence ?? lowestRejected);
     return checkSequenced(entry, batch, { lowestSequence, bumpsEpochs: verification?.bumpsEpochs ?? false });
   }
 
@@ -102,18 +102,18 @@ export class ProducerState {
    * Records that the log rejected a valid batch, so that an unknown producer's later batches cannot overtake
    * it.
    */
-  refused(batch: SequencedBatch): void {
+  onAppendRejected(batch: SequencedBatch): void {
     if (batch.baseSequence >= 0 && !this.#entries.has(batch.producerId))
-      this.#rejectedSequences.note(batch.producerId, batch.producerEpoch, batch.baseSequence);
+      this.#rejectedSequences.record(batch.producerId, batch.producerEpoch, batch.baseSequence);
   }
 
   /** Returns an error if the batch's epoch is older than the producer's current epoch. */
-  checkEpoch(batch: SequencedBatch): Refused | undefined {
+  checkEpoch(batch: SequencedBatch): Rejection | undefined {
     return checkEpoch(this.#entries.get(batch.producerId), batch);
   }
 
   /** Validates the marker without changing any state. */
-  checkMarker(marker: TransactionMarker): Refused | undefined {
+  checkMarker(marker: TransactionMarker): Rejection | undefined {
     return checkMarker(this.#entries.get(marker.producerId), marker);
   }
 
@@ -186,7 +186,7 @@ export class ProducerState {
   }
 
   /** Restores an entry from a snapshot. */
-  load(producerId: number, entry: ProducerEntry): void {
+  load(producerId: number, entry: ProducerStateEntry): void {
     this.#set(producerId, entry);
     if (entry.transactionFirstOffset >= 0) this.transactions.begin(producerId, entry.transactionFirstOffset);
   }
@@ -200,11 +200,11 @@ export class ProducerState {
   }
 
   /** Drops the undo records before `endOffset`, which is now durable. */
-  durable(endOffset: number): void {
-    this.transactions.durable(endOffset);
+  onDurable(endOffset: number): void {
+    this.transactions.onDurable(endOffset);
     while (
       this.#undoStart < this.#undo.length &&
-      (this.#undo[this.#undoStart] as Undo).lastOffset < endOffset
+      (this.#undo[this.#undoStart] as UndoRecord).lastOffset < endOffset
     )
       this.#undoStart += 1;
     if (this.#undoStart === this.#undo.length) {
@@ -220,10 +220,10 @@ export class ProducerState {
   discard(endOffset: number): void {
     this.transactions.discard(endOffset);
     while (this.#undo.length > this.#undoStart) {
-      const undo = this.#undo.at(-1) as Undo;
+      const undo = this.#undo.at(-1) as UndoRecord;
       if (undo.lastOffset < endOffset) break;
       this.#undo.pop();
-      if (undo.before === undefined) this.#forgetLost(undo.producerId);
+      if (undo.before === undefined) this.#removeDiscarded(undo.producerId);
       else this.#set(undo.producerId, undo.before);
     }
   }
@@ -233,56 +233,56 @@ export class ProducerState {
    * Returns their number.
    */
   expire(oldestMs: number): number {
-    const pending = this.pending();
+    const pendingIds = this.pendingProducerIds();
     let count = 0;
     for (const [producerId, entry] of this.#entries) {
-      if (entry.lastSeenMs >= oldestMs || entry.transactionFirstOffset >= 0 || pending.has(producerId))
+      if (entry.lastSeenMs >= oldestMs || entry.transactionFirstOffset >= 0 || pendingIds.has(producerId))
         continue;
-      this.forget(producerId);
+      this.remove(producerId);
       count += 1;
     }
     return count;
   }
 
   /** Returns the IDs of the producers that have non-durable appends. */
-  pending(): ReadonlySet<number> {
-    const pending = new Set<number>();
-    for (let i = this.#undoStart; i < this.#undo.length; i++) pending.add((this.#undo[i] as Undo).producerId);
-    return pending;
+  pendingProducerIds(): ReadonlySet<number> {
+    const pendingIds = new Set<number>();
+    for (let i = this.#undoStart; i < this.#undo.length; i++) pendingIds.add((this.#undo[i] as UndoRecord).producerId);
+    return pendingIds;
   }
 
   /** The producer must have no open transaction and no pending append. */
-  forget(producerId: number): void {
+  remove(producerId: number): void {
     this.#set(producerId, undefined);
   }
 
-  #set(producerId: number, entry: ProducerEntry | undefined): void {
+  #set(producerId: number, entry: ProducerStateEntry | undefined): void {
     const before = this.#entries.get(producerId);
     if (entry === undefined) this.#entries.delete(producerId);
     else this.#entries.set(producerId, entry);
-    this.#memory?.changed(this, before, entry);
+    this.#memory?.onEntryChanged(this, before, entry);
   }
 
   /** Removes a producer whose first batch was discarded, and records that batch's sequence. */
-  #forgetLost(producerId: number): void {
+  #removeDiscarded(producerId: number): void {
     const lost = this.#entries.get(producerId);
     this.#set(producerId, undefined);
     const first = lost?.batches[0];
     if (lost !== undefined && first !== undefined)
-      this.#rejectedSequences.note(producerId, lost.epoch, first.firstSequence);
+      this.#rejectedSequences.record(producerId, lost.epoch, first.firstSequence);
   }
 
   #put(
     batch: SequencedBatch,
-    before: ProducerEntry | undefined,
+    before: ProducerStateEntry | undefined,
     baseOffset: number,
     timestamp: number,
     nowMs: number,
     client: number,
   ): void {
-    if (before === undefined) this.#rejectedSequences.forget(batch.producerId);
+    if (before === undefined) this.#rejectedSequences.remove(batch.producerId);
     const sameEpoch = before !== undefined && before.epoch === batch.producerEpoch;
-    const known = sameEpoch ? before.batches : [];
+    const retained = sameEpoch ? before.batches : [];
     let transactionFirstOffset = before?.transactionFirstOffset ?? -1;
     if (batch.transactional && transactionFirstOffset < 0) {
       transactionFirstOffset = baseOffset;
@@ -292,8 +292,8 @@ export class ProducerState {
       epoch: batch.producerEpoch,
       batches:
         batch.baseSequence < 0
-          ? known
-          : [...known.slice(-(PRODUCER_WINDOW - 1)), producedBatch(batch, baseOffset, timestamp)],
+          ? retained
+          : [...retained.slice(-(NUM_BATCHES_TO_RETAIN - 1)), toBatchMetadata(batch, baseOffset, timestamp)],
       lastSeenMs: nowMs,
       lastTimestamp: timestamp,
       coordinatorEpoch: before?.coordinatorEpoch ?? -1,
@@ -303,7 +303,7 @@ export class ProducerState {
   }
 }
 
-function producedBatch(batch: SequencedBatch, baseOffset: number, timestamp: number): ProducedBatch {
+function toBatchMetadata(batch: SequencedBatch, baseOffset: number, timestamp: number): BatchMetadata {
   return {
     firstSequence: batch.baseSequence,
     lastSequence: addToSequence(batch.baseSequence, batch.lastOffsetDelta),

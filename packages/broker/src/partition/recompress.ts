@@ -28,22 +28,22 @@ export interface Recompression {
 type Compression = Pick<TopicConfig, 'compressionType' | 'compressionGzipLevel' | 'compressionZstdLevel'>;
 
 /** Returns the codec and level that the topic requires, or undefined if the batch needs no recompression. */
-export function recompressionOf(batch: Uint8Array, config: Compression): Recompression | undefined {
+export function findRecompression(batch: Uint8Array, config: Compression): Recompression | undefined {
   const { compressionType } = config;
   if (compressionType === 'producer') return undefined;
   const codec = compressionType === 'uncompressed' ? 'none' : compressionType;
   if (batchCodecId(batch, 0) === codecId(codec)) return undefined;
-  return { codec, level: levelOf(codec, config) };
+  return { codec, level: compressionLevel(codec, config) };
 }
 
 /** Snappy has no levels, and the LZ4 library does not expose them. */
-function levelOf(codec: CodecName, config: Compression): number | undefined {
+function compressionLevel(codec: CodecName, config: Compression): number | undefined {
   if (codec === 'gzip') return config.compressionGzipLevel;
   return codec === 'zstd' ? config.compressionZstdLevel : undefined;
 }
 
 /** Builds a copy of the batch around `records`, which are already compressed with `codec`. */
-export function withRecords(
+export function rebuildBatch(
   batch: Uint8Array,
   codec: CodecName,
   records: Uint8Array,

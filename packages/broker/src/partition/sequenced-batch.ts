@@ -16,12 +16,12 @@ export interface SequencedBatch {
   readonly transactional: boolean;
 }
 
-export function sequencedBatch(bytes: Uint8Array, at: number): SequencedBatch {
+export function readSequencedBatch(bytes: Uint8Array, position: number): SequencedBatch {
   return {
-    producerId: batchProducerId(bytes, at),
-    producerEpoch: batchProducerEpoch(bytes, at),
-    baseSequence: batchBaseSequence(bytes, at),
-    lastOffsetDelta: batchLastOffsetDelta(bytes, at),
-    transactional: batchIsTransactional(bytes, at),
+    producerId: batchProducerId(bytes, position),
+    producerEpoch: batchProducerEpoch(bytes, position),
+    baseSequence: batchBaseSequence(bytes, position),
+    lastOffsetDelta: batchLastOffsetDelta(bytes, position),
+    transactional: batchIsTransactional(bytes, position),
   };
 }

@@ -9,9 +9,9 @@ import {
 import { batchPositions } from '@moldau/protocol/records/batch-positions.ts';
 import { openBatch } from '@moldau/protocol/records/record-reader.ts';
 import type { AbortedTransaction } from '../log/aborted-transaction.ts';
-import { loggedMarker } from '../log/logged-marker.ts';
+import { readMarker } from '../log/logged-marker.ts';
 
-export interface Understood {
+export interface LogModel {
   /** The first offset of the oldest open transaction, or the end offset. */
   readonly lastStableOffset: number;
   readonly aborted: readonly Pick<AbortedTransaction, 'producerId' | 'firstOffset' | 'lastOffset'>[];
@@ -22,33 +22,33 @@ export interface Understood {
 }
 
 /** Computes the transaction state by scanning the whole log. */
-export function understand(log: Uint8Array, startOffset: number, endOffset: number): Understood {
+export function modelLog(log: Uint8Array, startOffset: number, endOffset: number): LogModel {
   const open = new Map<number, { first: number; records: Map<number, string> }>();
   const aborted: Pick<AbortedTransaction, 'producerId' | 'firstOffset' | 'lastOffset'>[] = [];
-  const decided = new Map<number, string>();
-  for (const at of batchPositions(log)) {
-    const producerId = batchProducerId(log, at);
-    if (batchIsControl(log, at)) {
+  const visible = new Map<number, string>();
+  for (const position of batchPositions(log)) {
+    const producerId = batchProducerId(log, position);
+    if (batchIsControl(log, position)) {
       const transaction = open.get(producerId);
       if (transaction === undefined) continue;
       open.delete(producerId);
-      if (loggedMarker(log, at)?.committed) {
-        for (const [offset, value] of transaction.records) decided.set(offset, value);
+      if (readMarker(log, position)?.committed) {
+        for (const [offset, value] of transaction.records) visible.set(offset, value);
       } else {
-        aborted.push({ producerId, firstOffset: transaction.first, lastOffset: batchBaseOffset(log, at) });
+        aborted.push({ producerId, firstOffset: transaction.first, lastOffset: batchBaseOffset(log, position) });
       }
       continue;
     }
-    const transactional = batchIsTransactional(log, at);
+    const transactional = batchIsTransactional(log, position);
     if (transactional && !open.has(producerId))
-      open.set(producerId, { first: batchBaseOffset(log, at), records: new Map() });
-    const into = transactional ? open.get(producerId)!.records : decided;
-    const cursor = openBatch(log, at);
+      open.set(producerId, { first: batchBaseOffset(log, position), records: new Map() });
+    const into = transactional ? open.get(producerId)!.records : visible;
+    const cursor = openBatch(log, position);
     while (cursor.next()) into.set(cursor.offset, Buffer.from(cursor.value ?? []).toString());
   }
   const firsts = [...open].map(([producerId, { first }]) => [producerId, first] as const);
   const lastStableOffset = Math.min(endOffset, ...firsts.map(([, first]) => Math.max(first, startOffset)));
-  const committed = [...decided].filter(([offset]) => offset >= startOffset);
+  const committed = [...visible].filter(([offset]) => offset >= startOffset);
   return {
     lastStableOffset,
     aborted,
@@ -65,19 +65,19 @@ export function readCommitted(
   fetchOffset: number,
   aborted: readonly Pick<AbortedTransaction, 'producerId' | 'firstOffset'>[],
 ): Map<number, string> {
-  const coming = [...aborted].sort((a, b) => a.firstOffset - b.firstOffset);
+  const upcoming = [...aborted].sort((a, b) => a.firstOffset - b.firstOffset);
   const dropped = new Set<number>();
   const records = new Map<number, string>();
-  for (const at of batchPositions(bytes)) {
-    while (coming.length > 0 && coming[0]!.firstOffset <= batchLastOffset(bytes, at))
-      dropped.add(coming.shift()!.producerId);
-    const producerId = batchProducerId(bytes, at);
-    if (batchIsControl(bytes, at)) {
-      if (loggedMarker(bytes, at)?.committed === false) dropped.delete(producerId);
+  for (const position of batchPositions(bytes)) {
+    while (upcoming.length > 0 && upcoming[0]!.firstOffset <= batchLastOffset(bytes, position))
+      dropped.add(upcoming.shift()!.producerId);
+    const producerId = batchProducerId(bytes, position);
+    if (batchIsControl(bytes, position)) {
+      if (readMarker(bytes, position)?.committed === false) dropped.delete(producerId);
       continue;
     }
-    if (batchIsTransactional(bytes, at) && dropped.has(producerId)) continue;
-    const cursor = openBatch(bytes, at);
+    if (batchIsTransactional(bytes, position) && dropped.has(producerId)) continue;
+    const cursor = openBatch(bytes, position);
     while (cursor.next())
       if (cursor.offset >= fetchOffset)
         records.set(cursor.offset, Buffer.from(cursor.value ?? []).toString());

@@ -20,7 +20,7 @@
 // - A response is used only if no marker was appended since the request.
 // - This state is not part of the log and is never rolled back.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { NotedProducers } from './noted-producers.ts';
+import { PendingProducerLimit } from './noted-producers.ts';
 import type { Verification } from './producer-rules.ts';
 import type { SequencedBatch } from './sequenced-batch.ts';
 
@@ -28,23 +28,23 @@ import type { SequencedBatch } from './sequenced-batch.ts';
  * Maximum number of a producer's batches queued for one verification. Exceeds
  * `max.in.flight.requests.per.connection`.
  */
-export const MAX_BATCHES_BEHIND_VERIFICATION = 32;
+export const MAX_QUEUED_BATCHES = 32;
 
 /** The error message for a batch whose transaction ended before it could be appended. */
-export const ENDED = 'The transaction ended in this partition after it was verified and before the batch was appended.';
-const NEVER: Verified = () => false;
+export const TRANSACTION_ENDED_MESSAGE = 'The transaction ended in this partition after it was verified and before the batch was appended.';
+const NEVER_VERIFIED: Verified = () => false;
 
 /** Connects a batch to its transaction coordinator. */
 export interface TransactionGate {
   /** Resolves with NONE or with the error for the producer. Never rejects. */
-  ask(): Promise<ErrorCode>;
+  verify(): Promise<ErrorCode>;
   /**
    * Called on CONCURRENT_TRANSACTIONS. Resolves when it is time to retry. Returns undefined if the retry time
    * is used up.
    */
-  pause(): Promise<void> | undefined;
+  backoff(): Promise<void> | undefined;
   /** Whether this broker is still the leader, which may change while the request is in flight. */
-  leads(): boolean;
+  isLeader(): boolean;
   /** True for transaction version 2, in which each transaction has a new epoch and starts at sequence 0. */
   readonly bumpsEpochs: boolean;
 }
@@ -57,7 +57,7 @@ export interface UnverifiedBatch {
    * Called once. With NONE, the batch may be appended while `verified` returns true. Otherwise it is
    * rejected.
    */
-  settle(error: ErrorCode, message: string | null, verified: Verified): void;
+  onVerified(error: ErrorCode, message: string | null, verified: Verified): void;
 }
 
 /** Returns true while no marker has ended the verified transaction. */
@@ -71,169 +71,169 @@ interface ProducerVerification extends Verification {
   /** In arrival order. The first batch triggered the request. Empty if no request is in flight. */
   waiting: UnverifiedBatch[];
   /** The number of leading batches that arrived before invalidation. The response applies only to them. */
-  answered: number;
+  coveredCount: number;
   /**
    * True once a batch or marker of the producer was appended. The in-flight response does not apply to later
    * batches.
    */
-  isVoid: boolean;
+  isInvalidated: boolean;
 }
 
 export class TransactionVerifications {
   readonly #byProducer = new Map<number, ProducerVerification>();
   /** Whether a transaction of the batch's epoch is open in the partition. */
   readonly #continues: (batch: SequencedBatch) => boolean;
-  #noted: NotedProducers;
+  #limit: PendingProducerLimit;
 
   /** @param limit the entry limit shared by all partitions */
-  constructor(continues: (batch: SequencedBatch) => boolean, noted = new NotedProducers(Infinity)) {
+  constructor(continues: (batch: SequencedBatch) => boolean, limit = new PendingProducerLimit(Infinity)) {
     this.#continues = continues;
-    this.#noted = noted;
+    this.#limit = limit;
   }
 
   /** Returns the verification state that the producer's next batch must be checked against, if any. */
-  of(producerId: number): Verification | undefined {
-    const known = this.#byProducer.get(producerId);
-    return known?.isVoid === false ? known : undefined;
+  get(producerId: number): Verification | undefined {
+    const existing = this.#byProducer.get(producerId);
+    return existing?.isInvalidated === false ? existing : undefined;
   }
 
   /** Calls the batch's `onVerified`, synchronously if the batch continues an open transaction. */
   verify(unverified: UnverifiedBatch, nowMs: number): void {
     const { batch, gate } = unverified;
-    const known = this.#byProducer.get(batch.producerId);
-    if (known !== undefined && known.waiting.length > 0) {
-      this.#waitBehind(known, unverified);
+    const existing = this.#byProducer.get(batch.producerId);
+    if (existing !== undefined && existing.waiting.length > 0) {
+      this.#enqueue(existing, unverified);
       return;
     }
     if (this.#continues(batch)) {
-      unverified.settle(ErrorCode.NONE, null, () => this.#continues(batch));
+      unverified.onVerified(ErrorCode.NONE, null, () => this.#continues(batch));
       return;
     }
-    const asked = known ?? this.#begin(batch, nowMs);
-    note(asked, batch, gate);
-    asked.waiting = [unverified];
-    asked.answered = 1;
-    this.#ask(asked, unverified);
+    const verification = existing ?? this.#begin(batch, nowMs);
+    trackSequence(verification, batch, gate);
+    verification.waiting = [unverified];
+    verification.coveredCount = 1;
+    this.#sendRequest(verification, unverified);
   }
 
-  #ask(asked: ProducerVerification, first: UnverifiedBatch): void {
-    void first.gate.ask().then((error) => {
-      const pause = error === ErrorCode.CONCURRENT_TRANSACTIONS ? first.gate.pause() : undefined;
-      if (pause === undefined) this.#answered(asked, first.batch, error);
-      else void pause.then(() => this.#askAgain(asked, first));
+  #sendRequest(verification: ProducerVerification, first: UnverifiedBatch): void {
+    void first.gate.verify().then((error) => {
+      const backoff = error === ErrorCode.CONCURRENT_TRANSACTIONS ? first.gate.backoff() : undefined;
+      if (backoff === undefined) this.#onResponse(verification, first.batch, error);
+      else void backoff.then(() => this.#retry(verification, first));
     });
   }
 
   /** Retries for all queued batches. The previous transaction's marker may have arrived in the meantime. */
-  #askAgain(before: ProducerVerification, first: UnverifiedBatch): void {
-    let asked = before;
-    if (before.isVoid) {
+  #retry(before: ProducerVerification, first: UnverifiedBatch): void {
+    let verification = before;
+    if (before.isInvalidated) {
       // Use a new object, so that batches verified before the marker and not yet appended stay invalid.
-      asked = { ...before, isVoid: false };
+      verification = { ...before, isInvalidated: false };
       before.waiting = [];
-      this.#set(first.batch.producerId, asked);
+      this.#set(first.batch.producerId, verification);
     }
-    for (const { batch, gate } of asked.waiting) note(asked, batch, gate);
-    asked.answered = asked.waiting.length;
-    this.#ask(asked, first);
+    for (const { batch, gate } of verification.waiting) trackSequence(verification, batch, gate);
+    verification.coveredCount = verification.waiting.length;
+    this.#sendRequest(verification, first);
   }
 
   /** Called when a transactional batch or a marker of the producer is appended. */
-  appended(producerId: number): void {
-    const known = this.#byProducer.get(producerId);
-    if (known === undefined) return;
-    known.isVoid = true;
-    if (known.waiting.length === 0) this.#set(producerId, undefined);
+  onAppended(producerId: number): void {
+    const existing = this.#byProducer.get(producerId);
+    if (existing === undefined) return;
+    existing.isInvalidated = true;
+    if (existing.waiting.length === 0) this.#set(producerId, undefined);
   }
 
   /** Removes idle entries created before `oldestMs`. */
   expire(oldestMs: number): void {
-    for (const [producerId, each] of this.#byProducer)
-      if (each.sinceMs < oldestMs && each.waiting.length === 0) this.#forget(producerId, each);
+    for (const [producerId, verification] of this.#byProducer)
+      if (verification.sinceMs < oldestMs && verification.waiting.length === 0) this.#evict(producerId, verification);
   }
 
   /**
    * Releases the entries from the shared limit when the partition is removed. Queued batches still complete.
    */
-  leave(): void {
-    this.#noted.changed(this.#byProducer.size, 0);
-    this.#noted = new NotedProducers(Infinity);
+  release(): void {
+    this.#limit.onResize(this.#byProducer.size, 0);
+    this.#limit = new PendingProducerLimit(Infinity);
   }
 
   #begin(batch: SequencedBatch, nowMs: number): ProducerVerification {
-    if (this.#noted.isFull(this.#byProducer.size)) this.#forgetOldest();
+    if (this.#limit.isFull(this.#byProducer.size)) this.#evictOldest();
     const { producerEpoch, baseSequence } = batch;
-    const begun: ProducerVerification = {
+    const created: ProducerVerification = {
       epoch: producerEpoch,
       lowestSequence: baseSequence,
       bumpsEpochs: false,
       sinceMs: nowMs,
       waiting: [],
-      answered: 0,
-      isVoid: false,
+      coveredCount: 0,
+      isInvalidated: false,
     };
-    this.#set(batch.producerId, begun);
-    return begun;
+    this.#set(batch.producerId, created);
+    return created;
   }
 
-  #forgetOldest(): void {
-    for (const [producerId, each] of this.#byProducer) {
-      if (each.waiting.length > 0) continue;
-      this.#forget(producerId, each);
+  #evictOldest(): void {
+    for (const [producerId, verification] of this.#byProducer) {
+      if (verification.waiting.length > 0) continue;
+      this.#evict(producerId, verification);
       return;
     }
   }
 
   /** Also invalidates the entry, because a later marker could no longer do so. */
-  #forget(producerId: number, known: ProducerVerification): void {
-    known.isVoid = true;
+  #evict(producerId: number, existing: ProducerVerification): void {
+    existing.isInvalidated = true;
     this.#set(producerId, undefined);
   }
 
-  #set(producerId: number, known: ProducerVerification | undefined): void {
+  #set(producerId: number, existing: ProducerVerification | undefined): void {
     const before = this.#byProducer.size;
-    if (known === undefined) this.#byProducer.delete(producerId);
-    else this.#byProducer.set(producerId, known);
-    this.#noted.changed(before, this.#byProducer.size);
+    if (existing === undefined) this.#byProducer.delete(producerId);
+    else this.#byProducer.set(producerId, existing);
+    this.#limit.onResize(before, this.#byProducer.size);
   }
 
-  #waitBehind(asked: ProducerVerification, unverified: UnverifiedBatch): void {
-    if (asked.waiting.length > MAX_BATCHES_BEHIND_VERIFICATION) {
-      unverified.settle(
+  #enqueue(verification: ProducerVerification, unverified: UnverifiedBatch): void {
+    if (verification.waiting.length > MAX_QUEUED_BATCHES) {
+      unverified.onVerified(
         ErrorCode.NOT_ENOUGH_REPLICAS,
-        `The producer already has ${MAX_BATCHES_BEHIND_VERIFICATION} batches waiting for transaction ` + 'verification.',
-        NEVER,
+        `The producer already has ${MAX_QUEUED_BATCHES} batches waiting for transaction ` + 'verification.',
+        NEVER_VERIFIED,
       );
       return;
     }
-    asked.waiting.push(unverified);
-    if (asked.isVoid) return;
-    note(asked, unverified.batch, unverified.gate);
-    asked.answered = asked.waiting.length;
+    verification.waiting.push(unverified);
+    if (verification.isInvalidated) return;
+    trackSequence(verification, unverified.batch, unverified.gate);
+    verification.coveredCount = verification.waiting.length;
   }
 
-  #answered(asked: ProducerVerification, first: SequencedBatch, error: ErrorCode): void {
-    const { waiting, answered } = asked;
-    asked.waiting = [];
-    if (asked.isVoid) this.#set(first.producerId, undefined);
+  #onResponse(verification: ProducerVerification, first: SequencedBatch, error: ErrorCode): void {
+    const { waiting, coveredCount } = verification;
+    verification.waiting = [];
+    if (verification.isInvalidated) this.#set(first.producerId, undefined);
     const others: UnverifiedBatch[] = [];
     for (const [i, unverified] of waiting.entries()) {
       const { batch, gate } = unverified;
-      const verified = (): boolean => !asked.isVoid || this.#continues(batch);
+      const verified = (): boolean => !verification.isInvalidated || this.#continues(batch);
       // The response does not apply to another epoch or to the next transaction.
-      if (i >= answered || batch.producerEpoch !== first.producerEpoch) others.push(unverified);
-      else if (!gate.leads())
-        unverified.settle(ErrorCode.NOT_LEADER_OR_FOLLOWER, 'This broker is no longer the leader of the partition.', NEVER);
-      else if (error !== ErrorCode.NONE) unverified.settle(error, reasonOf(error), NEVER);
+      if (i >= coveredCount || batch.producerEpoch !== first.producerEpoch) others.push(unverified);
+      else if (!gate.isLeader())
+        unverified.onVerified(ErrorCode.NOT_LEADER_OR_FOLLOWER, 'This broker is no longer the leader of the partition.', NEVER_VERIFIED);
+      else if (error !== ErrorCode.NONE) unverified.onVerified(error, errorMessage(error), NEVER_VERIFIED);
       else if (!verified() && gate.bumpsEpochs) others.push(unverified);
-      else if (!verified()) unverified.settle(ErrorCode.INVALID_TXN_STATE, ENDED, NEVER);
-      else unverified.settle(ErrorCode.NONE, null, verified);
+      else if (!verified()) unverified.onVerified(ErrorCode.INVALID_TXN_STATE, TRANSACTION_ENDED_MESSAGE, NEVER_VERIFIED);
+      else unverified.onVerified(ErrorCode.NONE, null, verified);
     }
-    for (const unverified of others) this.verify(unverified, asked.sinceMs);
+    for (const unverified of others) this.verify(unverified, verification.sinceMs);
   }
 }
 
-function reasonOf(error: ErrorCode): string | null {
+function errorMessage(error: ErrorCode): string | null {
   switch (error) {
     case ErrorCode.INVALID_TXN_STATE:
       return 'The partition was not added to the transaction.';
@@ -244,12 +244,12 @@ function reasonOf(error: ErrorCode): string | null {
   }
 }
 
-function note(asked: ProducerVerification, batch: SequencedBatch, gate: TransactionGate): void {
-  if (batch.producerEpoch > asked.epoch) {
-    asked.epoch = batch.producerEpoch;
-    asked.lowestSequence = batch.baseSequence;
-  } else if (batch.producerEpoch === asked.epoch) {
-    asked.lowestSequence = Math.min(asked.lowestSequence, batch.baseSequence);
+function trackSequence(verification: ProducerVerification, batch: SequencedBatch, gate: TransactionGate): void {
+  if (batch.producerEpoch > verification.epoch) {
+    verification.epoch = batch.producerEpoch;
+    verification.lowestSequence = batch.baseSequence;
+  } else if (batch.producerEpoch === verification.epoch) {
+    verification.lowestSequence = Math.min(verification.lowestSequence, batch.baseSequence);
   }
-  asked.bumpsEpochs = gate.bumpsEpochs;
+  verification.bumpsEpochs = gate.bumpsEpochs;
 }

@@ -6,12 +6,12 @@ import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { batchBaseOffset, batchNextOffset, batchSizeInBytes } from '@moldau/protocol/records/batch-header.ts';
 import { batchPositions } from '@moldau/protocol/records/batch-positions.ts';
 import fc from 'fast-check';
-import { FOLDER, KB, LogWorld, TEST_CONFIG, TOPIC_ID } from '../log/local/log-fixture.ts';
+import { DIRECTORY, KB, LocalLogFixture, TEST_CONFIG, TOPIC_ID } from '../log/local/log-fixture.ts';
 import type { LocalPartitionLog } from '../log/local/partition/local-partition-log.ts';
-import { topicConfigFrom, type TopicConfig } from '../settings/topic-config.ts';
-import { batchOf } from '../testing/batches.ts';
+import { buildTopicConfig, type TopicConfig } from '../settings/topic-config.ts';
+import { testBatch } from '../testing/batches.ts';
 import { Partition } from './partition.ts';
-import { readCommitted, understand } from './transaction-model.ts';
+import { readCommitted, modelLog } from './transaction-model.ts';
 
 const PRODUCERS = 4;
 const RUNS = 60;
@@ -34,7 +34,7 @@ type Step =
   | { readonly kind: 'end'; readonly producer: number; readonly committed: boolean }
   | { readonly kind: 'wait'; readonly ms: number }
   | { readonly kind: 'fail' }
-  | { readonly kind: 'delete'; readonly share: number }
+  | { readonly kind: 'delete'; readonly fraction: number }
   | { readonly kind: 'settle' | 'checkpoint' }
   | {
       readonly kind: 'restart';
@@ -71,7 +71,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
     weight: 1,
     arbitrary: fc.record({
       kind: fc.constant('delete' as const),
-      share: fc.double({ min: 0, max: 1, noNaN: true }),
+      fraction: fc.double({ min: 0, max: 1, noNaN: true }),
     }),
   },
   {
@@ -97,25 +97,25 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 );
 
 function testConfig(): TopicConfig {
-  const config = topicConfigFrom(undefined, []);
+  const config = buildTopicConfig(undefined, []);
   return { ...config, log: { ...TEST_CONFIG, segmentBytes: KB, fileDeleteDelayMs: 1 } };
 }
 
-class TransactionWorld {
-  readonly log: LogWorld;
+class PartitionSimulation {
+  readonly log: LocalLogFixture;
   readonly producers: Producer[] = [];
   /** The values of acknowledged records, by offset. */
   readonly acknowledged = new Map<number, string>();
   /** Every batch that was ever durable, by offset. */
   readonly history = new Map<number, Uint8Array>();
   /** True if a crash may have lost the snapshot that covered deleted records. */
-  forgetful = false;
+  mayLackSnapshot = false;
   /** True if the files contain data that the last checkpoint does not cover. */
   uncovered = false;
   partition!: Partition;
   #value = 0;
 
-  constructor(log: LogWorld) {
+  constructor(log: LocalLogFixture) {
     this.log = log;
     for (let id = 0; id < PRODUCERS; id++)
       this.producers.push({ id, version: id % 2 === 0 ? 2 : 1, epoch: 0, sequence: 0, coordinatorEpoch: 0 });
@@ -132,50 +132,50 @@ class TransactionWorld {
     this.partition.observer.attach(
       await this.log.run(this.log.store.open(id, config.log, this.partition.observer)),
     );
-    for (const each of this.producers) this.#takeStateOf(each);
+    for (const item of this.producers) this.#resync(item);
   }
 
   /** Resynchronizes the model producer's epoch and sequence with the partition. */
-  #takeStateOf(producer: Producer): void {
+  #resync(producer: Producer): void {
     const entry = this.partition.producers.get(producer.id);
     producer.epoch = Math.max(producer.epoch, entry?.epoch ?? 0);
     const last = entry?.epoch === producer.epoch ? entry.batches.at(-1) : undefined;
     producer.sequence = last === undefined ? 0 : last.lastSequence + 1;
   }
 
-  async take(step: Step): Promise<void> {
+  async perform(step: Step): Promise<void> {
     switch (step.kind) {
       case 'write':
         return this.write(this.producers[step.producer]!, step.records, step.transactional);
       case 'end':
         return this.end(this.producers[step.producer]!, step.committed);
       case 'wait':
-        return this.log.settle(step.ms);
+        return this.log.runFor(step.ms);
       case 'fail':
         return this.fail();
       case 'delete':
-        await this.log.settle(20);
+        await this.log.runFor(20);
         await this.check();
         return this.log.run(
-          this.partition.log.deleteBefore(Math.floor(this.partition.highWatermark * step.share)),
+          this.partition.log.deleteBefore(Math.floor(this.partition.highWatermark * step.fraction)),
         );
       case 'settle':
         this.uncovered = true;
-        return this.log.run(this.#local.settle(true));
+        return this.log.run(this.#local.sync(true));
       case 'checkpoint':
         this.uncovered = false;
-        return this.log.run(this.#local.state.context.checkpointed(this.#local));
+        return this.log.run(this.#local.state.context.awaitCheckpoint(this.#local));
       case 'restart':
         return this.restart(step);
     }
   }
 
-  write(producer: Producer, records: number, wanted: boolean): void {
+  write(producer: Producer, records: number, wantsTransaction: boolean): void {
     const open = (this.partition.producers.get(producer.id)?.transactionFirstOffset ?? -1) >= 0;
     const values = Array.from({ length: records }, () => `v${this.#value++}`);
-    const transactional = wanted || open;
+    const transactional = wantsTransaction || open;
     const { id: producerId, epoch: producerEpoch, sequence: baseSequence } = producer;
-    const batch = batchOf(values, { producerId, producerEpoch, baseSequence, transactional });
+    const batch = testBatch(values, { producerId, producerEpoch, baseSequence, transactional });
     producer.sequence += records;
     this.partition.append({
       records: batch,
@@ -209,16 +209,16 @@ class TransactionWorld {
 
   /** Fails the next group commit with a full disk, which discards all of it. */
   async fail(): Promise<void> {
-    await this.log.settle(20);
+    await this.log.runFor(20);
     this.log.disk.faults.fail({ operation: 'write', path: '/wal/', code: 'NO_SPACE', times: Infinity });
     this.write(this.producers[0]!, 2, true);
     this.end(this.producers[1]!, false);
     this.write(this.producers[2]!, 1, true);
     this.end(this.producers[0]!, false);
-    await this.log.settle(30);
+    await this.log.runFor(30);
     this.log.disk.faults.clear();
-    await this.log.settle(200);
-    for (const each of this.producers) this.#takeStateOf(each);
+    await this.log.runFor(200);
+    for (const item of this.producers) this.#resync(item);
   }
 
   async restart({ how, lose, into }: Step & { kind: 'restart' }): Promise<void> {
@@ -227,7 +227,7 @@ class TransactionWorld {
     if (how === 'powerCut') this.log.disk.powerCut();
     else this.log.disk.processCrash();
     this.log.disk = this.log.disk.restart();
-    this.forgetful ||= how !== 'reopen' && this.partition.logStartOffset > 0;
+    this.mayLackSnapshot ||= how !== 'reopen' && this.partition.logStartOffset > 0;
     if (!this.uncovered || how === 'reopen' || !lose.endsWith('index')) await this.lose(lose);
     this.uncovered = false;
     await this.log.openStore();
@@ -237,13 +237,13 @@ class TransactionWorld {
   /** Starts a checkpoint and runs it for `calls` disk calls. */
   async beginCheckpoint(calls: number): Promise<void> {
     this.uncovered = true;
-    void this.#local.state.context.checkpointed(this.#local).catch(() => {});
+    void this.#local.state.context.awaitCheckpoint(this.#local).catch(() => {});
     const before = this.log.calls.length;
-    for (let i = 0; i < 100 && this.log.calls.length - before < calls; i++) await this.log.settle(0.05);
+    for (let i = 0; i < 100 && this.log.calls.length - before < calls; i++) await this.log.runFor(0.05);
   }
 
   /** Deletes or corrupts snapshots or indexes, which must be recoverable from the log. */
-  async lose(what: (Step & { kind: 'restart' })['lose']): Promise<void> {
+  async lose(loss: (Step & { kind: 'restart' })['lose']): Promise<void> {
     const { disk } = this.log;
     const names = await this.log.names('topic-0');
     const snapshots = names.filter((name) => name.endsWith('.snapshot'));
@@ -252,13 +252,13 @@ class TransactionWorld {
       .filter((name) => name.endsWith('.log'))
       .at(-1)
       ?.replace('.log', '.txnindex');
-    if (what === 'snapshots')
-      for (const name of snapshots) await this.log.run(disk.remove(`${FOLDER}/topic-0/${name}`));
-    if (what === 'newest-snapshot' && snapshots.length > 0)
-      await this.log.run(disk.remove(`${FOLDER}/topic-0/${snapshots.at(-1)}`));
-    if (what === 'index' && active !== undefined && indexes.includes(active))
-      await this.log.run(disk.remove(`${FOLDER}/topic-0/${active}`));
-    if (what === 'part-of-index' && indexes.length > 0) {
+    if (loss === 'snapshots')
+      for (const name of snapshots) await this.log.run(disk.remove(`${DIRECTORY}/topic-0/${name}`));
+    if (loss === 'newest-snapshot' && snapshots.length > 0)
+      await this.log.run(disk.remove(`${DIRECTORY}/topic-0/${snapshots.at(-1)}`));
+    if (loss === 'index' && active !== undefined && indexes.includes(active))
+      await this.log.run(disk.remove(`${DIRECTORY}/topic-0/${active}`));
+    if (loss === 'part-of-index' && indexes.length > 0) {
       const name = indexes.at(-1)!;
       const size = (await this.log.content(`topic-0/${name}`)).length;
       if (size > 0) await this.log.overwrite(`topic-0/${name}`, size - 20, new Uint8Array(9).fill(0xff));
@@ -268,13 +268,13 @@ class TransactionWorld {
   async check(): Promise<void> {
     const { partition } = this;
     const { logStartOffset: start, highWatermark: end, lastStableOffset: stable } = partition;
-    const whole = await this.read(start, end);
-    for (const at of batchPositions(whole))
-      this.history.set(batchBaseOffset(whole, at), whole.subarray(at, at + batchSizeInBytes(whole, at)));
+    const allBytes = await this.read(start, end);
+    for (const at of batchPositions(allBytes))
+      this.history.set(batchBaseOffset(allBytes, at), allBytes.subarray(at, at + batchSizeInBytes(allBytes, at)));
     const batches = [...this.history].sort(([a], [b]) => a - b).map(([, batch]) => batch);
-    const expected = understand(Buffer.concat(batches), start, end);
+    const expected = modelLog(Buffer.concat(batches), start, end);
     // Only a snapshot knows about a transaction whose batches have all been deleted.
-    const known = this.forgetful ? understand(whole, start, end) : expected;
+    const known = this.mayLackSnapshot ? modelLog(allBytes, start, end) : expected;
     assert(
       stable >= expected.lastStableOffset && stable <= known.lastStableOffset,
       `the last stable offset ${stable} must be between ${expected.lastStableOffset} and ` + `${known.lastStableOffset}`,
@@ -282,11 +282,11 @@ class TransactionWorld {
     for (const from of new Set([start, Math.floor((start + end) / 2), Math.max(start, end - 3)])) {
       const bytes = await this.read(from, stable);
       const seen = new Map<number, string>();
-      const upTo = bytes.length === 0 ? from : endOf(bytes);
+      const upTo = bytes.length === 0 ? from : nextOffsetAfter(bytes);
       const aborted = await this.log.run(Promise.resolve(partition.log.abortedTransactions(from, upTo)));
       for (const [offset, value] of readCommitted(bytes, from, aborted)) seen.set(offset, value);
-      const wanted = new Map([...expected.committed].filter(([offset]) => offset >= from && offset < stable));
-      assert.deepEqual(seen, wanted, `what a read_committed consumer sees from ${from} on`);
+      const expectedRecords = new Map([...expected.committed].filter(([offset]) => offset >= from && offset < stable));
+      assert.deepEqual(seen, expectedRecords, `what a read_committed consumer sees from ${from} on`);
     }
     for (const [offset, value] of this.acknowledged) {
       if (offset >= start && offset < stable && !isAborted(offset, expected.aborted))
@@ -295,15 +295,15 @@ class TransactionWorld {
   }
 
   async read(from: number, upToOffset: number): Promise<Uint8Array> {
-    const pieces: Uint8Array[] = [];
+    const chunks: Uint8Array[] = [];
     for (let offset = from; offset < upToOffset;) {
       const limits = { maxBytes: 2 * KB, atLeastOneBatch: true, upToOffset };
       const slice = await this.log.run(Promise.resolve(this.partition.read(offset, limits)));
       if (slice.byteLength === 0) break;
-      for (const buffer of slice.buffers) pieces.push(Uint8Array.from(buffer));
-      offset = endOf(pieces.at(-1)!);
+      for (const buffer of slice.buffers) chunks.push(Uint8Array.from(buffer));
+      offset = nextOffsetAfter(chunks.at(-1)!);
     }
-    return Buffer.concat(pieces);
+    return Buffer.concat(chunks);
   }
 }
 
@@ -314,7 +314,7 @@ function isAborted(
   return aborted.some(({ firstOffset, lastOffset }) => offset >= firstOffset && offset <= lastOffset);
 }
 
-function endOf(bytes: Uint8Array): number {
+function nextOffsetAfter(bytes: Uint8Array): number {
   let end = 0;
   for (let at = 0; at < bytes.length; at += batchSizeInBytes(bytes, at)) end = batchNextOffset(bytes, at);
   return end;
@@ -323,16 +323,16 @@ function endOf(bytes: Uint8Array): number {
 test('read_committed matches the model across failed commits, deletions and restarts', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { minLength: 5, maxLength: 60 }), fc.nat(1000), async (steps, seed) => {
-      const world = new TransactionWorld(
-        await LogWorld.start({ walFileBytes: 16 * KB, diskFullProbeMs: 50, diskFullReserveBytes: 1 }, seed),
+      const fixture = new PartitionSimulation(
+        await LocalLogFixture.start({ walFileBytes: 16 * KB, diskFullProbeMs: 50, diskFullReserveBytes: 1 }, seed),
       );
-      await world.open();
-      for (const each of steps) {
-        await world.take(each);
-        await world.check();
+      await fixture.open();
+      for (const item of steps) {
+        await fixture.perform(item);
+        await fixture.check();
       }
-      await world.log.settle(50);
-      await world.check();
+      await fixture.log.runFor(50);
+      await fixture.check();
     }),
     { numRuns: RUNS },
   );
@@ -344,19 +344,19 @@ const CHECKPOINT_CALLS = 45;
 for (const how of ['kill', 'powerCut'] as const) {
   test(`a ${how} at any disk call of a checkpoint loses no aborted transaction`, async () => {
     for (let into = 0; into <= CHECKPOINT_CALLS; into++) {
-      const world = new TransactionWorld(await LogWorld.start({ walFileBytes: 16 * KB }, into));
-      await world.open();
+      const fixture = new PartitionSimulation(await LocalLogFixture.start({ walFileBytes: 16 * KB }, into));
+      await fixture.open();
       // The second round appends to an existing file.
       for (let round = 0; round < 2; round++) {
-        world.write(world.producers[0]!, 2, true);
-        world.end(world.producers[0]!, false);
-        world.write(world.producers[1]!, 2, true);
-        world.end(world.producers[1]!, round === 0);
-        await world.log.settle(10);
-        await world.restart({ kind: 'restart', how, lose: 'nothing', into });
-        await world.check();
-        await world.take({ kind: 'checkpoint' });
-        await world.check();
+        fixture.write(fixture.producers[0]!, 2, true);
+        fixture.end(fixture.producers[0]!, false);
+        fixture.write(fixture.producers[1]!, 2, true);
+        fixture.end(fixture.producers[1]!, round === 0);
+        await fixture.log.runFor(10);
+        await fixture.restart({ kind: 'restart', how, lose: 'nothing', into });
+        await fixture.check();
+        await fixture.perform({ kind: 'checkpoint' });
+        await fixture.check();
       }
     }
   });

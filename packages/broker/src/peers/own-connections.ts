@@ -5,23 +5,23 @@
 // a different address.
 import type { Address, Connection } from '@moldau/runtime';
 
-type Ends = Pick<Connection, 'local' | 'remote'>;
+type Endpoints = Pick<Connection, 'local' | 'remote'>;
 
-export class OwnConnections {
-  readonly #held = new Set<string>();
+export class InProcessConnections {
+  readonly #keys = new Set<string>();
 
-  opened({ local, remote }: Ends): void {
-    this.#held.add(keyOf(local, remote));
+  add({ local, remote }: Endpoints): void {
+    this.#keys.add(connectionKey(local, remote));
   }
 
-  closed({ local, remote }: Ends): void {
-    this.#held.delete(keyOf(local, remote));
+  remove({ local, remote }: Endpoints): void {
+    this.#keys.delete(connectionKey(local, remote));
   }
 
   /** Whether an accepted connection was opened by a broker of this process. */
-  has({ local, remote }: Ends): boolean {
-    return this.#held.size > 0 && this.#held.has(keyOf(remote, local));
+  has({ local, remote }: Endpoints): boolean {
+    return this.#keys.size > 0 && this.#keys.has(connectionKey(remote, local));
   }
 }
 
-const keyOf = (from: Address, to: Address): string => `${from.host} ${from.port} ${to.host} ${to.port}`;
+const connectionKey = (from: Address, to: Address): string => `${from.host} ${from.port} ${to.host} ${to.port}`;

@@ -9,16 +9,16 @@
 // - Every request gets exactly one response or PeerError, within `requestTimeoutMs`.
 // - Requests are never retried here, because only the caller knows whether that is safe.
 import { Reader, responseHeaderVersion, type Codec } from '@moldau/protocol';
-import { requestFrame } from '@moldau/protocol/request-frame.ts';
+import { encodeRequestFrame } from '@moldau/protocol/request-frame.ts';
 import type { Address, Clock, Connection, ConnectionHandler, Dialer, Random, Timer } from '@moldau/runtime';
 import type { Membership } from '../security/sasl/membership.ts';
-import type { OwnConnections } from './own-connections.ts';
-import { logInToPeer } from './peer-login.ts';
+import type { InProcessConnections } from './own-connections.ts';
+import { authenticateToPeer } from './peer-login.ts';
 import { PeerError, type PeerErrorCode } from './peers.ts';
 
-const MAX_ANSWER_BYTES = 16 * 1024 * 1024;
+const MAX_RESPONSE_BYTES = 16 * 1024 * 1024;
 /** Maximum number of pending requests. Further ones are rejected as UNREACHABLE. */
-const MAX_WAITING = 1_000;
+const MAX_PENDING_REQUESTS = 1_000;
 const LENGTH_SIZE = 4;
 const CORRELATION_ID_SIZE = 4;
 
@@ -28,7 +28,7 @@ export interface PeerConnectionOptions {
   readonly random: Random;
   readonly clientId: string;
   /** The connection is registered here, so that a broker of the same process recognizes it. */
-  readonly ownConnections: OwnConnections;
+  readonly inProcessConnections: InProcessConnections;
   /** Returns the broker's current address, or undefined if the broker is unknown. */
   address(): Address | undefined;
   /** The credentials for authenticating to another process. Undefined if all brokers run in this process. */
@@ -38,20 +38,20 @@ export interface PeerConnectionOptions {
   readonly reconnectBackoffMaxMs: number;
 }
 
-interface Waiting {
+interface PendingRequest {
   readonly timer: Timer;
-  readonly resolve: (answer: Uint8Array) => void;
+  readonly resolve: (response: Uint8Array) => void;
   readonly reject: (error: PeerError) => void;
 }
 
 export class PeerConnection {
   readonly #options: PeerConnectionOptions;
-  readonly #waiting = new Map<number, Waiting>();
+  readonly #pending = new Map<number, PendingRequest>();
   /** Frames to send once the connection is ready. */
   #unsent: Uint8Array[] = [];
   /** Set once the connection is authenticated. */
   #connection: Connection | undefined;
-  #loggingIn: Connection | undefined;
+  #authenticating: Connection | undefined;
   #connecting = false;
   #nextCorrelationId = 1;
   #failures = 0;
@@ -67,12 +67,12 @@ export class PeerConnection {
     request: Codec<Request>,
     response: Codec<Response>,
     message: Request,
-    over?: Connection,
+    connection?: Connection,
   ): Promise<Response> {
     const version = request.highestVersion;
-    const frameOf = (correlationId: number): Uint8Array =>
-      requestFrame(request, message, version, correlationId, this.#options.clientId);
-    const bytes = await (over === undefined ? this.#exchange(frameOf) : this.#send(frameOf, over));
+    const buildFrame = (correlationId: number): Uint8Array =>
+      encodeRequestFrame(request, message, version, correlationId, this.#options.clientId);
+    const bytes = await (connection === undefined ? this.#exchange(buildFrame) : this.#send(buildFrame, connection));
     try {
       const reader = new Reader(bytes);
       if (responseHeaderVersion(request.apiKey, version) >= 1) reader.unknownTags();
@@ -86,35 +86,35 @@ export class PeerConnection {
    * Fails pending requests after the broker has left the cluster. A powered-off machine neither responds nor
    * closes the connection.
    */
-  left(): void {
-    this.#end('UNKNOWN_BROKER', 'the broker has left the cluster');
+  onBrokerRemoved(): void {
+    this.#disconnect('UNKNOWN_BROKER', 'the broker has left the cluster');
   }
 
   close(): void {
     this.#closed = true;
-    this.#end('CLOSED', 'this broker is shutting down');
+    this.#disconnect('CLOSED', 'this broker is shutting down');
   }
 
-  #exchange(frameOf: (correlationId: number) => Uint8Array): Promise<Uint8Array> {
+  #exchange(buildFrame: (correlationId: number) => Uint8Array): Promise<Uint8Array> {
     const { clock } = this.#options;
     if (this.#closed) return rejected('CLOSED', 'this broker is shutting down');
     if (this.#options.address() === undefined) return rejected('UNKNOWN_BROKER', 'the broker is not in the cluster metadata');
     if (clock.monotonic() < this.#notBeforeMs)
       return rejected('UNREACHABLE', 'the broker is unreachable, waiting for the reconnect backoff');
-    if (this.#waiting.size >= MAX_WAITING)
-      return rejected('UNREACHABLE', `the broker already has ${MAX_WAITING} pending requests`);
-    return this.#send(frameOf, this.#connection);
+    if (this.#pending.size >= MAX_PENDING_REQUESTS)
+      return rejected('UNREACHABLE', `the broker already has ${MAX_PENDING_REQUESTS} pending requests`);
+    return this.#send(buildFrame, this.#connection);
   }
 
   /** @param connection if undefined, the request is sent once a connection is ready */
-  #send(frameOf: (correlationId: number) => Uint8Array, over: Connection | undefined): Promise<Uint8Array> {
+  #send(buildFrame: (correlationId: number) => Uint8Array, connection: Connection | undefined): Promise<Uint8Array> {
     const { clock, requestTimeoutMs } = this.#options;
     const correlationId = this.#nextCorrelationId++;
-    const frame = frameOf(correlationId);
+    const frame = buildFrame(correlationId);
     return new Promise((resolve, reject) => {
-      const timer = clock.setTimer(requestTimeoutMs, () => this.#timedOut(correlationId));
-      this.#waiting.set(correlationId, { timer, resolve, reject });
-      if (over !== undefined) over.write([frame]);
+      const timer = clock.setTimer(requestTimeoutMs, () => this.#onTimeout(correlationId));
+      this.#pending.set(correlationId, { timer, resolve, reject });
+      if (connection !== undefined) connection.write([frame]);
       else {
         this.#unsent.push(frame);
         this.#connect();
@@ -124,104 +124,104 @@ export class PeerConnection {
 
   #connect(): void {
     const address = this.#options.address();
-    if (this.#connecting || this.#loggingIn !== undefined || address === undefined) return;
+    if (this.#connecting || this.#authenticating !== undefined || address === undefined) return;
     this.#connecting = true;
-    const received = new AnswerReader((correlationId, answer) => this.#answered(correlationId, answer));
-    let own: Connection | undefined;
-    let over = false;
+    const received = new ResponseReader((correlationId, response) => this.#onResponse(correlationId, response));
+    let established: Connection | undefined;
+    let isClosed = false;
     const handler: ConnectionHandler = {
       data: (bytes) => {
         try {
           received.push(bytes);
         } catch (error) {
-          own?.destroy(error as Error);
+          established?.destroy(error as Error);
         }
       },
       drain: () => {},
       closed: (error) => {
-        over = true;
-        if (own !== undefined) this.#options.ownConnections.closed(own);
-        if (own === undefined || (this.#connection !== own && this.#loggingIn !== own)) return;
-        this.#end('UNREACHABLE', error?.message ?? 'the connection was closed');
+        isClosed = true;
+        if (established !== undefined) this.#options.inProcessConnections.remove(established);
+        if (established === undefined || (this.#connection !== established && this.#authenticating !== established)) return;
+        this.#disconnect('UNREACHABLE', error?.message ?? 'the connection was closed');
       },
     };
     const opened = (connection: Connection): ConnectionHandler => {
-      own = connection;
-      this.#options.ownConnections.opened(connection);
+      established = connection;
+      this.#options.inProcessConnections.add(connection);
       return handler;
     };
     this.#options.network.connect(address, opened).then(
       (connection) => {
         this.#connecting = false;
-        if (this.#closed || over || this.#waiting.size === 0) {
+        if (this.#closed || isClosed || this.#pending.size === 0) {
           connection.destroy();
-          if (!this.#closed && over) this.#failed(new Error('the connection was closed immediately after connecting'));
+          if (!this.#closed && isClosed) this.#onConnectFailure(new Error('the connection was closed immediately after connecting'));
           return;
         }
-        void this.#logIn(connection);
+        void this.#authenticate(connection);
       },
       (error: unknown) => {
         this.#connecting = false;
-        if (!this.#closed) this.#failed(error as Error);
+        if (!this.#closed) this.#onConnectFailure(error as Error);
       },
     );
   }
 
-  async #logIn(connection: Connection): Promise<void> {
+  async #authenticate(connection: Connection): Promise<void> {
     const { members, random } = this.#options;
     if (members !== undefined) {
-      this.#loggingIn = connection;
-      const binding = connection.secured?.binding() ?? Buffer.alloc(0);
+      this.#authenticating = connection;
+      const binding = connection.tlsPeer?.channelBinding() ?? Buffer.alloc(0);
       try {
-        await logInToPeer((...asked) => this.request(...asked, connection), members, random, binding);
+        await authenticateToPeer((...args) => this.request(...args, connection), members, random, binding);
       } catch (error) {
-        if (this.#loggingIn !== connection) return;
-        this.#failed(error as Error);
+        if (this.#authenticating !== connection) return;
+        this.#onConnectFailure(error as Error);
         return;
       }
-      if (this.#loggingIn !== connection) return;
-      this.#loggingIn = undefined;
+      if (this.#authenticating !== connection) return;
+      this.#authenticating = undefined;
     }
     this.#failures = 0;
     this.#connection = connection;
     connection.write(this.#unsent.splice(0));
   }
 
-  #failed(error: Error): void {
+  #onConnectFailure(error: Error): void {
     const { clock, random, reconnectBackoffMs, reconnectBackoffMaxMs } = this.#options;
     const delayMs = Math.min(reconnectBackoffMaxMs, reconnectBackoffMs * 2 ** Math.min(this.#failures, 16));
     this.#failures++;
     this.#notBeforeMs = clock.monotonic() + Math.round(delayMs * (0.8 + random.integer(401) / 1_000));
-    this.#end('UNREACHABLE', error.message);
+    this.#disconnect('UNREACHABLE', error.message);
   }
 
-  #answered(correlationId: number, answer: Uint8Array): void {
-    const waiting = this.#waiting.get(correlationId);
-    if (waiting === undefined) return;
-    this.#waiting.delete(correlationId);
-    waiting.timer.cancel();
-    waiting.resolve(answer);
+  #onResponse(correlationId: number, response: Uint8Array): void {
+    const pending = this.#pending.get(correlationId);
+    if (pending === undefined) return;
+    this.#pending.delete(correlationId);
+    pending.timer.cancel();
+    pending.resolve(response);
   }
 
   /** A missing response blocks all later ones, so the connection is closed. */
-  #timedOut(correlationId: number): void {
-    const waiting = this.#waiting.get(correlationId);
-    if (waiting === undefined) return;
-    this.#waiting.delete(correlationId);
-    waiting.reject(new PeerError('TIMED_OUT', `no response within ${this.#options.requestTimeoutMs} ms`));
-    this.#end('UNREACHABLE', 'the connection was closed because an earlier request timed out');
+  #onTimeout(correlationId: number): void {
+    const pending = this.#pending.get(correlationId);
+    if (pending === undefined) return;
+    this.#pending.delete(correlationId);
+    pending.reject(new PeerError('TIMED_OUT', `no response within ${this.#options.requestTimeoutMs} ms`));
+    this.#disconnect('UNREACHABLE', 'the connection was closed because an earlier request timed out');
   }
 
   /** Closes the connection and rejects all pending requests. */
-  #end(code: PeerErrorCode, reason: string): void {
-    const connection = this.#connection ?? this.#loggingIn;
+  #disconnect(code: PeerErrorCode, reason: string): void {
+    const connection = this.#connection ?? this.#authenticating;
     this.#connection = undefined;
-    this.#loggingIn = undefined;
+    this.#authenticating = undefined;
     this.#unsent = [];
     connection?.destroy();
-    const waiting = [...this.#waiting.values()];
-    this.#waiting.clear();
-    for (const { timer, reject } of waiting) {
+    const pending = [...this.#pending.values()];
+    this.#pending.clear();
+    for (const { timer, reject } of pending) {
       timer.cancel();
       reject(new PeerError(code, reason));
     }
@@ -232,13 +232,13 @@ const rejected = (code: PeerErrorCode, reason: string): Promise<never> =>
   Promise.reject(new PeerError(code, reason));
 
 /** Splits the byte stream into response frames: a length, a correlation ID and the remaining bytes. */
-class AnswerReader {
-  readonly #onAnswer: (correlationId: number, answer: Uint8Array) => void;
+class ResponseReader {
+  readonly #onResponse: (correlationId: number, response: Uint8Array) => void;
   #chunks: Buffer[] = [];
   #bytes = 0;
 
-  constructor(onAnswer: (correlationId: number, answer: Uint8Array) => void) {
-    this.#onAnswer = onAnswer;
+  constructor(onResponse: (correlationId: number, response: Uint8Array) => void) {
+    this.#onResponse = onResponse;
   }
 
   /** @throws Error if a frame has an invalid length */
@@ -247,23 +247,23 @@ class AnswerReader {
     this.#chunks.push(Buffer.from(chunk));
     this.#bytes += chunk.length;
     while (this.#bytes >= LENGTH_SIZE) {
-      const length = this.#whole().readInt32BE(0);
-      if (length < CORRELATION_ID_SIZE || length > MAX_ANSWER_BYTES)
-        throw new Error(`invalid response length ${length}: the limit is ${MAX_ANSWER_BYTES} bytes`);
+      const length = this.#concatenate().readInt32BE(0);
+      if (length < CORRELATION_ID_SIZE || length > MAX_RESPONSE_BYTES)
+        throw new Error(`invalid response length ${length}: the limit is ${MAX_RESPONSE_BYTES} bytes`);
       if (this.#bytes < LENGTH_SIZE + length) return;
-      const all = this.#whole();
-      const end = LENGTH_SIZE + length;
-      this.#chunks = [all.subarray(end)];
-      this.#bytes -= end;
-      this.#onAnswer(all.readInt32BE(LENGTH_SIZE), all.subarray(LENGTH_SIZE + CORRELATION_ID_SIZE, end));
+      const all = this.#concatenate();
+      const disconnect = LENGTH_SIZE + length;
+      this.#chunks = [all.subarray(disconnect)];
+      this.#bytes -= disconnect;
+      this.#onResponse(all.readInt32BE(LENGTH_SIZE), all.subarray(LENGTH_SIZE + CORRELATION_ID_SIZE, disconnect));
     }
   }
 
-  #whole(): Buffer {
+  #concatenate(): Buffer {
     const [first] = this.#chunks;
     if (this.#chunks.length === 1 && first !== undefined) return first;
-    const whole = Buffer.concat(this.#chunks);
-    this.#chunks = [whole];
-    return whole;
+    const joined = Buffer.concat(this.#chunks);
+    this.#chunks = [joined];
+    return joined;
   }
 }

@@ -14,7 +14,7 @@ import {
 import type { Connection } from '@moldau/runtime';
 import { SimulatedNetwork } from '@moldau/runtime/simulated/simulated-network.ts';
 import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
-import { OwnConnections } from './own-connections.ts';
+import { InProcessConnections } from './own-connections.ts';
 import { PeerConnections } from './peer-connections.ts';
 import { PeerError } from './peers.ts';
 
@@ -28,21 +28,21 @@ type Behaviour = (
   connection: Connection,
 ) => void;
 
-interface World {
+interface Fixture {
   readonly scheduler: SimulatedScheduler;
   readonly network: SimulatedNetwork;
   readonly peers: PeerConnections;
   behaviour: Behaviour;
   /** Whether the peer is in the cluster metadata. */
-  takesPart: boolean;
+  isMember: boolean;
   /** The number of connections that the peer has accepted. */
   connections: number;
   listen(): Promise<() => Promise<void>>;
-  ask(producerId: number): Promise<string>;
+  send(producerId: number): Promise<string>;
   sleep(ms: number): Promise<void>;
 }
 
-function start(seed: number): World {
+function start(seed: number): Fixture {
   const scheduler = SimulatedScheduler.fromSeed(seed);
   const network = new SimulatedNetwork({ scheduler });
   const peers = new PeerConnections({
@@ -50,29 +50,29 @@ function start(seed: number): World {
     network: network.host('a'),
     clock: scheduler.clock,
     random: scheduler.random.fork(),
-    addressOf: (id) => (id === 2 && world.takesPart ? ADDRESS : undefined),
-    own: async (apiKey, request) => ({ apiKey, own: request }),
-    ownConnections: new OwnConnections(),
+    findAddress: (id) => (id === 2 && fixture.isMember ? ADDRESS : undefined),
+    handleLocally: async (apiKey, request) => ({ apiKey, own: request }),
+    inProcessConnections: new InProcessConnections(),
     members: () => undefined,
     requestTimeoutMs: 1_000,
   });
-  const world: World = {
+  const fixture: Fixture = {
     scheduler,
     network,
     peers,
-    behaviour: answer,
-    takesPart: true,
+    behaviour: respond,
+    isMember: true,
     connections: 0,
     listen: async () => {
       const listener = await network.host('b').listen(ADDRESS, (connection) => {
-        world.connections++;
-        return serve(connection, (request, reply) => world.behaviour(request, reply, connection));
+        fixture.connections++;
+        return serve(connection, (request, reply) => fixture.behaviour(request, reply, connection));
       });
       return () => listener.close();
     },
-    ask: async (producerId) => {
+    send: async (producerId) => {
       try {
-        const { markers } = await peers.ask(2, WRITE_MARKERS, requestOf(producerId));
+        const { markers } = await peers.send(2, WRITE_MARKERS, markerRequest(producerId));
         return markers.map((marker) => marker.producerId).join();
       } catch (error) {
         assert(error instanceof PeerError, String(error));
@@ -84,10 +84,10 @@ function start(seed: number): World {
         scheduler.clock.setTimer(ms, resolve);
       }),
   };
-  return world;
+  return fixture;
 }
 
-const requestOf = (producerId: number): WriteTxnMarkersRequest =>
+const markerRequest = (producerId: number): WriteTxnMarkersRequest =>
   newWriteTxnMarkersRequest({
     markers: [
       {
@@ -101,7 +101,7 @@ const requestOf = (producerId: number): WriteTxnMarkersRequest =>
     ],
   });
 
-const answer: Behaviour = (request, reply) =>
+const respond: Behaviour = (request, reply) =>
   reply(
     newWriteTxnMarkersResponse({
       markers: request.markers.map(({ producerId }) => ({ producerId, topics: [] })),
@@ -140,128 +140,128 @@ function serve(connection: Connection, handle: Behaviour) {
 }
 
 /** Runs a test with several seeds, so that the bytes arrive in different chunks. */
-function story(name: string, body: (world: World) => Promise<void>): void {
+function testWithSeeds(name: string, body: (fixture: Fixture) => Promise<void>): void {
   void test(name, async () => {
     for (const seed of [1, 2, 3, 4, 5]) {
-      const world = start(seed);
-      await world.scheduler.run(body(world));
+      const fixture = start(seed);
+      await fixture.scheduler.run(body(fixture));
     }
   });
 }
 
-story('pipelines requests over one connection and matches each response', async (world) => {
-  await world.listen();
-  const answers = await Promise.all([1, 2, 3, 4, 5].map((id) => world.ask(id)));
-  assert.deepEqual(answers, ['1', '2', '3', '4', '5']);
-  assert.equal(await world.ask(6), '6');
-  assert.equal(world.connections, 1);
+testWithSeeds('pipelines requests over one connection and matches each response', async (fixture) => {
+  await fixture.listen();
+  const responses = await Promise.all([1, 2, 3, 4, 5].map((id) => fixture.send(id)));
+  assert.deepEqual(responses, ['1', '2', '3', '4', '5']);
+  assert.equal(await fixture.send(6), '6');
+  assert.equal(fixture.connections, 1);
 });
 
-story('fails pending requests immediately when an unresponsive broker leaves the cluster', async (world) => {
-  await world.listen();
-  world.behaviour = () => {};
-  const asked = world.ask(1);
-  await world.sleep(500);
-  world.peers.brokersChanged();
-  world.takesPart = false;
-  world.peers.brokersChanged();
-  assert.equal(await asked, 'UNKNOWN_BROKER');
-  world.takesPart = true;
-  world.behaviour = answer;
-  assert.equal(await world.ask(2), '2', 'the broker has rejoined');
+testWithSeeds('fails pending requests immediately when an unresponsive broker leaves the cluster', async (fixture) => {
+  await fixture.listen();
+  fixture.behaviour = () => {};
+  const pending = fixture.send(1);
+  await fixture.sleep(500);
+  fixture.peers.onBrokersChanged();
+  fixture.isMember = false;
+  fixture.peers.onBrokersChanged();
+  assert.equal(await pending, 'UNKNOWN_BROKER');
+  fixture.isMember = true;
+  fixture.behaviour = respond;
+  assert.equal(await fixture.send(2), '2', 'the broker has rejoined');
 });
 
-story('handles a request to itself without a connection', async (world) => {
-  const request = requestOf(1);
-  assert.deepEqual(await world.peers.ask(1, WRITE_MARKERS, request), {
+testWithSeeds('handles a request to itself without a connection', async (fixture) => {
+  const request = markerRequest(1);
+  assert.deepEqual(await fixture.peers.send(1, WRITE_MARKERS, request), {
     apiKey: ApiKey.WriteTxnMarkers,
     own: request,
   });
 });
 
-story(
+testWithSeeds(
   'fails for an unreachable or unknown broker and connects once it is listening',
-  async (world) => {
-    assert.equal(await world.ask(1), 'UNREACHABLE');
-    assert.equal(await world.ask(2), 'UNREACHABLE', 'fails immediately during the backoff');
-    await assert.rejects(world.peers.ask(3, WRITE_MARKERS, requestOf(1)), { code: 'UNKNOWN_BROKER' });
-    await world.listen();
-    await world.sleep(100);
-    assert.equal(await world.ask(3), '3');
+  async (fixture) => {
+    assert.equal(await fixture.send(1), 'UNREACHABLE');
+    assert.equal(await fixture.send(2), 'UNREACHABLE', 'fails immediately during the backoff');
+    await assert.rejects(fixture.peers.send(3, WRITE_MARKERS, markerRequest(1)), { code: 'UNKNOWN_BROKER' });
+    await fixture.listen();
+    await fixture.sleep(100);
+    assert.equal(await fixture.send(3), '3');
   },
 );
 
-story(
+testWithSeeds(
   'caps the reconnect backoff for a broker that stays unreachable',
-  async (world) => {
+  async (fixture) => {
     for (let attempt = 0; attempt < 20; attempt++) {
-      await world.ask(attempt);
-      await world.sleep(200);
+      await fixture.send(attempt);
+      await fixture.sleep(200);
     }
-    await world.listen();
-    await world.sleep(1_300);
-    assert.equal(await world.ask(3), '3');
+    await fixture.listen();
+    await fixture.sleep(1_300);
+    assert.equal(await fixture.send(3), '3');
   },
 );
 
-story(
+testWithSeeds(
   'a disconnect fails pending requests and the next request reconnects',
-  async (world) => {
-    await world.listen();
-    world.behaviour = (request, reply, connection) => {
+  async (fixture) => {
+    await fixture.listen();
+    fixture.behaviour = (request, reply, connection) => {
       if (request.markers[0]?.producerId === 2) connection.destroy();
-      else if (request.markers[0]?.producerId === 1) answer(request, reply, connection);
+      else if (request.markers[0]?.producerId === 1) respond(request, reply, connection);
     };
-    assert.equal(await world.ask(1), '1');
-    assert.deepEqual(await Promise.all([2, 3].map((id) => world.ask(id))), ['UNREACHABLE', 'UNREACHABLE']);
-    world.behaviour = answer;
-    assert.equal(await world.ask(4), '4');
-    assert.equal(world.connections, 2);
+    assert.equal(await fixture.send(1), '1');
+    assert.deepEqual(await Promise.all([2, 3].map((id) => fixture.send(id))), ['UNREACHABLE', 'UNREACHABLE']);
+    fixture.behaviour = respond;
+    assert.equal(await fixture.send(4), '4');
+    assert.equal(fixture.connections, 2);
   },
 );
 
-story(
+testWithSeeds(
   'times out a lost response and never matches a late response to another request',
-  async (world) => {
-    await world.listen();
+  async (fixture) => {
+    await fixture.listen();
     const late: (() => void)[] = [];
-    world.behaviour = (request, reply, connection) => late.push(() => answer(request, reply, connection));
-    const before = world.scheduler.clock.monotonic();
-    assert.deepEqual(await Promise.all([1, 2].map((id) => world.ask(id))), ['TIMED_OUT', 'UNREACHABLE']);
-    assert.equal(world.scheduler.clock.monotonic() - before < 1_500, true);
-    world.behaviour = answer;
-    const next = world.ask(3);
-    for (const send of late) send();
+    fixture.behaviour = (request, reply, connection) => late.push(() => respond(request, reply, connection));
+    const before = fixture.scheduler.clock.monotonic();
+    assert.deepEqual(await Promise.all([1, 2].map((id) => fixture.send(id))), ['TIMED_OUT', 'UNREACHABLE']);
+    assert.equal(fixture.scheduler.clock.monotonic() - before < 1_500, true);
+    fixture.behaviour = respond;
+    const next = fixture.send(3);
+    for (const sendLate of late) sendLate();
     assert.equal(await next, '3');
   },
 );
 
-story('waits for a slow peer within the timeout', async (world) => {
-  await world.listen();
-  world.behaviour = (request, reply, connection) => {
-    void world.sleep(900).then(() => answer(request, reply, connection));
+testWithSeeds('waits for a slow peer within the timeout', async (fixture) => {
+  await fixture.listen();
+  fixture.behaviour = (request, reply, connection) => {
+    void fixture.sleep(900).then(() => respond(request, reply, connection));
   };
-  assert.equal(await world.ask(1), '1');
+  assert.equal(await fixture.send(1), '1');
 });
 
-story('a malformed response closes the connection and later requests succeed', async (world) => {
-  await world.listen();
-  world.behaviour = (_request, _reply, connection) =>
+testWithSeeds('a malformed response closes the connection and later requests succeed', async (fixture) => {
+  await fixture.listen();
+  fixture.behaviour = (_request, _reply, connection) =>
     connection.write([Uint8Array.of(0x7f, 0xff, 0xff, 0xff, 1, 2, 3, 4)]);
-  assert.equal(await world.ask(1), 'UNREACHABLE');
-  world.behaviour = (_request, _reply, connection) =>
+  assert.equal(await fixture.send(1), 'UNREACHABLE');
+  fixture.behaviour = (_request, _reply, connection) =>
     connection.write([Uint8Array.of(0, 0, 0, 6, 0, 0, 0, 2, 0, 9)]);
-  assert.match(await world.ask(2), /UNREACHABLE|TIMED_OUT/);
-  world.behaviour = answer;
-  assert.equal(await world.ask(3), '3');
+  assert.match(await fixture.send(2), /UNREACHABLE|TIMED_OUT/);
+  fixture.behaviour = respond;
+  assert.equal(await fixture.send(3), '3');
 });
 
-story('rejects pending and new requests with CLOSED after close', async (world) => {
-  await world.listen();
-  world.behaviour = () => {};
-  const waiting = world.ask(1);
-  await world.sleep(50);
-  world.peers.close();
+testWithSeeds('rejects pending and new requests with CLOSED after close', async (fixture) => {
+  await fixture.listen();
+  fixture.behaviour = () => {};
+  const waiting = fixture.send(1);
+  await fixture.sleep(50);
+  fixture.peers.close();
   assert.equal(await waiting, 'CLOSED');
-  assert.equal(await world.ask(2), 'CLOSED');
+  assert.equal(await fixture.send(2), 'CLOSED');
 });

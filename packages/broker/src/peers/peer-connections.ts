@@ -3,7 +3,7 @@
 // negotiation.
 import type { Address, Clock, Dialer, Random } from '@moldau/runtime';
 import type { Membership } from '../security/sasl/membership.ts';
-import type { OwnConnections } from './own-connections.ts';
+import type { InProcessConnections } from './own-connections.ts';
 import { PeerConnection } from './peer-connection.ts';
 import { PeerError, type PeerApi, type Peers } from './peers.ts';
 
@@ -12,16 +12,16 @@ export interface PeerConnectionsOptions {
   readonly network: Dialer;
   readonly clock: Clock;
   readonly random: Random;
-  readonly ownConnections: OwnConnections;
+  readonly inProcessConnections: InProcessConnections;
   /**
    * Returns a broker's internal address, which may differ from its advertised one. Undefined if the broker is
    * unknown.
    */
-  addressOf(brokerId: number): Address | undefined;
+  findAddress(brokerId: number): Address | undefined;
   /** Returns the credentials for authenticating to a broker, or undefined if it runs in this process. */
   members(brokerId: number): Membership | undefined;
   /** Handles a request from this broker to itself, at the highest API version. */
-  own(apiKey: number, request: unknown): Promise<unknown>;
+  handleLocally(apiKey: number, request: unknown): Promise<unknown>;
   /** Default 30 seconds. */
   readonly requestTimeoutMs?: number;
   /** The initial and maximum backoff after a failed connection attempt. */
@@ -42,7 +42,7 @@ export class PeerConnections implements Peers {
     this.#options = options;
   }
 
-  async ask<Request, Response>(
+  async send<Request, Response>(
     brokerId: number,
     { request, response }: PeerApi<Request, Response>,
     message: Request,
@@ -50,18 +50,18 @@ export class PeerConnections implements Peers {
     if (this.#closed) throw new PeerError('CLOSED', 'this broker is shutting down');
     if (brokerId === this.#options.brokerId) {
       try {
-        return (await this.#options.own(request.apiKey, message)) as Response;
+        return (await this.#options.handleLocally(request.apiKey, message)) as Response;
       } catch (error) {
         throw new PeerError('UNREACHABLE', 'this broker failed to handle its own request', { cause: error });
       }
     }
-    return this.#to(brokerId).request(request, response, message);
+    return this.#getConnection(brokerId).request(request, response, message);
   }
 
   /** Fails the pending requests to brokers that are no longer in the metadata. */
-  brokersChanged(): void {
+  onBrokersChanged(): void {
     for (const [id, connection] of this.#connections)
-      if (this.#options.addressOf(id) === undefined) connection.left();
+      if (this.#options.findAddress(id) === undefined) connection.onBrokerRemoved();
   }
 
   close(): void {
@@ -70,17 +70,17 @@ export class PeerConnections implements Peers {
     this.#connections.clear();
   }
 
-  #to(brokerId: number): PeerConnection {
+  #getConnection(brokerId: number): PeerConnection {
     let connection = this.#connections.get(brokerId);
     if (connection === undefined) {
-      const { network, clock, random, brokerId: own } = this.#options;
+      const { network, clock, random, brokerId: localId } = this.#options;
       connection = new PeerConnection({
-        ownConnections: this.#options.ownConnections,
+        inProcessConnections: this.#options.inProcessConnections,
         network,
         clock,
         random,
-        clientId: `broker-${own}`,
-        address: () => this.#options.addressOf(brokerId),
+        clientId: `broker-${localId}`,
+        address: () => this.#options.findAddress(brokerId),
         members: this.#options.members(brokerId),
         requestTimeoutMs: this.#options.requestTimeoutMs ?? REQUEST_TIMEOUT_MS,
         reconnectBackoffMs: this.#options.reconnectBackoffMs ?? RECONNECT_BACKOFF_MS,

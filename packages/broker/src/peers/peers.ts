@@ -15,7 +15,7 @@ export interface PeerApi<Request, Response> {
 
 export interface Peers {
   /** Sends a request at the highest API version, which all brokers support. Rejects with a PeerError. */
-  ask<Request, Response>(
+  send<Request, Response>(
     brokerId: number,
     api: PeerApi<Request, Response>,
     message: Request,

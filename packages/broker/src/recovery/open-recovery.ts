@@ -2,13 +2,13 @@
 import type { Clock, ObjectStore, Random } from '@moldau/runtime';
 import { openBucket, type BucketOptions } from '@moldau/runtime/node/open-bucket.ts';
 import { DatabaseError, type Database } from '../database/database.ts';
-import { storeIdOf } from '../log/cluster/store-identity.ts';
+import { readStoreId } from '../log/cluster/store-identity.ts';
 import {
   openPostgresMetadataStore,
   type PostgresMetadataStore,
 } from '../metadata/postgres/postgres-metadata-store.ts';
 import { silentLogger } from '../telemetry/logger.ts';
-import { Undo } from '../undo.ts';
+import { CleanupStack } from '../undo.ts';
 
 export interface RecoveryOptions extends BucketOptions {
   /** The caller closes it. */
@@ -32,15 +32,15 @@ export async function withCluster<Result>(
 ): Promise<Result> {
   const { database, clock, random } = options;
   const logger = silentLogger();
-  const cleanup = new Undo(logger);
+  const cleanup = new CleanupStack(logger);
   try {
-    const storeId = await storeIdOf(database);
+    const storeId = await readStoreId(database);
     if (storeId === undefined)
       throw new DatabaseError(
         'REFUSED',
         `PostgreSQL ${database.name} has no Moldau cluster. Check --cluster, and that the restore has finished.`,
       );
-    const objects = await openBucket({ ...options, isInUse: true });
+    const objects = await openBucket({ ...options, mustExist: true });
     cleanup.push(async () => objects.close());
     // A failed metadata store rejects every proposal with the reason, so the callback has nothing to add.
     const metadata = await openPostgresMetadataStore({ database, clock, random, logger, onFatal: () => {} });

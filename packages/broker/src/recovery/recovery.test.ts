@@ -6,11 +6,11 @@ import { SimulatedObjectStore } from '@moldau/runtime/simulated/simulated-object
 import { migrate } from '../database/migrate.ts';
 import { openPostgres } from '../database/postgres-database.ts';
 import { newObjectId, objectKey } from '../log/cluster/object-ids.ts';
-import { Outage } from '../log/cluster/outage.ts';
+import { OutageTracker } from '../log/cluster/outage.ts';
 import { Generations } from '../log/cluster/ownership/generations.ts';
 import { PostgresOwnership } from '../log/cluster/ownership/postgres-ownership.ts';
 import { readOnlyStore } from '../log/cluster/ownership/read-only-store.ts';
-import { DEFAULT_SHARED_LOG_SETTINGS } from '../log/cluster/settings.ts';
+import { DEFAULT_CLUSTER_LOG_CONFIG } from '../log/cluster/settings.ts';
 import { batchWithId } from '../log/cluster/simulation.ts';
 import { StorageHealth } from '../log/cluster/storage-health.ts';
 import { checkStoreIdentity } from '../log/cluster/store-identity.ts';
@@ -28,7 +28,7 @@ after(() => server.drop());
 
 /** Row `n` has offsets 10n to 10n + 9 in its own object. The object IDs use plain CRCs. */
 const ROWS = 8;
-const objectOf = (row: number): string => `00000000-0000-4000-8000-00000000000${row}`;
+const objectIdForRow = (row: number): string => `00000000-0000-4000-8000-00000000000${row}`;
 
 const HOUR_MS = 3_600_000;
 
@@ -39,7 +39,7 @@ describe('recovery commands', { skip: server.missing }, () => {
     context.database.query<Row>({ name: '', text }, values);
 
   before(async () => {
-    const runtime = { clock: new NodeClock({ holdsProcess: true }), random: new NodeRandom() };
+    const runtime = { clock: new NodeClock({ keepAlive: true }), random: new NodeRandom() };
     const database = await openPostgres({ url: server.url, ...runtime });
     await migrate(database);
     const storeId = await checkStoreIdentity(database, bucket);
@@ -50,19 +50,19 @@ describe('recovery commands', { skip: server.missing }, () => {
       changes: [
         { kind: 'topic-created', name: 'orders', id: TOPIC_ID, internal: false, partitions, configs: {} },
       ],
-      answer: undefined,
+      response: undefined,
     }));
     await sql('update partitions set next_offset = $1', ROWS * 10);
     for (let row = 0; row < ROWS; row++) {
       const { bytes } = batchWithId(row, row * 10, 10, 100, 0, 0);
-      await bucket.put(objectKey(objectOf(row)), [bytes]);
-      await sql(`insert into objects (id, state) values ($1, 'used')`, objectOf(row));
+      await bucket.put(objectKey(objectIdForRow(row)), [bytes]);
+      await sql(`insert into objects (id, state) values ($1, 'used')`, objectIdForRow(row));
       await sql(
         `insert into batches (partition_id, base_offset, next_offset, max_timestamp, length, object_id, position)
          select id, $1::int, $1::int + 10, 0, $2, $3, 0 from partitions`,
         row * 10,
         bytes.length,
-        objectOf(row),
+        objectIdForRow(row),
       );
     }
   });
@@ -80,10 +80,10 @@ describe('recovery commands', { skip: server.missing }, () => {
   }
 
   async function replaceObject(row: number, change: (bytes: Buffer) => Buffer): Promise<void> {
-    const key = objectKey(objectOf(row));
+    const key = objectKey(objectIdForRow(row));
     const bytes = change(Buffer.from(await bucket.get(key)));
     await bucket.remove([key]);
-    await bucket.put(key, [bytes], { onlyNew: true });
+    await bucket.put(key, [bytes], { ifAbsent: true });
   }
 
   const verifyReadOnly = () =>
@@ -101,11 +101,11 @@ describe('recovery commands', { skip: server.missing }, () => {
     const configs = { 'plugin.secret': (await openConfigCipher(context)).encrypt('plugin.secret', 'x') };
     await context.metadata.propose(() => ({
       changes: [{ kind: 'configs-changed', resource: 'broker', name: '', configs }],
-      answer: undefined,
+      response: undefined,
     }));
     const problemsWith = async (key: Uint8Array | undefined): Promise<string> => {
       await bucket.remove([CONFIG_KEY_OBJECT]);
-      if (key !== undefined) await bucket.put(CONFIG_KEY_OBJECT, [key], { onlyNew: true });
+      if (key !== undefined) await bucket.put(CONFIG_KEY_OBJECT, [key], { ifAbsent: true });
       return (await verifyReadOnly()).problems.join();
     };
     const key = await bucket.get(CONFIG_KEY_OBJECT);
@@ -121,11 +121,11 @@ describe('recovery commands', { skip: server.missing }, () => {
   });
 
   it('the health check of a read-only broker finds missing objects without writing', async () => {
-    const deps = { ...context, logger: undefined, settings: DEFAULT_SHARED_LOG_SETTINGS };
-    const outages = { database: new Outage('postgres', deps), store: new Outage('object_store', deps) };
+    const deps = { ...context, logger: undefined, config: DEFAULT_CLUSTER_LOG_CONFIG };
+    const outages = { database: new OutageTracker('postgres', deps), store: new OutageTracker('object_store', deps) };
     const health = new StorageHealth({ ...context, objects: readOnlyStore(bucket), readOnly: true, outages });
     assert.deepEqual(await health.check(), []);
-    const key = objectKey(objectOf(2));
+    const key = objectKey(objectIdForRow(2));
     const bytes = await bucket.get(key);
     await bucket.remove([key]);
     const problems = await health.check();
@@ -139,7 +139,7 @@ describe('recovery commands', { skip: server.missing }, () => {
   it('verify reports missing, truncated and corrupt objects and missing rows by offset', async () => {
     assert.deepEqual(await unreadable(true), []);
     await sql('update partitions set start_offset = 5');
-    await bucket.remove([0, 1].map((row) => objectKey(objectOf(row))));
+    await bucket.remove([0, 1].map((row) => objectKey(objectIdForRow(row))));
     await replaceObject(3, (bytes) => bytes.subarray(0, -1));
     await replaceObject(4, (bytes) => bytes.fill(0xff, 100, 101));
     await sql('delete from batches where base_offset in (50, 70)');
@@ -175,7 +175,7 @@ describe('recovery commands', { skip: server.missing }, () => {
     await bucket.put(objectKey(orphan), [Buffer.from('written after the backup')]);
     await sql(
       `update objects set state = 'doomed', since = now() - interval '1 year' where id = $1`,
-      objectOf(5),
+      objectIdForRow(5),
     );
 
     const shown = await takeOver(context, false);
@@ -196,7 +196,7 @@ describe('recovery commands', { skip: server.missing }, () => {
     const marked = await sql<{ id: string }>(
       `select id from objects where state = 'doomed' and since > now() - interval '1 hour'`,
     );
-    assert.deepEqual(marked.map(({ id }) => id).toSorted(), [objectOf(5), orphan].toSorted());
+    assert.deepEqual(marked.map(({ id }) => id).toSorted(), [objectIdForRow(5), orphan].toSorted());
   });
 
   it('confirm restarts the grace period only of objects marked since the given time', async () => {
@@ -210,12 +210,12 @@ describe('recovery commands', { skip: server.missing }, () => {
       const rows = await sql<{ id: string }>(
         `select id from objects where since > now() - interval '1 hour'`,
       );
-      return rows.map(({ id }) => id).filter((id) => id === objectOf(5));
+      return rows.map(({ id }) => id).filter((id) => id === objectIdForRow(5));
     };
-    await markedAgo(objectOf(5), '2 hours');
+    await markedAgo(objectIdForRow(5), '2 hours');
     assert.deepEqual(await advance(), []);
     assert.deepEqual(await advance(HOUR_MS), []);
-    assert.deepEqual(await advance(3 * HOUR_MS), [objectOf(5)]);
+    assert.deepEqual(await advance(3 * HOUR_MS), [objectIdForRow(5)]);
   });
 
   it('prepare keeps an earlier token, and acts only on the state that the caller has seen', async () => {
@@ -225,10 +225,10 @@ describe('recovery commands', { skip: server.missing }, () => {
     assert.equal(await tables.prepare(otherServer, 'a', []), undefined);
     await tables.block(otherServer, 'lost', []);
     await tables.block({ ...seen, takeover: -1 }, 'lost', []);
-    const prepared = await tables.prepare(seen, 'b', [objectOf(5), objectOf(6)]);
+    const prepared = await tables.prepare(seen, 'b', [objectIdForRow(5), objectIdForRow(6)]);
     assert.deepEqual(
       { ...prepared, preparedAtMs: 0 },
-      { token: 'b', idle: true, deletable: [objectOf(5)], preparedAtMs: 0 },
+      { token: 'b', idle: true, deletable: [objectIdForRow(5)], preparedAtMs: 0 },
     );
     assert.equal((await tables.prepare(seen, 'c', []))?.token, 'b');
     await tables.confirmGeneration(seen.generation + 1, 'c');

@@ -83,7 +83,7 @@ export async function takeOver(context: RecoveryContext, acceptDataLoss: boolean
   await tables.block(state, 'takeover', []);
   const { generation, token } = await claimBucket(tables, generations, random);
   await endSessions(metadata, inherited);
-  await metadata.propose((image) => ({ changes: skipAhead(image, known, generation), answer: undefined }));
+  await metadata.propose((image) => ({ changes: skipAhead(image, known, generation), response: undefined }));
   // Safety does not depend on this wait. It lets the old brokers exit before their objects are listed.
   if (head?.idle === false)
     await new Promise<void>((resolve) => clock.setTimer(FENCING_INTERVALS * head.intervalMs, resolve));

@@ -8,11 +8,11 @@ import { ObjectStoreError, type ObjectStore } from '@moldau/runtime';
 import type { Queries, Statement } from '../database/database.ts';
 import { decodeEntries } from '../log/cluster/journal.ts';
 import { objectKey } from '../log/cluster/object-ids.ts';
-import type { RowPlace, Span } from '../log/cluster/sequencer.ts';
+import type { RowLocation, Span } from '../log/cluster/sequencer.ts';
 import { hasMarker } from '../log/cluster/store-identity.ts';
-import { checkedRow } from '../log/cluster/stored-batches.ts';
+import { verifyRow } from '../log/cluster/stored-batches.ts';
 import { LogError } from '../log/partition-log.ts';
-import { sideBySide } from '../log/side-by-side.ts';
+import { forEachConcurrent } from '../log/side-by-side.ts';
 import { MetadataError } from '../metadata/metadata-store.ts';
 import { decryptionProblems, mapImage, openConfigCipher } from '../metadata/postgres/config-cipher.ts';
 import type { RecoveryContext } from './open-recovery.ts';
@@ -22,7 +22,7 @@ const PAGE_ROWS = 1000;
 const CONCURRENT_READS = 4;
 /** One bad response does not make an object corrupt. */
 const READ_ATTEMPTS = 3;
-const SCAN_LIMIT_MS = 600_000;
+const SCAN_TIMEOUT_MS = 600_000;
 const LOG_OBJECT = /^log\/([\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12})$/;
 
 /**
@@ -62,15 +62,15 @@ export interface VerifyOptions {
 }
 
 /** Batches of one partition, from a row of `batches` or from the journal. */
-interface Reference extends Span, RowPlace {
+interface Reference extends Span, RowLocation {
   /** The partition's id in PostgreSQL. */
-  readonly number: number;
+  readonly logId: number;
   /** Set for a journal entry whose bytes are in PostgreSQL. */
   readonly bytes?: Uint8Array | undefined;
 }
 
 interface Finding {
-  readonly number: number;
+  readonly logId: number;
   readonly baseOffset: number;
   readonly nextOffset: number;
   readonly object?: string | undefined;
@@ -79,14 +79,14 @@ interface Finding {
 
 const PARTITIONS: Statement = {
   name: '',
-  limitMs: SCAN_LIMIT_MS,
+  limitMs: SCAN_TIMEOUT_MS,
   text: `
     select id, topic_id as "topicId", partition, start_offset as "startOffset" from partitions where not deleted`,
 };
 
 const JOURNAL: Statement = {
   name: '',
-  limitMs: SCAN_LIMIT_MS,
+  limitMs: SCAN_TIMEOUT_MS,
   text: `
     select array_to_string(objects, ' ') as objects, entries, case when $1::boolean then bytes end as bytes
     from journal`,
@@ -121,7 +121,7 @@ const IS_REFERENCED: Statement = {
 /** Offsets between a partition's start and end that no row covers. One statement sees one snapshot. */
 const GAPS: Statement = {
   name: '',
-  limitMs: SCAN_LIMIT_MS,
+  limitMs: SCAN_TIMEOUT_MS,
   text: `
     select number, "baseOffset", "nextOffset" from (
       select p.id as number, r.base_offset as "nextOffset", greatest(p.start_offset,
@@ -159,17 +159,17 @@ export async function verifyCluster(context: RecoveryContext, options: VerifyOpt
   const referenced = new Set<string>();
   const findings: Finding[] = [];
   for await (const page of references(database, options)) {
-    await sideBySide(page, CONCURRENT_READS, async (reference) => {
+    await forEachConcurrent(page, CONCURRENT_READS, async (reference) => {
       if (reference.object !== undefined) referenced.add(reference.object);
       const problem = await checker.check(reference);
       if (problem !== undefined) findings.push({ ...reference, problem });
     });
   }
   const gaps = await database.transaction(async (queries) => {
-    await queries.query({ name: '', text: `set local statement_timeout = ${SCAN_LIMIT_MS}` });
+    await queries.query({ name: '', text: `set local statement_timeout = ${SCAN_TIMEOUT_MS}` });
     return queries.query<{ number: number; baseOffset: number; nextOffset: number }>(GAPS);
   });
-  for (const { number: id, ...gap } of gaps) findings.push({ ...gap, number: id, problem: 'no-row' });
+  for (const { number: id, ...gap } of gaps) findings.push({ ...gap, logId: id, problem: 'no-row' });
   const partitions = await database.query<PartitionRow>(PARTITIONS);
   const totals = { referencedBytes: 0, unreferencedObjects: 0, unreferencedBytes: 0 };
   for (const [id, bytes] of sizes) {
@@ -217,11 +217,11 @@ async function* references(database: Queries, { checksums }: VerifyOptions): Asy
     });
   }
   for (let after = [-1, -1]; ;) {
-    const page = await database.query<Span & RowPlace & { readonly number: number }>(ROWS, after); const rows = page.map(({ number: id, ...row }): Reference => ({ ...row, number: id }));
+    const page = await database.query<Span & RowLocation & { readonly number: number }>(ROWS, after); const rows = page.map(({ number: id, ...row }): Reference => ({ ...row, logId: id }));
     const last = rows.at(-1);
     if (last === undefined) return;
     yield rows.map((row) => ({ ...row, object: row.object ?? undefined }));
-    after = [last.number, last.baseOffset];
+    after = [last.logId, last.baseOffset];
   }
 }
 
@@ -245,7 +245,7 @@ class ReferenceChecker {
   }
 
   async check(reference: Reference): Promise<RangeProblem | undefined> {
-    const { number, object } = reference;
+    const { logId, object } = reference;
     if (object === undefined) return this.#checksums ? this.#checkInline(reference) : undefined;
     let problem = await this.#checkObject(reference, object);
     for (
@@ -255,12 +255,12 @@ class ReferenceChecker {
     )
       problem = await this.#checkObject(reference, object);
     if (problem === undefined) return undefined;
-    return (await this.#database.query(IS_REFERENCED, [number, object])).length > 0 ? problem : undefined;
+    return (await this.#database.query(IS_REFERENCED, [logId, object])).length > 0 ? problem : undefined;
   }
 
   async #checkInline(reference: Reference): Promise<RangeProblem | undefined> {
-    const { number, baseOffset, nextOffset, level, length } = reference;
-    const key = [number, baseOffset, nextOffset, level, length];
+    const { logId, baseOffset, nextOffset, level, length } = reference;
+    const key = [logId, baseOffset, nextOffset, level, length];
     const bytes =
       reference.bytes ?? (await this.#database.query<{ bytes: Uint8Array }>(INLINE_BYTES, key))[0]?.bytes;
     return bytes === undefined || isIntact(reference, bytes) ? undefined : 'corrupt';
@@ -284,7 +284,7 @@ class ReferenceChecker {
 
 function isIntact(reference: Reference, bytes: Uint8Array): boolean {
   try {
-    checkedRow(reference.number, reference, bytes);
+    verifyRow(reference.logId, reference, bytes);
     return true;
   } catch (error) {
     if (error instanceof LogError && error.code === 'CORRUPT') return false;
@@ -307,9 +307,9 @@ function toRanges(
 ): UnreadableRange[] {
   const byId = new Map(partitions.map((row) => [row.id, row]));
   const ranges: { -readonly [Key in keyof UnreadableRange]: UnreadableRange[Key] }[] = [];
-  const sorted = findings.toSorted((a, b) => a.number - b.number || a.baseOffset - b.baseOffset);
-  for (const { number, baseOffset, nextOffset, object, problem } of sorted) {
-    const row = byId.get(number);
+  const sorted = findings.toSorted((a, b) => a.logId - b.logId || a.baseOffset - b.baseOffset);
+  for (const { logId, baseOffset, nextOffset, object, problem } of sorted) {
+    const row = byId.get(logId);
     if (row === undefined || nextOffset <= row.startOffset) continue;
     const { partition } = row;
     const topic = topicNames.get(row.topicId) ?? row.topicId;

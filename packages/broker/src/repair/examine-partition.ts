@@ -8,36 +8,36 @@
 // - An intact file forms a single part, so that the repair can leave it untouched.
 import type { Disk } from '@moldau/runtime';
 import type { PartitionCheckpoint } from '../log/local/checkpoint-file.ts';
-import { LeaderEpochs } from '../log/leader-epochs.ts';
+import { LeaderEpochCache } from '../log/leader-epochs.ts';
 import {
   KEPT_SUFFIX,
   offsetName,
   parseOffsetName,
-  partitionFolderName,
+  partitionDirectoryName,
 } from '../log/local/partition/partition-files.ts';
-import { wholeRuns, type Run } from './whole-runs.ts';
+import { findIntactRuns, type IntactRun } from './whole-runs.ts';
 
 /** The offsets [from, to). */
-export interface Offsets {
+export interface OffsetSpan {
   readonly from: number;
   readonly to: number;
 }
 
 /** The offsets of a run that belong in the repaired log. */
-export interface Part extends Offsets {
-  readonly run: Run;
+export interface IntactPart extends OffsetSpan {
+  readonly run: IntactRun;
 }
 
 export interface ExaminedPartition {
   readonly checkpoint: PartitionCheckpoint;
-  readonly folder: string;
-  readonly parts: readonly Part[];
-  readonly lost: readonly Offsets[];
+  readonly directory: string;
+  readonly parts: readonly IntactPart[];
+  readonly lost: readonly OffsetSpan[];
   /** `lost`, plus missing offsets before the start offset in the first segment. */
-  readonly holes: readonly Offsets[];
+  readonly holes: readonly OffsetSpan[];
   /** Descriptions of the problems, with file names. */
   readonly problems: readonly string[];
-  readonly epochs: LeaderEpochs;
+  readonly epochs: LeaderEpochCache;
   /** The base offset of the segment that contains the start offset. */
   readonly firstOffset: number;
   readonly endOffset: number;
@@ -49,29 +49,29 @@ export async function examinePartition(
   logs: string,
   checkpoint: PartitionCheckpoint,
 ): Promise<ExaminedPartition> {
-  const folder = `${logs}/${partitionFolderName(checkpoint.id)}`;
-  const names = (await disk.exists(folder)) ? (await disk.list(folder)).map((entry) => entry.name) : [];
+  const directory = `${logs}/${partitionDirectoryName(checkpoint.id)}`;
+  const names = (await disk.exists(directory)) ? (await disk.list(directory)).map((entry) => entry.name) : [];
   const problems = checkpoint.damage === undefined ? [] : [checkpoint.damage.replace(/\.$/, '')];
-  const damagedAt: number[] = [];
-  const note = (text: string, offset: number): void => {
-    damagedAt.push(offset);
+  const corruptOffsets: number[] = [];
+  const reportProblem = (text: string, offset: number): void => {
+    corruptOffsets.push(offset);
     if (!problems.includes(text)) problems.push(text);
   };
-  const epochs = new LeaderEpochs(checkpoint.epochs);
+  const epochs = new LeaderEpochCache(checkpoint.epochs);
   const gapsBelow = checkpoint.compaction?.gapsBelow ?? 0;
-  const { active, damage, startOffset } = checkpoint;
-  const stored: Run[] = [];
+  const { active, damage: corruption, startOffset } = checkpoint;
+  const stored: IntactRun[] = [];
   const bases = segmentBases(names, checkpoint);
   for (const base of bases) {
     // In an online log, bytes after the checkpointed size were never committed.
-    const limit = damage === undefined && base === active?.baseOffset ? active.progress.size : Infinity;
-    const file = { path: `${folder}/${offsetName(base)}.log`, baseOffset: base, limit };
-    stored.push(...(await wholeRuns(disk, { ...file, mayHaveGaps: base < gapsBelow }, epochs, note)));
+    const limit = corruption === undefined && base === active?.baseOffset ? active.progress.size : Infinity;
+    const file = { path: `${directory}/${offsetName(base)}.log`, baseOffset: base, limit };
+    stored.push(...(await findIntactRuns(disk, { ...file, mayHaveGaps: base < gapsBelow }, epochs, reportProblem)));
   }
-  const kept: Run[] = [];
-  for (const name of names.filter((each) => each.endsWith(KEPT_SUFFIX)).sort()) {
-    const file = { path: `${folder}/${name}`, baseOffset: Number.parseInt(name, 10), limit: Infinity };
-    kept.push(...(await wholeRuns(disk, { ...file, mayHaveGaps: false }, epochs, note)));
+  const kept: IntactRun[] = [];
+  for (const name of names.filter((name) => name.endsWith(KEPT_SUFFIX)).sort()) {
+    const file = { path: `${directory}/${name}`, baseOffset: Number.parseInt(name, 10), limit: Infinity };
+    kept.push(...(await findIntactRuns(disk, { ...file, mayHaveGaps: false }, epochs, reportProblem)));
   }
   const from = Math.min(startOffset, bases.findLast((base) => base <= startOffset) ?? startOffset);
   const endOffset = Math.max(
@@ -79,13 +79,13 @@ export async function examinePartition(
     stored.at(-1)?.endOffset ?? 0,
     kept.at(-1)?.endOffset ?? 0,
   );
-  const isLost = (gap: Offsets): boolean =>
-    gap.to > gapsBelow || damagedAt.some((offset) => offset >= gap.from && offset <= gap.to);
-  const { parts, gaps } = inOrder(stored, kept, { from, to: endOffset });
+  const isLost = (gap: OffsetSpan): boolean =>
+    gap.to > gapsBelow || corruptOffsets.some((offset) => offset >= gap.from && offset <= gap.to);
+  const { parts, gaps } = arrangeRuns(stored, kept, { from, to: endOffset });
   const holes = gaps.filter(isLost);
   return {
     checkpoint,
-    folder,
+    directory,
     parts,
     holes,
     lost: holes
@@ -104,13 +104,13 @@ export async function examinePartition(
  */
 function segmentBases(
   names: readonly string[],
-  { startOffset, endOffset, damage }: PartitionCheckpoint,
+  { startOffset, endOffset, damage: corruption }: PartitionCheckpoint,
 ): number[] {
   const bases = names
     .map(parseOffsetName)
     .filter((parsed) => parsed?.suffix === 'log')
     .map((parsed) => parsed!.offset)
-    .filter((base) => damage !== undefined || base < endOffset)
+    .filter((base) => corruption !== undefined || base < endOffset)
     .sort((a, b) => a - b);
   return bases.slice(
     Math.max(
@@ -124,29 +124,29 @@ function segmentBases(
  * Orders the runs by offset. A `.kept` file takes precedence over a segment, whose data at the same offsets
  * may have been rolled back.
  */
-function inOrder(
-  stored: readonly Run[],
-  kept: readonly Run[],
-  all: Offsets,
-): { parts: Part[]; gaps: Offsets[] } {
-  const parts: Part[] = [];
-  const gaps: Offsets[] = [];
+function arrangeRuns(
+  stored: readonly IntactRun[],
+  kept: readonly IntactRun[],
+  all: OffsetSpan,
+): { parts: IntactPart[]; gaps: OffsetSpan[] } {
+  const parts: IntactPart[] = [];
+  const gaps: OffsetSpan[] = [];
   let nextStored = 0;
   let nextKept = 0;
   for (let at = all.from; at < all.to;) {
     while ((stored[nextStored]?.endOffset ?? Infinity) <= at) nextStored += 1;
     while ((kept[nextKept]?.endOffset ?? Infinity) <= at) nextKept += 1;
     const inSegment = stored[nextStored];
-    const aside = kept[nextKept];
-    const asideFrom = aside?.baseOffset ?? Infinity;
-    const run = asideFrom <= at ? aside : inSegment;
+    const inKeptFile = kept[nextKept];
+    const keptFrom = inKeptFile?.baseOffset ?? Infinity;
+    const run = keptFrom <= at ? inKeptFile : inSegment;
     const runFrom = run === undefined ? Infinity : run.baseOffset;
     if (run !== undefined && runFrom <= at) {
-      const to = run === aside ? run.endOffset : Math.min(run.endOffset, asideFrom);
+      const to = run === inKeptFile ? run.endOffset : Math.min(run.endOffset, keptFrom);
       parts.push({ run, from: at, to });
       at = to;
     } else {
-      const to = Math.min(runFrom, asideFrom, all.to);
+      const to = Math.min(runFrom, keptFrom, all.to);
       gaps.push({ from: at, to });
       at = to;
     }

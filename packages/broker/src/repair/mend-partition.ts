@@ -19,9 +19,9 @@ import {
   KEPT_SUFFIX,
   offsetName,
   parseOffsetName,
-  partitionFolderName,
+  partitionDirectoryName,
 } from '../log/local/partition/partition-files.ts';
-import type { ExaminedPartition, Part } from './examine-partition.ts';
+import type { ExaminedPartition, IntactPart } from './examine-partition.ts';
 
 const COPY_BYTES = 1024 * 1024;
 
@@ -29,56 +29,56 @@ const COPY_BYTES = 1024 * 1024;
  * Returns the partition's new checkpoint entry.
  * @throws DiskError
  */
-export async function mendPartition(
+export async function rebuildPartition(
   disk: Disk,
   logs: string,
   examined: ExaminedPartition,
 ): Promise<PartitionCheckpoint> {
-  const { folder, checkpoint, parts, holes, epochs, firstOffset, endOffset } = examined;
-  await disk.makeDirectory(folder);
-  const writer = new MendedSegments(disk, folder, epochs.latest ?? 0);
+  const { directory, checkpoint, parts, holes, epochs, firstOffset, endOffset } = examined;
+  await disk.makeDirectory(directory);
+  const writer = new RepairedSegmentWriter(disk, directory, epochs.latest ?? 0);
   const untouched = new Set<string>();
   let at = firstOffset;
   for (const [i, part] of parts.entries()) {
     const { run } = part;
-    const isWhole = run.isWholeFile && run.path.endsWith('.log') && part.to === run.endOffset;
+    const isIntactFile = run.isWholeFile && run.path.endsWith('.log') && part.to === run.endOffset;
     const newFile = run.path !== parts[i - 1]?.run.path;
     if (newFile) await writer.end();
     // Other gaps were left by compaction.
     if (holes.some((hole) => hole.from === at)) await writer.fill(at, part.from, newFile);
-    if (isWhole && (i === 0 || part.from === run.baseOffset)) untouched.add(run.path);
+    if (isIntactFile && (i === 0 || part.from === run.baseOffset)) untouched.add(run.path);
     else await writer.copy(part);
     at = part.to;
   }
   await writer.end();
   if (at < endOffset) await writer.fill(at, endOffset, true);
-  await disk.syncDirectory(folder);
-  await putInPlace(disk, logs, examined, writer.bases, untouched);
+  await disk.syncDirectory(directory);
+  await installSegments(disk, logs, examined, writer.bases, untouched);
   const { damage: _, aborted: __, ...rest } = checkpoint;
   return {
     ...rest,
     endOffset,
-    sizeInBytes: await sizeOf(disk, folder),
+    sizeInBytes: await totalSegmentBytes(disk, directory),
     active: undefined,
     epochs: epochs.entries,
   };
 }
 
-class MendedSegments {
+class RepairedSegmentWriter {
   readonly bases: number[] = [];
   readonly #disk: Disk;
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #epoch: number;
   #file: DiskFile | undefined;
   #size = 0;
 
-  constructor(disk: Disk, folder: string, epoch: number) {
+  constructor(disk: Disk, directory: string, epoch: number) {
     this.#disk = disk;
-    this.#folder = folder;
+    this.#directory = directory;
     this.#epoch = epoch;
   }
 
-  async copy({ run, from, to }: Part): Promise<void> {
+  async copy({ run, from, to }: IntactPart): Promise<void> {
     const source = await this.#disk.open(run.path, { mode: 'read' });
     try {
       // Copy only the batches that are entirely within the part.
@@ -111,20 +111,20 @@ class MendedSegments {
     const file = this.#file ?? (await this.#begin(offset));
     const block = new Uint8Array(COPY_BYTES);
     for (let position = from; position < to;) {
-      const got = await source.read(block.subarray(0, Math.min(block.length, to - position)), position);
-      await file.write([block.subarray(0, got)], this.#size);
-      this.#size += got;
-      position += got;
+      const bytesRead = await source.read(block.subarray(0, Math.min(block.length, to - position)), position);
+      await file.write([block.subarray(0, bytesRead)], this.#size);
+      this.#size += bytesRead;
+      position += bytesRead;
     }
   }
 
   /** Writes empty batches for the offsets [from, to). If `ownSegment` is true, each gets its own segment. */
-  async fill(from: number, to: number, alone: boolean): Promise<void> {
+  async fill(from: number, to: number, ownSegment: boolean): Promise<void> {
     for (const { bytes, baseOffset } of emptyBatches(from, to, this.#epoch)) {
       const file = this.#file ?? (await this.#begin(baseOffset));
       await file.write([bytes], this.#size);
       this.#size += bytes.length;
-      if (alone) await this.end();
+      if (ownSegment) await this.end();
     }
   }
 
@@ -137,7 +137,7 @@ class MendedSegments {
   }
 
   async #begin(base: number): Promise<DiskFile> {
-    const path = `${this.#folder}/${offsetName(base)}.log${CLEANED_SUFFIX}`;
+    const path = `${this.#directory}/${offsetName(base)}.log${CLEANED_SUFFIX}`;
     const file = await this.#disk.open(path, { mode: 'create' });
     await file.truncate(0);
     this.#file = file;
@@ -147,43 +147,43 @@ class MendedSegments {
   }
 }
 
-async function putInPlace(
+async function installSegments(
   disk: Disk,
   logs: string,
-  { folder, checkpoint }: ExaminedPartition,
+  { directory, checkpoint }: ExaminedPartition,
   bases: readonly number[],
   untouched: ReadonlySet<string>,
 ): Promise<void> {
-  const names = (await disk.list(folder)).map((entry) => entry.name);
+  const names = (await disk.list(directory)).map((entry) => entry.name);
   const replaced = names.filter(
-    (name) => parseOffsetName(name)?.suffix === 'log' && !untouched.has(`${folder}/${name}`),
+    (name) => parseOffsetName(name)?.suffix === 'log' && !untouched.has(`${directory}/${name}`),
   );
   if (replaced.length > 0) {
     const quarantine = `${logs}/quarantine`;
     await disk.makeDirectory(quarantine);
     for (const name of replaced) {
-      const stem = `${quarantine}/${partitionFolderName(checkpoint.id)}-${name}`;
+      const stem = `${quarantine}/${partitionDirectoryName(checkpoint.id)}-${name}`;
       let target = stem;
-      for (let number = 2; await disk.exists(target); number++) target = `${stem}.${number}`;
-      await disk.link(`${folder}/${name}`, target);
+      for (let suffix = 2; await disk.exists(target); suffix++) target = `${stem}.${suffix}`;
+      await disk.link(`${directory}/${name}`, target);
     }
     await disk.syncDirectory(quarantine);
     await disk.syncDirectory(logs);
   }
-  const made = new Set(bases.map((base) => `${offsetName(base)}.log`));
-  for (const name of made) await disk.rename(`${folder}/${name}${CLEANED_SUFFIX}`, `${folder}/${name}`);
-  await disk.syncDirectory(folder);
-  for (const name of [...replaced, ...made, ...names.filter((each) => each.endsWith(KEPT_SUFFIX))]) {
+  const created = new Set(bases.map((base) => `${offsetName(base)}.log`));
+  for (const name of created) await disk.rename(`${directory}/${name}${CLEANED_SUFFIX}`, `${directory}/${name}`);
+  await disk.syncDirectory(directory);
+  for (const name of [...replaced, ...created, ...names.filter((name) => name.endsWith(KEPT_SUFFIX))]) {
     const stem = name.replace(/\.\w+$/, '');
-    if (!made.has(name)) await disk.remove(`${folder}/${name}`);
-    for (const index of ['.index', '.timeindex']) await disk.remove(`${folder}/${stem}${index}`);
+    if (!created.has(name)) await disk.remove(`${directory}/${name}`);
+    for (const index of ['.index', '.timeindex']) await disk.remove(`${directory}/${stem}${index}`);
   }
-  await disk.syncDirectory(folder);
+  await disk.syncDirectory(directory);
 }
 
-async function sizeOf(disk: Disk, folder: string): Promise<number> {
+async function totalSegmentBytes(disk: Disk, directory: string): Promise<number> {
   let bytes = 0;
-  for (const { name } of await disk.list(folder))
-    if (parseOffsetName(name)?.suffix === 'log') bytes += await disk.fileSize(`${folder}/${name}`);
+  for (const { name } of await disk.list(directory))
+    if (parseOffsetName(name)?.suffix === 'log') bytes += await disk.fileSize(`${directory}/${name}`);
   return bytes;
 }

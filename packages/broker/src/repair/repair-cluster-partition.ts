@@ -13,18 +13,18 @@ import { ObjectStoreError, type Clock, type ObjectStore, type Random } from '@mo
 import { batchBaseOffset, batchLastOffset, batchLeaderEpoch } from '@moldau/protocol/records/batch-header.ts';
 import type { Database, Queries, Statement } from '../database/database.ts';
 import { recordsMaxTimestamp } from '../log/batch-check.ts';
-import { packed } from '../log/cluster/merge-plan.ts';
+import { packBySize } from '../log/cluster/merge-plan.ts';
 import { newObjectId, objectKey } from '../log/cluster/object-ids.ts';
 import { PostgresSequencer } from '../log/cluster/postgres-sequencer.ts';
 import type { FollowedPartition, Sequencer, StoredRow } from '../log/cluster/sequencer.ts';
 import { checkStoreIdentity } from '../log/cluster/store-identity.ts';
-import { verifiedRow } from '../log/cluster/stored-batches.ts';
-import { TurnSequencer } from '../log/cluster/turn-sequencer.ts';
+import { fetchVerifiedRow } from '../log/cluster/stored-batches.ts';
+import { FencedSequencer } from '../log/cluster/turn-sequencer.ts';
 import { LogError } from '../log/partition-log.ts';
 import type { MetadataStore } from '../metadata/metadata-store.ts';
 import { openPostgresMetadataStore } from '../metadata/postgres/postgres-metadata-store.ts';
 import { silentLogger } from '../telemetry/logger.ts';
-import { salvageRow, type OffsetRange } from './salvage-row.ts';
+import { salvageRow, type InclusiveOffsetRange } from './salvage-row.ts';
 
 const ROW_LIMITS = { maxRows: 1000, maxBytes: 8 * 1024 * 1024 };
 /** Rebuilt rows are stored in PostgreSQL, where a row is always read as a whole. */
@@ -44,7 +44,7 @@ const INSERT = statement(`
   values ($1, $2, $3, $4, $5, 0, $6, $7)`);
 const RESIZE = statement('update partitions set bytes = bytes + $2 where id = $1');
 
-export interface RepairOptions {
+export interface ClusterRepairOptions {
   readonly database: Database;
   readonly objects: ObjectStore;
   readonly clock: Clock;
@@ -55,7 +55,7 @@ export interface RepairOptions {
   readonly acceptDataLoss: boolean;
 }
 
-export interface LostOffsets extends OffsetRange {
+export interface LostOffsets extends InclusiveOffsetRange {
   readonly reason: string;
 }
 
@@ -63,7 +63,7 @@ export interface LostOffsets extends OffsetRange {
  * @returns the lost offsets, or undefined if there is no such partition
  * @throws DatabaseError, MetadataError, ObjectStoreError (rejects). It is safe to run again.
  */
-export async function repairClusterPartition(options: RepairOptions): Promise<LostOffsets[] | undefined> {
+export async function repairClusterPartition(options: ClusterRepairOptions): Promise<LostOffsets[] | undefined> {
   const { database, random, topic, partition } = options;
   // In the wrong bucket every object would look lost.
   await checkStoreIdentity(database, options.objects);
@@ -71,9 +71,9 @@ export async function repairClusterPartition(options: RepairOptions): Promise<Lo
   const tables = new PostgresSequencer(database);
   try {
     const topicId = metadata.image.topics.get(topic)?.id;
-    const sequencer = new TurnSequencer(tables, newObjectId(random));
+    const sequencer = new FencedSequencer(tables, newObjectId(random));
     // This also materializes the journal, so that all offsets are in rows.
-    const [found] = topicId === undefined ? [] : await sequencer.look([{ topicId, partition }]);
+    const [found] = topicId === undefined ? [] : await sequencer.describe([{ topicId, partition }]);
     if (found === undefined) return undefined;
     const lost = await repairRows(options, sequencer, found);
     if (options.acceptDataLoss && lost.length > 0) await reopen(metadata, topic, partition);
@@ -85,16 +85,16 @@ export async function repairClusterPartition(options: RepairOptions): Promise<Lo
 }
 
 async function repairRows(
-  options: RepairOptions,
+  options: ClusterRepairOptions,
   sequencer: Sequencer,
   found: FollowedPartition,
 ): Promise<LostOffsets[]> {
   const { database, objects, acceptDataLoss } = options;
-  const { number, snapshot } = found;
+  const { logId, snapshot } = found;
   const lost: LostOffsets[] = [];
   let leaderEpoch = 0;
-  for await (const row of rowsOf(sequencer, found)) {
-    const result = await examine(objects, number, row);
+  for await (const row of listRows(sequencer, found)) {
+    const result = await examine(objects, logId, row);
     if (result.reason === undefined) {
       leaderEpoch = result.lastEpoch ?? leaderEpoch;
       continue;
@@ -102,11 +102,11 @@ async function repairRows(
     const { bytes, reason } = result;
     const known = snapshot?.epochs.findLast(({ startOffset }) => startOffset <= row.baseOffset);
     leaderEpoch = Math.max(leaderEpoch, known?.epoch ?? 0);
-    const aborted = await sequencer.aborted(number, row.baseOffset, row.nextOffset, Number.MAX_SAFE_INTEGER);
-    const salvaged = salvageRow({ partition: number, row, bytes, leaderEpoch, aborted });
+    const aborted = await sequencer.aborted(logId, row.baseOffset, row.nextOffset, Number.MAX_SAFE_INTEGER);
+    const salvaged = salvageRow({ partition: logId, row, bytes, leaderEpoch, aborted });
     const isCurrent = await database.transaction(async (queries) => {
-      if (!(await lockIfUnchanged(queries, number, row))) return false;
-      if (acceptDataLoss) await replaceRow(queries, number, row, salvaged.batches);
+      if (!(await lockIfUnchanged(queries, logId, row))) return false;
+      if (acceptDataLoss) await replaceRow(queries, logId, row, salvaged.batches);
       return true;
     });
     if (isCurrent) lost.push(...salvaged.lost.map((range) => ({ ...range, reason })));
@@ -116,12 +116,12 @@ async function repairRows(
 }
 
 /** All rows in order. Offsets without a row appear as a row that has neither an object nor bytes. */
-async function* rowsOf(sequencer: Sequencer, found: FollowedPartition): AsyncGenerator<StoredRow> {
+async function* listRows(sequencer: Sequencer, found: FollowedPartition): AsyncGenerator<StoredRow> {
   const none = { object: undefined, bytes: undefined, parts: undefined, position: 0, length: 0 };
   const gap = (baseOffset: number, nextOffset: number): StoredRow =>
     ({ ...none, baseOffset, nextOffset, maxTimestamp: -1, level: 0 }) as const;
   for (let offset = found.startOffset; offset < found.nextOffset;) {
-    const rows = await sequencer.rows(found.number, offset, ROW_LIMITS);
+    const rows = await sequencer.rows(found.logId, offset, ROW_LIMITS);
     if (rows.length === 0) {
       yield gap(offset, found.nextOffset);
       return;
@@ -134,22 +134,22 @@ async function* rowsOf(sequencer: Sequencer, found: FollowedPartition): AsyncGen
   }
 }
 
-type Examined =
+type RowCheckResult =
   | { readonly reason: undefined; readonly lastEpoch: number | undefined }
   | { readonly reason: string; readonly bytes: Uint8Array };
 
-async function examine(objects: ObjectStore, partition: number, row: StoredRow): Promise<Examined> {
+async function examine(objects: ObjectStore, partition: number, row: StoredRow): Promise<RowCheckResult> {
   const { object, position: start, length } = row;
-  const nothing = new Uint8Array();
+  const noBytes = new Uint8Array();
   if (object === undefined && row.bytes === undefined)
-    return { reason: 'no row in PostgreSQL', bytes: nothing };
+    return { reason: 'no row in PostgreSQL', bytes: noBytes };
   try {
-    const { bytes, starts } = await verifiedRow({ objects }, partition, row, row.bytes);
+    const { bytes, starts } = await fetchVerifiedRow({ objects }, partition, row, row.bytes);
     const last = starts.at(-1);
     return { reason: undefined, lastEpoch: last === undefined ? undefined : batchLeaderEpoch(bytes, last) };
   } catch (error) {
     if (error instanceof ObjectStoreError && error.code === 'NOT_FOUND')
-      return { reason: `object ${objectKey(object!)} is missing`, bytes: nothing };
+      return { reason: `object ${objectKey(object!)} is missing`, bytes: noBytes };
     if (!(error instanceof LogError)) throw error;
     if (object === undefined) return { reason: 'the row in PostgreSQL is corrupt', bytes: row.bytes! };
     const bytes = await objects.get(objectKey(object), { start, length });
@@ -176,7 +176,7 @@ async function replaceRow(
 ): Promise<void> {
   await queries.query(DELETE, [partition, row.baseOffset]);
   let addedBytes = -row.length;
-  for (const group of packed(batches, REBUILT_ROW_BYTES)) {
+  for (const group of packBySize(batches, REBUILT_ROW_BYTES)) {
     const bytes = Buffer.concat(group);
     const newest = group.reduce((max, batch) => Math.max(max, recordsMaxTimestamp(batch, 0)), -1);
     await queries.query(INSERT, [
@@ -198,8 +198,8 @@ async function replaceRow(
 function reopen(metadata: MetadataStore, topic: string, partition: number): Promise<void> {
   return metadata.propose((image) => {
     const before = image.topics.get(topic)?.partitions[partition];
-    if (before === undefined) return { changes: [], answer: undefined };
+    if (before === undefined) return { changes: [], response: undefined };
     const state = { ...before, leaderEpoch: before.leaderEpoch + 1 };
-    return { changes: [{ kind: 'partition-changed', topic, partition, state }], answer: undefined };
+    return { changes: [{ kind: 'partition-changed', topic, partition, state }], response: undefined };
   });
 }

@@ -6,14 +6,14 @@
 //
 // Invariants: unless a partition is selected for repair, the only changes are those of a normal startup.
 import type { Clock, Disk } from '@moldau/runtime';
-import { DataFolderError, openDataFolder } from '../data-folder.ts';
+import { DataDirectoryError, openDataDirectory } from '../data-folder.ts';
 import { writeCheckpoint } from '../log/local/checkpoint-file.ts';
 import { finishSwaps } from '../log/local/compaction/swap-record.ts';
-import { partitionFolderName } from '../log/local/partition/partition-files.ts';
-import { DEFAULT_LOCAL_LOG_SETTINGS } from '../log/local/settings.ts';
+import { partitionDirectoryName } from '../log/local/partition/partition-files.ts';
+import { DEFAULT_LOCAL_LOG_CONFIG } from '../log/local/settings.ts';
 import { recoverStore } from '../log/local/store-recovery.ts';
-import { examinePartition, type Offsets } from './examine-partition.ts';
-import { mendPartition } from './mend-partition.ts';
+import { examinePartition, type OffsetSpan } from './examine-partition.ts';
+import { rebuildPartition } from './mend-partition.ts';
 
 export interface RepairOptions {
   readonly disk: Disk;
@@ -23,35 +23,35 @@ export interface RepairOptions {
   /**
    * Returns true to repair a partition, such as `orders-0`, and accept the loss of its unreadable offsets.
    */
-  readonly giveUp: (partition: string) => boolean;
+  readonly shouldRepair: (partition: string) => boolean;
 }
 
-export interface DamagedPartition {
+export interface CorruptPartition {
   /** `topic-partition`. */
   readonly partition: string;
   readonly startOffset: number;
   readonly endOffset: number;
-  readonly lost: readonly Offsets[];
+  readonly lost: readonly OffsetSpan[];
   readonly problems: readonly string[];
   /** True if the partition was repaired and is online again. */
-  readonly givenUp: boolean;
+  readonly repaired: boolean;
 }
 
 export interface StoreReport {
   /** The names of all partitions that have data. */
   readonly partitions: readonly string[];
-  readonly damaged: readonly DamagedPartition[];
+  readonly corrupt: readonly CorruptPartition[];
 }
 
-/** @throws DataFolderError, DiskError, or LogError `CORRUPT` if the WAL or the checkpoint is corrupt */
+/** @throws DataDirectoryError, DiskError, or LogError `CORRUPT` if the WAL or the checkpoint is corrupt */
 export async function repairStore({ data, ...options }: RepairOptions): Promise<StoreReport> {
   if (!(await options.disk.exists(`${data}/moldau.json`)))
-    throw new DataFolderError('FORMAT', `${data} is not a Moldau data directory.`);
-  const folder = await openDataFolder(options.disk, data);
+    throw new DataDirectoryError('FORMAT', `${data} is not a Moldau data directory.`);
+  const directory = await openDataDirectory(options.disk, data);
   try {
-    return await repairLogs({ ...options, logs: folder.logs });
+    return await repairLogs({ ...options, logs: directory.logs });
   } finally {
-    await folder.release();
+    await directory.release();
   }
 }
 
@@ -60,27 +60,27 @@ export async function repairLogs({
   disk,
   clock,
   logs,
-  giveUp,
+  shouldRepair,
 }: Omit<RepairOptions, 'data'> & { readonly logs: string }): Promise<StoreReport> {
-  const settings = { ...DEFAULT_LOCAL_LOG_SETTINGS, settledAtStart: Infinity };
-  const recovered = await recoverStore({ disk, clock, folder: logs, settings });
+  const config = { ...DEFAULT_LOCAL_LOG_CONFIG, maxFlushedAtStartup: Infinity };
+  const recovered = await recoverStore({ disk, clock, directory: logs, config });
   for (const { file } of recovered.files) await file.close();
   const { partitions, nextSequence: walSequence, nextEpoch: walEpoch } = recovered;
-  const damaged: DamagedPartition[] = [];
+  const corrupt: CorruptPartition[] = [];
   for (const [key, checkpoint] of partitions) {
-    const partition = partitionFolderName(checkpoint.id);
+    const partition = partitionDirectoryName(checkpoint.id);
     if (await disk.exists(`${logs}/${partition}`)) await finishSwaps(disk, `${logs}/${partition}`);
     const examined = await examinePartition(disk, logs, checkpoint);
     const { lost, problems, endOffset } = examined;
     if (lost.length === 0 && problems.length === 0) continue;
-    const givenUp = giveUp(partition);
-    if (givenUp) {
-      partitions.set(key, await mendPartition(disk, logs, examined));
+    const repaired = shouldRepair(partition);
+    if (repaired) {
+      partitions.set(key, await rebuildPartition(disk, logs, examined));
       const all = [...partitions.values()];
       await writeCheckpoint(disk, logs, { walSequence, walEpoch, partitions: all, removed: [] });
     }
-    damaged.push({ partition, startOffset: checkpoint.startOffset, endOffset, lost, problems, givenUp });
+    corrupt.push({ partition, startOffset: checkpoint.startOffset, endOffset, lost, problems, repaired });
   }
-  const names = [...partitions.values()].map(({ id }) => partitionFolderName(id));
-  return { partitions: names, damaged };
+  const names = [...partitions.values()].map(({ id }) => partitionDirectoryName(id));
+  return { partitions: names, corrupt };
 }

@@ -8,7 +8,7 @@ import {
   batchRecordCount,
 } from '@moldau/protocol/records/batch-header.ts';
 import { BOUND_SUFFIX, bindToObject } from '../log/cluster/bound-checksum.ts';
-import { checkedRow } from '../log/cluster/stored-batches.ts';
+import { verifyRow } from '../log/cluster/stored-batches.ts';
 import { batchAt } from '../log/log-fixture.ts';
 import { salvageRow, type UnreadableRow } from './salvage-row.ts';
 
@@ -26,7 +26,7 @@ function storedRow(object: string): UnreadableRow {
 function salvage(unreadable: UnreadableRow): { layout: string[]; lost: number[][] } {
   const { batches, lost } = salvageRow(unreadable);
   const bytes = Buffer.concat(batches);
-  checkedRow(1, { ...unreadable.row, length: bytes.length, object: undefined, position: 0 }, bytes);
+  verifyRow(1, { ...unreadable.row, length: bytes.length, object: undefined, position: 0 }, bytes);
   const kind = (batch: Uint8Array): string => {
     if (batchIsControl(batch, 0)) return `marker of ${batchProducerId(batch, 0)}`;
     return batchRecordCount(batch, 0) === 0 ? 'empty' : 'data';

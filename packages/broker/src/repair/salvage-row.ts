@@ -17,20 +17,20 @@ import {
 } from '@moldau/protocol/records/batch-header.ts';
 import { buildEndTransactionBatch } from '@moldau/protocol/records/control-record.ts';
 import type { AbortedTransaction } from '../log/aborted-transaction.ts';
-import { hasGoodCrc, plausibleBatchSize } from '../log/batch-check.ts';
+import { hasValidCrc, plausibleBatchSize } from '../log/batch-check.ts';
 import { maskSeed, toggleMask } from '../log/cluster/bound-checksum.ts';
-import type { RowPlace, Span } from '../log/cluster/sequencer.ts';
+import type { RowLocation, Span } from '../log/cluster/sequencer.ts';
 import { emptyBatches } from '../log/empty-batches.ts';
 
 /** Inclusive at both ends. */
-export interface OffsetRange {
+export interface InclusiveOffsetRange {
   readonly firstOffset: number;
   readonly lastOffset: number;
 }
 
 export interface UnreadableRow {
   readonly partition: number;
-  readonly row: Span & Pick<RowPlace, 'object'>;
+  readonly row: Span & Pick<RowLocation, 'object'>;
   /** As stored. Empty if the object is missing. */
   readonly bytes: Uint8Array;
   /** The leader epoch of the last batch before the row. */
@@ -41,13 +41,13 @@ export interface UnreadableRow {
 
 export interface SalvagedRow {
   readonly batches: readonly Uint8Array[];
-  readonly lost: readonly OffsetRange[];
+  readonly lost: readonly InclusiveOffsetRange[];
 }
 
 export function salvageRow(unreadable: UnreadableRow): SalvagedRow {
   const { row, aborted } = unreadable;
   const batches: Uint8Array[] = [];
-  const lost: OffsetRange[] = [];
+  const lost: InclusiveOffsetRange[] = [];
   let { leaderEpoch } = unreadable;
   let next = row.baseOffset;
   const fillWithEmpty = (end: number): void => {
@@ -92,7 +92,7 @@ function* intactBatches({
     if (batch !== undefined && seed !== undefined) toggleMask(batch, 0, seed);
     // An unbound checksum does not cover the base offset, so only an unbroken prefix can be trusted.
     const isPlaced = batch !== undefined && (seed !== undefined || batchBaseOffset(batch, 0) === next);
-    if (isPlaced && hasGoodCrc(batch, 0)) {
+    if (isPlaced && hasValidCrc(batch, 0)) {
       yield { at, batch };
       next = batchLastOffset(batch, 0) + 1;
       at += size;

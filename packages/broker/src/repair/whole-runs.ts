@@ -4,11 +4,11 @@
 //      \____ run ___/               \____ run ___/
 import type { Disk } from '@moldau/runtime';
 import { batchBaseOffset, batchLastOffset, batchLeaderEpoch } from '@moldau/protocol/records/batch-header.ts';
-import { failureText, scanBatches } from '../log/batch-scan.ts';
-import { findBatch } from '../log/find-batch.ts';
-import type { LeaderEpochs } from '../log/leader-epochs.ts';
+import { describeBatchFailure, scanBatches } from '../log/batch-scan.ts';
+import { findNextValidBatch } from '../log/find-batch.ts';
+import type { LeaderEpochCache } from '../log/leader-epochs.ts';
 
-export interface Run {
+export interface IntactRun {
   readonly path: string;
   /** The run occupies the file positions [from, to). */
   readonly from: number;
@@ -34,18 +34,18 @@ export interface FileToRead {
  * may be lost.
  * @throws DiskError
  */
-export async function wholeRuns(
+export async function findIntactRuns(
   disk: Disk,
   { path, baseOffset: firstOffset, limit, mayHaveGaps }: FileToRead,
-  epochs: LeaderEpochs,
-  problem: (text: string, offset: number) => void,
-): Promise<Run[]> {
-  const runs: Run[] = [];
+  epochs: LeaderEpochCache,
+  onProblem: (text: string, offset: number) => void,
+): Promise<IntactRun[]> {
+  const runs: IntactRun[] = [];
   const file = await disk.open(path, { mode: 'read' });
   try {
     const size = await file.size();
     const end = Math.min(size, limit);
-    let run: Run | undefined;
+    let run: IntactRun | undefined;
     let next = firstOffset;
     const visit = (bytes: Uint8Array, at: number, position: number, length: number): void => {
       const baseOffset = batchBaseOffset(bytes, at);
@@ -64,8 +64,8 @@ export async function wholeRuns(
     for (let position: number | undefined = 0; position !== undefined && position < end;) {
       const stopped = await scanBatches(file, visit, position, end);
       if (stopped.problem === undefined) break;
-      problem(`${path} is corrupt at byte ${stopped.position}: ${failureText(stopped.problem)}`, next);
-      position = await findBatch(file, stopped.position + 1, end, next);
+      onProblem(`${path} is corrupt at byte ${stopped.position}: ${describeBatchFailure(stopped.problem)}`, next);
+      position = await findNextValidBatch(file, stopped.position + 1, end, next);
     }
     const [first] = runs;
     if (first !== undefined) first.isWholeFile = first.from === 0 && first.to === size;

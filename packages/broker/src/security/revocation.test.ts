@@ -19,22 +19,22 @@ import {
 import { applyChanges, emptyImage } from '../image/apply-change.ts';
 import type { MetadataImage } from '../image/image.ts';
 import { scramKey } from '../image/scram-credential.ts';
-import { ask } from '../testing/ask.ts';
+import { sendRequest } from '../testing/ask.ts';
 import { createTopic, fetch } from '../testing/calls.ts';
-import { authenticate, handshake, logInByScram, proofOf } from '../testing/login-calls.ts';
-import { Disconnected, type SimulatedClient } from '../testing/simulated-client.ts';
+import { authenticate, handshake, authenticateWithScram, computeScramProof } from '../testing/login-calls.ts';
+import { DisconnectedError, type SimulatedClient } from '../testing/simulated-client.ts';
 import { simulate, type SimulatedCluster } from '../testing/simulated-cluster.ts';
 import { validUntilMs } from './revocation.ts';
 import { alterCredentials, MAX_CREDENTIALS } from './scram/alter-credentials.ts';
 
-const settings = [
+const config = [
   'listeners=SASL_PLAINTEXT://broker:9092,PLAINTEXT://broker:9093',
   'sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256',
   'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
   'super.users=User:ANONYMOUS;User:root;User:gone',
   'delegation.token.secret.key=key',
 ];
-const SETTLE_MS = 200;
+const PROPAGATION_MS = 200;
 
 function upsertion(name: string, password = 'pw', mechanism = 1) {
   const salt = Buffer.from('salt');
@@ -43,32 +43,32 @@ function upsertion(name: string, password = 'pw', mechanism = 1) {
 }
 
 const createToken = (client: SimulatedClient, owner?: string) =>
-  ask(
+  sendRequest(
     client,
     createDelegationTokenRequest,
     createDelegationTokenResponse,
     owner === undefined ? {} : { ownerPrincipalType: 'User', ownerPrincipalName: owner },
   );
 const expireToken = (client: SimulatedClient, { hmac }: { hmac: Uint8Array }, expiryTimePeriodMs = -1) =>
-  ask(client, expireDelegationTokenRequest, expireDelegationTokenResponse, { hmac, expiryTimePeriodMs });
+  sendRequest(client, expireDelegationTokenRequest, expireDelegationTokenResponse, { hmac, expiryTimePeriodMs });
 
 /** Each broker has two ports: SASL, then PLAINTEXT. */
 async function setUp(cluster: SimulatedCluster) {
   const admin = await cluster.connect(1);
   const alterUsers = async (fields: object): Promise<void> => {
-    const { results } = await ask(
+    const { results } = await sendRequest(
       admin,
       alterUserScramCredentialsRequest,
       alterUserScramCredentialsResponse,
       fields,
     );
     assert.ok(results.every(({ errorCode }) => errorCode === 0));
-    await cluster.sleep(SETTLE_MS);
+    await cluster.sleep(PROPAGATION_MS);
   };
   await alterUsers({ upsertions: ['root', 'gone', 'bob'].map((name) => upsertion(name)) });
   const scram = async (user: string, broker = 0, password = 'pw', extension = '') => {
     const client = await cluster.connect(2 * broker);
-    assert.equal((await logInByScram(client, user, password, extension)).errorCode, 0);
+    assert.equal((await authenticateWithScram(client, user, password, extension)).errorCode, 0);
     return client;
   };
   const withToken = ({ tokenId, hmac }: { tokenId: string; hmac: Uint8Array }, broker = 0) =>
@@ -78,19 +78,19 @@ async function setUp(cluster: SimulatedCluster) {
 }
 
 test('deleting a user closes its SCRAM, PLAIN and token connections on every broker, and no others', () =>
-  simulate({ settings, brokers: 3 }, async (cluster) => {
+  simulate({ config, brokers: 3 }, async (cluster) => {
     const { deleteUser, scram, withToken } = await setUp(cluster);
-    const [gone, bob] = [await scram('gone'), await scram('bob', 1)];
+    const [deleted, bob] = [await scram('gone'), await scram('bob', 1)];
     const plain = await cluster.connect(2);
     await handshake(plain, 'PLAIN');
     assert.equal((await authenticate(plain, '\0gone\0pw')).errorCode, 0);
     const [own, forBob, bobs] = [
-      await createToken(gone),
-      await createToken(gone, 'bob'),
+      await createToken(deleted),
+      await createToken(deleted, 'bob'),
       await createToken(bob),
     ];
     const revoked = [
-      gone,
+      deleted,
       plain,
       await scram('gone', 2),
       await withToken(own, 1),
@@ -99,11 +99,11 @@ test('deleting a user closes its SCRAM, PLAIN and token connections on every bro
     const others = [bob, await withToken(bobs)];
     await deleteUser('gone');
     assert.deepEqual(
-      revoked.map(({ over }) => over),
+      revoked.map(({ isClosed }) => isClosed),
       [true, true, true, true, true],
     );
     assert.deepEqual(
-      others.map(({ over }) => over),
+      others.map(({ isClosed }) => isClosed),
       [false, false],
     );
     const { delegationTokens } = cluster.running.brokers[0]!.services.metadata.image;
@@ -111,15 +111,15 @@ test('deleting a user closes its SCRAM, PLAIN and token connections on every bro
   }));
 
 test('a waiting fetch of a deleted user gets no response', () =>
-  simulate({ settings }, async (cluster) => {
+  simulate({ config }, async (cluster) => {
     const { admin, deleteUser, scram } = await setUp(cluster);
     await createTopic(admin, 'pay');
     const waiting = fetch(await scram('gone'), 'pay', 0, { maxWaitMs: 60_000, minBytes: 1 });
-    await Promise.all([assert.rejects(waiting, Disconnected), deleteUser('gone')]);
+    await Promise.all([assert.rejects(waiting, DisconnectedError), deleteUser('gone')]);
   }));
 
 test('a password change keeps established connections', () =>
-  simulate({ settings }, async (cluster) => {
+  simulate({ config }, async (cluster) => {
     const { alterUsers, scram } = await setUp(cluster);
     const bob = await scram('bob');
     await alterUsers({ upsertions: [upsertion('bob', 'new')] });
@@ -131,28 +131,28 @@ for (const [change, fields] of [
   ['changed', { upsertions: [upsertion('bob', 'new')] }],
 ] as const)
   test(`a SCRAM exchange fails if the credential is ${change} between its two messages`, () =>
-    simulate({ settings }, async (cluster) => {
+    simulate({ config }, async (cluster) => {
       const { alterUsers } = await setUp(cluster);
       const client = await cluster.connect();
       await handshake(client, 'SCRAM-SHA-256');
       const challenge = Buffer.from((await authenticate(client, 'n,,n=bob,r=x')).authBytes).toString();
       await alterUsers(fields);
-      const { errorCode } = await authenticate(client, proofOf('n=bob,r=x', 'pw', challenge).proof);
+      const { errorCode } = await authenticate(client, computeScramProof('n=bob,r=x', 'pw', challenge).proof);
       assert.equal(errorCode, ErrorCode.SASL_AUTHENTICATION_FAILED);
     }));
 
 test('a token requested while its user is being deleted is never left behind', async () => {
   for (let seed = 1; seed <= 8; seed++)
-    await simulate({ settings, seed }, async (cluster) => {
+    await simulate({ config, seed }, async (cluster) => {
       const { deleteUser, scram } = await setUp(cluster);
-      const gone = await scram('gone');
-      await Promise.allSettled([deleteUser('gone'), createToken(gone)]);
+      const deleted = await scram('gone');
+      await Promise.allSettled([deleteUser('gone'), createToken(deleted)]);
       assert.equal(cluster.running.brokers[0]!.services.metadata.image.delegationTokens.size, 0);
     });
 });
 
 test("an administrator expires another user's token, which closes its connections, but cannot extend it", () =>
-  simulate({ settings, brokers: 2 }, async (cluster) => {
+  simulate({ config, brokers: 2 }, async (cluster) => {
     const { scram, withToken } = await setUp(cluster);
     const [root, bob] = [await scram('root'), await scram('bob')];
     const [now, soon, roots] = [await createToken(bob), await createToken(bob), await createToken(root)];
@@ -161,13 +161,13 @@ test("an administrator expires another user's token, which closes its connection
     assert.equal((await expireToken(root, soon, 3 * 86_400_000)).expiryTimestampMs, soon.expiryTimestampMs);
     assert.equal((await expireToken(root, now)).errorCode, 0);
     assert.equal((await expireToken(root, soon, 2000)).errorCode, 0);
-    await cluster.sleep(SETTLE_MS);
+    await cluster.sleep(PROPAGATION_MS);
     assert.deepEqual(
-      clients.map(({ over }) => over),
+      clients.map(({ isClosed }) => isClosed),
       [true, false],
     );
     await cluster.sleep(2000);
-    assert.equal(clients[1]!.over, true);
+    assert.equal(clients[1]!.isClosed, true);
   }));
 
 const altered = (
@@ -193,7 +193,7 @@ test('a full credential pool allows password changes, and no credential can be a
   };
   const large = { ...upsertion('ada'), salt: Buffer.alloc(2000) };
   assert.deepEqual(
-    alterCredentials(full, [], [upsertion('bob', 'new'), upsertion('eve'), large]).answer.map(
+    alterCredentials(full, [], [upsertion('bob', 'new'), upsertion('eve'), large]).response.map(
       ({ errorCode }) => errorCode,
     ),
     [ErrorCode.NONE, ErrorCode.POLICY_VIOLATION, ErrorCode.UNACCEPTABLE_CREDENTIAL],

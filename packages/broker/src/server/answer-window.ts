@@ -4,15 +4,15 @@
 //
 // The window starts at 1 MB. It doubles after a fast read, up to the maximum, and halves after a slow read,
 // down to 1 MB.
-export const LEAST_WINDOW_BYTES = 1024 * 1024;
+export const MIN_WINDOW_BYTES = 1024 * 1024;
 /** The window doubles if a response is read within this time. */
-export const QUICK_MS = 100;
+export const FAST_READ_MS = 100;
 /** The window halves if reading a response takes longer than this. */
-export const SLOW_MS = 1000;
+export const SLOW_READ_MS = 1000;
 
-export class AnswerWindow {
+export class ResponseWindow {
   readonly #maxBytes: number;
-  #bytes = LEAST_WINDOW_BYTES;
+  #bytes = MIN_WINDOW_BYTES;
 
   constructor(maxBytes: number) {
     this.#maxBytes = maxBytes;
@@ -23,9 +23,9 @@ export class AnswerWindow {
   }
 
   /** Records that a response took `ms` to send. Small responses do not grow the window. */
-  taken(bytes: number, ms: number): void {
-    if (ms > SLOW_MS) this.#bytes = Math.max(LEAST_WINDOW_BYTES, this.#bytes / 2);
-    else if (ms <= QUICK_MS && bytes >= this.#bytes / 2)
-      this.#bytes = Math.max(LEAST_WINDOW_BYTES, Math.min(this.#maxBytes, this.#bytes * 2));
+  recordSent(bytes: number, ms: number): void {
+    if (ms > SLOW_READ_MS) this.#bytes = Math.max(MIN_WINDOW_BYTES, this.#bytes / 2);
+    else if (ms <= FAST_READ_MS && bytes >= this.#bytes / 2)
+      this.#bytes = Math.max(MIN_WINDOW_BYTES, Math.min(this.#maxBytes, this.#bytes * 2));
   }
 }

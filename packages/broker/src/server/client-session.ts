@@ -7,129 +7,129 @@
 import { ApiKey } from '@moldau/protocol';
 import type { Address, Connection, ConnectionHandler, Timer } from '@moldau/runtime';
 import type { ClientConnection } from '../handlers/services.ts';
-import type { BatchMemory } from '../log/batch-memory.ts';
+import type { PooledBuffer } from '../log/batch-memory.ts';
 import { BROKER_PRINCIPAL } from '../security/acls/access.ts';
-import { ANONYMOUS, Login } from '../security/sasl/login.ts';
+import { ANONYMOUS, SaslAuthenticator } from '../security/sasl/login.ts';
 import type { ConnectionServerOptions } from './connection-server.ts';
-import { bareAnswer, frameLimits, refusalAtTheDoor, type Door } from './door.ts';
-import { BadRequest, type Fail, type Peer } from './dispatch.ts';
+import { encodeRawSaslResponse, createFrameLimits, checkUnauthenticatedRequest, type ListenerContext } from './door.ts';
+import { InvalidRequestError, type Fail, type RequestChannel } from './dispatch.ts';
 import { FrameReader } from './frame-reader.ts';
 import { RequestMemory } from './request-memory.ts';
-import { RequestPipeline, isProduce, type Answered, type Received } from './request-pipeline.ts';
-import { UnsentAnswers } from './unsent-answers.ts';
+import { RequestPipeline, isProduce, type EncodedResponse, type ReceivedFrame } from './request-pipeline.ts';
+import { UnsentResponses } from './unsent-answers.ts';
 
 /** The maximum number of queued requests per connection. */
-export const MAX_WAITING_REQUESTS = 100;
+export const MAX_QUEUED_REQUESTS = 100;
 /** A partly received request must be complete within this time, plus one second per 100 KB. */
-export const HALF_REQUEST_MS = 60_000;
-const BYTES_OF_MS = 100;
+export const PARTIAL_REQUEST_TIMEOUT_MS = 60_000;
+const MIN_BYTES_PER_MS = 100;
 /** A connection must authenticate within this time. */
-export const LOGIN_MS = 30_000;
+export const AUTHENTICATION_TIMEOUT_MS = 30_000;
 /** How long a client has to read its remaining responses after the broker starts closing the connection. */
 const LINGER_MS = 10_000;
 
-const NO_BINDING = Buffer.alloc(0);
+const NO_CHANNEL_BINDING = Buffer.alloc(0);
 
 /** Prefers OpenSSL's `reason`, because its full message is cluttered with source locations. */
-const said = (error: Error & { readonly reason?: string }): string => error.reason ?? error.message;
+const tlsErrorReason = (error: Error & { readonly reason?: string }): string => error.reason ?? error.message;
 
 /** A connection's entry in the connection limits. */
-export interface Place {
+export interface ConnectionSlot {
   /**
    * Counts the connection against its principal. Returns the limit that is exceeded, or undefined on success.
    */
-  enter(user: string): string | undefined;
+  assignPrincipal(user: string): string | undefined;
   /**
    * Called when the connection closes.
    *
    * @param user the principal that the connection was counted against, if any
    */
-  leave(user: string | undefined): void;
+  release(user: string | undefined): void;
 }
 
-export class ClientSession implements ConnectionHandler, Peer {
+export class ClientSession implements ConnectionHandler, RequestChannel {
   readonly #connection: Connection;
   readonly #options: ConnectionServerOptions;
   readonly #frames: FrameReader;
   readonly #pipeline: RequestPipeline;
   readonly #onClosed = new Set<() => void>();
-  readonly #place: Place;
+  readonly #slot: ConnectionSlot;
   /** The principal that the connection is counted against. Set by the first authenticated request. */
   #user: string | undefined;
   readonly #requests: RequestMemory;
-  readonly #answers: UnsentAnswers;
+  readonly #responses: UnsentResponses;
   #receivedBytes = 0;
   /** When reading was paused. Undefined while reading. */
-  #pausedMs: number | undefined;
+  #pausedAtMs: number | undefined;
   /** When the current partial request began, adjusted to exclude time during which reading was paused. */
-  #halfSinceMs: number | undefined;
+  #partialSinceMs: number | undefined;
   /** Set while the connection is muted for exceeding a quota. */
   #muted: Timer | undefined;
   #mutedUntilMs = 0;
   /**
    * True once the client has sent a Produce request. Storage backpressure applies only to such connections.
    */
-  #produces = false;
+  #hasProduced = false;
   #closed = false;
   lastActiveMs: number;
   readonly clientHost: string;
   readonly connection: ClientConnection;
   /** Whether another broker in this process opened the connection. */
-  #isOwn: boolean | undefined;
+  #isInProcess: boolean | undefined;
   /**
    * When the connection was opened, or when it last sent a request while authenticated (including the request
    * that starts reauthentication).
    */
-  #admittedMs: number;
+  #lastAuthenticatedMs: number;
   /** Response bytes sent as of the last idle check. */
-  #takenBytes = 0;
-  #linger: Timer | undefined;
-  readonly #door: Door;
-  #userOfCertificate: string | undefined;
-  #requestsBeforeLogin = 0;
+  #sentBytes = 0;
+  #lingerTimer: Timer | undefined;
+  readonly #listenerContext: ListenerContext;
+  #cachedCertificatePrincipal: string | undefined;
+  #unauthenticatedRequests = 0;
   /** Fires when the connection's delegation token expires. */
   #credentialTimer: Timer | undefined;
   #credentialValidUntilMs = Infinity;
 
-  constructor(connection: Connection, door: Door, options: ConnectionServerOptions, place: Place) {
+  constructor(connection: Connection, listenerContext: ListenerContext, options: ConnectionServerOptions, slot: ConnectionSlot) {
     this.#connection = connection;
-    this.#door = door;
+    this.#listenerContext = listenerContext;
     this.#options = options;
-    this.#place = place;
+    this.#slot = slot;
     this.clientHost = `/${connection.remote.host}`;
-    const binding = (): Uint8Array => connection.secured?.binding() ?? NO_BINDING;
-    const login = new Login(door.login, { address: connection.remote.host, binding });
-    this.connection = { port: connection.remote.port, listener: door.name, login, software: undefined };
-    this.#admittedMs = options.clock.monotonic();
-    this.lastActiveMs = this.#admittedMs;
-    const expel = (): void => this.#expel();
-    this.#answers = new UnsentAnswers(connection, options.clock, options.accounts, expel);
-    const holder = { moved: () => this.#moved(), expel };
-    this.#requests = new RequestMemory(options.accounts, holder, () => this.regulate());
-    this.#frames = new FrameReader(frameLimits(login, options.settings()), options.memory, (frame, memory) =>
+    const binding = (): Uint8Array => connection.tlsPeer?.channelBinding() ?? NO_CHANNEL_BINDING;
+    const authenticator = new SaslAuthenticator(listenerContext.authentication, { address: connection.remote.host, binding });
+    this.connection = { port: connection.remote.port, listener: listenerContext.name, authenticator, software: undefined };
+    this.#lastAuthenticatedMs = options.clock.monotonic();
+    this.lastActiveMs = this.#lastAuthenticatedMs;
+    const evict = (): void => this.#evict();
+    this.#responses = new UnsentResponses(connection, options.clock, options.memoryPools, evict);
+    const owner = { transferredBytes: () => this.#transferredBytes(), evict };
+    this.#requests = new RequestMemory(options.memoryPools, owner, () => this.updateFlowControl());
+    this.#frames = new FrameReader(createFrameLimits(authenticator, options.config()), options.memory, (frame, memory) =>
       this.#received(frame, memory),
     );
     this.#pipeline = new RequestPipeline({
-      pause: () => options.turns.pause(this),
-      start: (received, answer) => {
+      yieldIfNeeded: () => options.scheduler.yieldIfNeeded(this),
+      start: (received, respond) => {
         const fail = (error: Error): void => {
           this.#fail(error);
           // Nothing is sent, but this releases the request's memory.
-          answer(undefined);
+          respond(undefined);
         };
-        if (login.done) this.#admittedMs = this.lastActiveMs;
-        if (!login.done || !login.admits(ApiKey.Produce)) this.#atTheDoor(received, answer, fail);
-        else if (this.#user !== undefined || this.#enter(fail))
-          options.dispatcher.dispatch(received, this, answer, fail);
+        if (authenticator.isAuthenticated) this.#lastAuthenticatedMs = this.lastActiveMs;
+        if (!authenticator.isAuthenticated || !authenticator.allowsApi(ApiKey.Produce)) this.#handleUnauthenticated(received, respond, fail);
+        else if (this.#user !== undefined || this.#assignPrincipal(fail))
+          options.dispatcher.dispatch(received, this, respond, fail);
       },
-      send: (answered) => {
+      send: (response) => {
         this.lastActiveMs = options.clock.monotonic();
-        this.#answers.send(answered);
+        this.#responses.send(response);
       },
-      soon: (callback) => queueMicrotask(callback),
+      defer: (callback) => queueMicrotask(callback),
       finished: (bytes) => {
         this.#requests.finished(bytes);
-        this.regulate();
+        this.updateFlowControl();
       },
     });
   }
@@ -139,21 +139,21 @@ export class ClientSession implements ConnectionHandler, Peer {
    * connection.
    */
   get principal(): string {
-    this.#isOwn ??= this.#options.ownConnections.has(this.#connection);
-    if (this.#isOwn) return BROKER_PRINCIPAL;
-    const { user = ANONYMOUS } = this.connection.login;
-    return user === ANONYMOUS ? this.#certified : user;
+    this.#isInProcess ??= this.#options.ownConnections.has(this.#connection);
+    if (this.#isInProcess) return BROKER_PRINCIPAL;
+    const { user = ANONYMOUS } = this.connection.authenticator;
+    return user === ANONYMOUS ? this.#certificatePrincipal : user;
   }
 
   /** The principal from the client certificate, or ANONYMOUS. */
-  get #certified(): string {
-    const certificate = this.#door.tls === undefined ? undefined : this.#connection.secured?.certificate;
+  get #certificatePrincipal(): string {
+    const certificate = this.#listenerContext.tls === undefined ? undefined : this.#connection.tlsPeer?.certificate;
     if (certificate === undefined) return ANONYMOUS;
     try {
-      this.#userOfCertificate ??= this.#door.tls?.userOf(certificate) ?? ANONYMOUS;
-      return this.#userOfCertificate;
+      this.#cachedCertificatePrincipal ??= this.#listenerContext.tls?.toPrincipal(certificate) ?? ANONYMOUS;
+      return this.#cachedCertificatePrincipal;
     } catch (error) {
-      throw new BadRequest(`cannot map the client certificate to a principal: ${(error as Error).message}`, {
+      throw new InvalidRequestError(`cannot map the client certificate to a principal: ${(error as Error).message}`, {
         cause: error,
       });
     }
@@ -168,11 +168,11 @@ export class ClientSession implements ConnectionHandler, Peer {
    * Must be called periodically.
    */
   isIdleSince(oldestMs: number): boolean {
-    const { taken, tooMany } = this.#answers;
-    if (taken > this.#takenBytes && this.#connection.unsent > 0)
+    const { sentBytes, isBackedUp } = this.#responses;
+    if (sentBytes > this.#sentBytes && this.#connection.unsentBytes > 0)
       this.lastActiveMs = this.#options.clock.monotonic();
-    this.#takenBytes = taken;
-    const waitsForBroker = (this.#pipeline.depth > 0 && !tooMany) || this.#muted !== undefined;
+    this.#sentBytes = sentBytes;
+    const waitsForBroker = (this.#pipeline.depth > 0 && !isBackedUp) || this.#muted !== undefined;
     return !waitsForBroker && this.lastActiveMs < oldestMs;
   }
 
@@ -186,13 +186,13 @@ export class ClientSession implements ConnectionHandler, Peer {
       this.#muted = undefined;
       // Time spent muted does not count as idle time.
       this.lastActiveMs = clock.monotonic();
-      this.regulate();
+      this.updateFlowControl();
     });
-    this.regulate();
+    this.updateFlowControl();
   }
 
-  answerRoom(wanted: number, atOnce: boolean): number | Promise<number> {
-    return this.#answers.room(wanted, atOnce);
+  reserveResponseBytes(requested: number, atOnce: boolean): number | Promise<number> {
+    return this.#responses.reserve(requested, atOnce);
   }
 
   onClosed(callback: () => void): () => void {
@@ -208,7 +208,7 @@ export class ClientSession implements ConnectionHandler, Peer {
 
   end(): void {
     if (this.#closed) return;
-    this.#linger ??= this.#options.clock.setTimer(LINGER_MS, () => this.#connection.destroy());
+    this.#lingerTimer ??= this.#options.clock.setTimer(LINGER_MS, () => this.#connection.destroy());
     this.#connection.end();
   }
 
@@ -219,7 +219,7 @@ export class ClientSession implements ConnectionHandler, Peer {
   stop(): void {
     this.end();
     this.#pipeline.close();
-    this.#answers.close();
+    this.#responses.close();
   }
 
   /**
@@ -229,12 +229,12 @@ export class ClientSession implements ConnectionHandler, Peer {
   checkCredential(): void {
     if (this.#closed) return;
     const { audit, clock } = this.#options;
-    const { login, listener } = this.connection;
-    const validUntilMs = login.credentialValidUntilMs();
+    const { authenticator, listener } = this.connection;
+    const validUntilMs = authenticator.credentialValidUntilMs();
     const remainingMs = validUntilMs - clock.now();
     if (remainingMs <= 0) {
-      const actor = { principal: login.user ?? ANONYMOUS, clientHost: this.clientHost };
-      audit.doneOften(actor, 'connection.revoke', [`listener ${listener}`]);
+      const actor = { principal: authenticator.user ?? ANONYMOUS, clientHost: this.clientHost };
+      audit.recordRateLimited(actor, 'connection.revoke', [`listener ${listener}`]);
       this.#connection.destroy();
       this.closed(undefined);
       return;
@@ -255,60 +255,60 @@ export class ClientSession implements ConnectionHandler, Peer {
     const nowMs = this.#options.clock.monotonic();
     this.lastActiveMs = nowMs;
     this.#receivedBytes += bytes.length;
-    this.#pipeline.begin();
+    this.#pipeline.onData();
     try {
       this.#frames.push(bytes);
     } catch (error) {
-      this.#fail(new BadRequest((error as Error).message, { cause: error }));
+      this.#fail(new InvalidRequestError((error as Error).message, { cause: error }));
       return;
     }
-    if (this.#frames.begun === 0) this.#halfSinceMs = undefined;
-    else this.#halfSinceMs ??= nowMs;
-    this.regulate();
+    if (this.#frames.partialFrameSize === 0) this.#partialSinceMs = undefined;
+    else this.#partialSinceMs ??= nowMs;
+    this.updateFlowControl();
   }
 
-  room(): Uint8Array | undefined {
-    return this.#closed ? undefined : this.#frames.room;
+  readBuffer(): Uint8Array | undefined {
+    return this.#closed ? undefined : this.#frames.receiveBuffer;
   }
 
   drain(): void {
-    this.regulate();
+    this.updateFlowControl();
   }
 
   closed(error: Error | undefined): void {
     if (this.#closed) return;
     this.#closed = true;
-    if (error !== undefined && this.#door.tls !== undefined && this.#connection.secured === undefined)
+    if (error !== undefined && this.#listenerContext.tls !== undefined && this.#connection.tlsPeer === undefined)
       this.#options.logger.warn(
-        { event: 'connection.tls_handshake_failed', remote: this.remote, listener: this.#door.name, reason: said(error) },
+        { event: 'connection.tls_handshake_failed', remote: this.remote, listener: this.#listenerContext.name, reason: tlsErrorReason(error) },
         'TLS handshake failed',
       );
     else if (error !== undefined)
       this.#options.logger.debug({ event: 'connection.error', remote: this.remote, err: error }, 'connection failed');
     this.#muted?.cancel();
-    this.#linger?.cancel();
+    this.#lingerTimer?.cancel();
     this.#credentialTimer?.cancel();
     this.#requests.close();
-    this.#answers.close();
+    this.#responses.close();
     this.#pipeline.close();
     for (const callback of this.#onClosed) callback();
     this.#onClosed.clear();
-    this.#place.leave(this.#user);
+    this.#slot.release(this.#user);
   }
 
-  #received(frame: Buffer, memory: BatchMemory | undefined): void {
-    this.#halfSinceMs = undefined;
+  #received(frame: Buffer, memory: PooledBuffer | undefined): void {
+    this.#partialSinceMs = undefined;
     this.#requests.received(frame.length);
-    this.#produces ||= isProduce(frame);
+    this.#hasProduced ||= isProduce(frame);
     this.#pipeline.receive({ frame, memory });
   }
 
   /** Counts the connection against its principal. Calls `fail` and returns false if that fails. */
-  #enter(fail: Fail): boolean {
+  #assignPrincipal(fail: Fail): boolean {
     try {
       const user = this.principal;
-      const refusal = this.#place.enter(user);
-      if (refusal !== undefined) throw new BadRequest(`the principal has reached its connection limit: ${refusal}`);
+      const reason = this.#slot.assignPrincipal(user);
+      if (reason !== undefined) throw new InvalidRequestError(`the principal has reached its connection limit: ${reason}`);
       this.#user = user;
       return true;
     } catch (error) {
@@ -318,86 +318,86 @@ export class ClientSession implements ConnectionHandler, Peer {
   }
 
   /** Handles a request from a client that has not authenticated, or whose session has expired. */
-  #atTheDoor(received: Received, answer: (answered: Answered | undefined) => void, fail: Fail): void {
-    const { login } = this.connection;
+  #handleUnauthenticated(received: ReceivedFrame, respond: (response: EncodedResponse | undefined) => void, fail: Fail): void {
+    const { authenticator } = this.connection;
     const { dispatcher } = this.#options;
-    if (this.principal === BROKER_PRINCIPAL) return dispatcher.dispatch(received, this, answer, fail);
-    this.#requestsBeforeLogin += 1;
-    const leave = (answered: Answered | undefined): void => {
-      answer(answered);
-      if (login.done) this.#requestsBeforeLogin = 0;
-      if (login.failed) this.#refuse();
+    if (this.principal === BROKER_PRINCIPAL) return dispatcher.dispatch(received, this, respond, fail);
+    this.#unauthenticatedRequests += 1;
+    const complete = (response: EncodedResponse | undefined): void => {
+      respond(response);
+      if (authenticator.isAuthenticated) this.#unauthenticatedRequests = 0;
+      if (authenticator.hasFailed) this.#failAuthentication();
       else this.checkCredential();
     };
-    if (login.expectsBareMessage) {
-      const authenticated = login.authenticate(received.frame);
-      authenticated.then(({ message }) => leave(login.failed ? undefined : bareAnswer(message)), fail);
+    if (authenticator.expectsRawToken) {
+      const result = authenticator.authenticate(received.frame);
+      result.then(({ message }) => complete(authenticator.hasFailed ? undefined : encodeRawSaslResponse(message)), fail);
       return;
     }
-    const refusal = refusalAtTheDoor(received.frame, login, this.#requestsBeforeLogin);
-    if (refusal === undefined) dispatcher.dispatch(received, this, leave, fail);
-    else fail(new BadRequest(refusal));
+    const reason = checkUnauthenticatedRequest(received.frame, authenticator, this.#unauthenticatedRequests);
+    if (reason === undefined) dispatcher.dispatch(received, this, complete, fail);
+    else fail(new InvalidRequestError(reason));
   }
 
-  #refuse(): void {
-    const stranger = { principal: ANONYMOUS, clientHost: this.clientHost };
-    this.#options.audit.authenticationFailed(stranger, `listener ${this.connection.listener}`);
+  #failAuthentication(): void {
+    const anonymous = { principal: ANONYMOUS, clientHost: this.clientHost };
+    this.#options.audit.authenticationFailed(anonymous, `listener ${this.connection.listener}`);
     this.stop();
   }
 
   /** Pauses or resumes reading according to the current limits. */
-  regulate(): void {
+  updateFlowControl(): void {
     if (this.#closed) return;
-    const deaf = this.#answers.tooMany;
-    const muted = this.#muted !== undefined;
-    this.#pipeline.hold(deaf || muted);
-    const flooded = this.#produces && this.#options.logs.pressure;
-    const stop =
-      deaf ||
-      muted ||
-      flooded ||
-      this.#pipeline.depth > MAX_WAITING_REQUESTS ||
-      this.#requests.mustWait(this.#frames.begun);
-    if (stop === (this.#pausedMs !== undefined)) return;
+    const responsesBackedUp = this.#responses.isBackedUp;
+    const isMuted = this.#muted !== undefined;
+    this.#pipeline.setPaused(responsesBackedUp || isMuted);
+    const storageBackedUp = this.#hasProduced && this.#options.logs.pressure;
+    const shouldPause =
+      responsesBackedUp ||
+      isMuted ||
+      storageBackedUp ||
+      this.#pipeline.depth > MAX_QUEUED_REQUESTS ||
+      this.#requests.mustWait(this.#frames.partialFrameSize);
+    if (shouldPause === (this.#pausedAtMs !== undefined)) return;
     const nowMs = this.#options.clock.monotonic();
-    if (stop) {
-      this.#pausedMs = nowMs;
+    if (shouldPause) {
+      this.#pausedAtMs = nowMs;
       this.#connection.pause();
       return;
     }
-    if (this.#halfSinceMs !== undefined) this.#halfSinceMs += nowMs - (this.#pausedMs as number);
-    this.#pausedMs = undefined;
+    if (this.#partialSinceMs !== undefined) this.#partialSinceMs += nowMs - (this.#pausedAtMs as number);
+    this.#pausedAtMs = undefined;
     this.#connection.resume();
   }
 
   /** Returns true if the client has missed the deadline for the TLS handshake and authentication. */
-  late(nowMs: number): boolean {
-    if (nowMs - this.#admittedMs <= LOGIN_MS) return false;
-    if (this.#door.tls !== undefined && this.#connection.secured === undefined) return true;
-    return !this.connection.login.done && this.principal !== BROKER_PRINCIPAL;
+  isAuthenticationOverdue(nowMs: number): boolean {
+    if (nowMs - this.#lastAuthenticatedMs <= AUTHENTICATION_TIMEOUT_MS) return false;
+    if (this.#listenerContext.tls !== undefined && this.#connection.tlsPeer === undefined) return true;
+    return !this.connection.authenticator.isAuthenticated && this.principal !== BROKER_PRINCIPAL;
   }
 
   /** Returns true if a partly received request has missed its deadline. */
-  overdue(nowMs: number): boolean {
-    if (this.#halfSinceMs === undefined || this.#pausedMs !== undefined) return false;
-    return nowMs - this.#halfSinceMs > HALF_REQUEST_MS + this.#frames.begun / BYTES_OF_MS;
+  isPartialRequestOverdue(nowMs: number): boolean {
+    if (this.#partialSinceMs === undefined || this.#pausedAtMs !== undefined) return false;
+    return nowMs - this.#partialSinceMs > PARTIAL_REQUEST_TIMEOUT_MS + this.#frames.partialFrameSize / MIN_BYTES_PER_MS;
   }
 
   /**
    * Returns the total bytes that the client has sent and read. Returns undefined while it is waiting for the
    * broker, either to write its records or to resume reading.
    */
-  #moved(): number | undefined {
-    const { depth, produces } = this.#pipeline;
+  #transferredBytes(): number | undefined {
+    const { depth, isProducing: hasProduced } = this.#pipeline;
     if (
       this.#closed ||
-      (!this.#answers.tooMany && (produces || (depth === 0 && this.#pausedMs !== undefined)))
+      (!this.#responses.isBackedUp && (hasProduced || (depth === 0 && this.#pausedAtMs !== undefined)))
     )
       return undefined;
-    return this.#receivedBytes + this.#answers.taken;
+    return this.#receivedBytes + this.#responses.sentBytes;
   }
 
-  #expel(): void {
+  #evict(): void {
     this.#options.logger.warn(
       { event: 'connection.evicted', remote: this.remote },
       'stalled connection closed to free memory (moldau.memory.max.bytes)',
@@ -409,7 +409,7 @@ export class ClientSession implements ConnectionHandler, Peer {
   #fail(error: Error): void {
     const { logger } = this.#options;
     if (this.#closed) return;
-    if (error instanceof BadRequest)
+    if (error instanceof InvalidRequestError)
       logger.warn(
         { event: 'connection.invalid_request', remote: this.remote, reason: error.message },
         'connection closed after an invalid request',

@@ -5,36 +5,36 @@
 // - Decoded large requests: a few at a time.
 // - Responses: records read for a fetch, and responses that the client has not read yet.
 import type { Clock } from '@moldau/runtime';
-import { MemoryAccount } from '../fairness/memory-account.ts';
-import type { MemoryPlan } from '../fairness/memory-plan.ts';
-import { LongRequests } from './long-requests.ts';
+import { MemoryPool } from '../fairness/memory-account.ts';
+import type { MemoryBudget } from '../fairness/memory-plan.ts';
+import { LargeRequestLimiter } from './long-requests.ts';
 
-const SMALL_REQUEST = 64 * 1024;
-const LARGE_REQUEST = 2 * 1024 * 1024;
+const MAX_SMALL_REQUEST_BYTES = 64 * 1024;
+const MAX_MEDIUM_REQUEST_BYTES = 2 * 1024 * 1024;
 
-export class ConnectionAccounts {
-  readonly answers: MemoryAccount;
-  readonly long = new LongRequests();
-  readonly #small: MemoryAccount;
-  readonly #middle: MemoryAccount;
-  readonly #large: MemoryAccount;
+export class ConnectionMemoryPools {
+  readonly responses: MemoryPool;
+  readonly largeRequests = new LargeRequestLimiter();
+  readonly #small: MemoryPool;
+  readonly #medium: MemoryPool;
+  readonly #large: MemoryPool;
 
-  constructor(clock: Clock, { requests, answers }: Pick<MemoryPlan, 'requests' | 'answers'>) {
-    this.answers = new MemoryAccount(clock, answers);
-    [this.#small, this.#middle, this.#large] = Array.from(
+  constructor(clock: Clock, { requests, responses }: Pick<MemoryBudget, 'requests' | 'responses'>) {
+    this.responses = new MemoryPool(clock, responses);
+    [this.#small, this.#medium, this.#large] = Array.from(
       { length: 3 },
-      () => new MemoryAccount(clock, requests / 3),
-    ) as [MemoryAccount, MemoryAccount, MemoryAccount];
+      () => new MemoryPool(clock, requests / 3),
+    ) as [MemoryPool, MemoryPool, MemoryPool];
   }
 
   /** Returns the pool for requests of this size. */
-  requests(size: number): MemoryAccount {
-    if (size <= SMALL_REQUEST) return this.#small;
-    return size <= LARGE_REQUEST ? this.#middle : this.#large;
+  requests(size: number): MemoryPool {
+    if (size <= MAX_SMALL_REQUEST_BYTES) return this.#small;
+    return size <= MAX_MEDIUM_REQUEST_BYTES ? this.#medium : this.#large;
   }
 }
 
 /** Returns how much of a pool one connection may hold before backpressure is applied to it. */
-export function shareOfOne(account: MemoryAccount): number {
-  return account.maxBytes / 8;
+export function perConnectionLimit(pool: MemoryPool): number {
+  return pool.maxBytes / 8;
 }

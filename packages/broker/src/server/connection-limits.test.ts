@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { brokerSettingsFrom } from '../settings/broker-settings.ts';
+import { parseBrokerConfig } from '../settings/broker-settings.ts';
 import { ConnectionLimits } from './connection-limits.ts';
 
 const LISTENERS = [
@@ -9,25 +9,25 @@ const LISTENERS = [
   'inter.broker.listener.name=BROKERS',
 ];
 
-function limitsOf(...sets: string[]): ConnectionLimits {
-  const { settings, problems } = brokerSettingsFrom('', sets);
-  assert.deepEqual(problems, []);
-  return new ConnectionLimits(() => settings, Infinity);
+function createLimits(...overrides: string[]): ConnectionLimits {
+  const { config, errors } = parseBrokerConfig('', overrides);
+  assert.deepEqual(errors, []);
+  return new ConnectionLimits(() => config, Infinity);
 }
 
 /** Opens the connections in order and returns the limit that each one exceeded, if any. */
-const refusals = (limits: ConnectionLimits, arrivals: readonly (readonly [string, string])[]) =>
-  arrivals.map(([address, listener]) => {
-    const refusal = limits.refusal({ address, listener });
-    if (refusal === undefined) limits.opened({ address, listener });
-    return refusal;
+const openAll = (limits: ConnectionLimits, origins: readonly (readonly [string, string])[]) =>
+  origins.map(([address, listener]) => {
+    const exceededLimit = limits.findExceededLimit({ address, listener });
+    if (exceededLimit === undefined) limits.opened({ address, listener });
+    return exceededLimit;
   });
 
 test('max.connections.per.ip.overrides raises or lowers the limit for an address', () => {
-  const limits = limitsOf('max.connections.per.ip=1', 'max.connections.per.ip.overrides=10.0.0.1:2, ::1:0');
+  const limits = createLimits('max.connections.per.ip=1', 'max.connections.per.ip.overrides=10.0.0.1:2, ::1:0');
   const addresses = ['10.0.0.1', '10.0.0.1', '10.0.0.1', '::1', 'x', 'x'];
   assert.deepEqual(
-    refusals(
+    openAll(
       limits,
       addresses.map((address) => [address, 'PLAINTEXT']),
     ),
@@ -40,13 +40,13 @@ test('max.connections.per.ip.overrides raises or lowers the limit for an address
       'max.connections.per.ip=1',
     ],
   );
-  assert.match(brokerSettingsFrom('', ['max.connections.per.ip.overrides=x']).problems[0]!, /address:number/);
+  assert.match(parseBrokerConfig('', ['max.connections.per.ip.overrides=x']).errors[0]!, /address:number/);
 });
 
 test('a listener can have its own limit, and the inter-broker listener is exempt from max.connections', () => {
-  const limits = limitsOf(...LISTENERS, 'max.connections=2', 'listener.name.brokers.max.connections=3');
+  const limits = createLimits(...LISTENERS, 'max.connections=2', 'listener.name.brokers.max.connections=3');
   const [clients, brokers] = [['a', 'CLIENTS'] as const, ['b', 'BROKERS'] as const];
-  assert.deepEqual(refusals(limits, [clients, brokers, clients, brokers, brokers, brokers]), [
+  assert.deepEqual(openAll(limits, [clients, brokers, clients, brokers, brokers, brokers]), [
     undefined,
     undefined,
     'max.connections=2',
@@ -57,22 +57,22 @@ test('a listener can have its own limit, and the inter-broker listener is exempt
   assert.equal(limits.exceeded, true);
   for (let i = 0; i < 2; i++) limits.closed({ address: 'b', listener: 'BROKERS' });
   assert.equal(limits.exceeded, false);
-  assert.deepEqual(refusals(limits, [brokers]), [undefined]);
+  assert.deepEqual(openAll(limits, [brokers]), [undefined]);
 });
 
 test('connections above the creation rate are delayed in order', () => {
-  const limits = limitsOf('max.connection.creation.rate=2');
+  const limits = createLimits('max.connection.creation.rate=2');
   const waits = [0, 0, 0, 0, 0].map((nowMs) => limits.delayMs('PLAINTEXT', nowMs));
   assert.deepEqual(waits, [0, 0, 500, 1000, 1500]);
   assert.equal(limits.delayMs('PLAINTEXT', 10_000), 0);
-  assert.equal(limitsOf().delayMs('PLAINTEXT', 0), 0);
-  const own = limitsOf(
+  assert.equal(createLimits().delayMs('PLAINTEXT', 0), 0);
+  const perListener = createLimits(
     ...LISTENERS,
     'max.connection.creation.rate=1',
     'listener.name.brokers.max.connection.creation.rate=2',
   );
   const [clients, brokers] = ['CLIENTS', 'BROKERS'].map((listener) =>
-    [0, 0, 0].map((nowMs) => own.delayMs(listener, nowMs)),
+    [0, 0, 0].map((nowMs) => perListener.delayMs(listener, nowMs)),
   );
   assert.deepEqual(
     [clients, brokers],

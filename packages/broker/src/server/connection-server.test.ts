@@ -5,14 +5,14 @@ import { ApiKey, ErrorCode, Reader } from '@moldau/protocol';
 import { apiVersionsRequest, apiVersionsResponse } from '@moldau/protocol/generated/api-versions.ts';
 import { fetchRequest } from '@moldau/protocol/generated/fetch.ts';
 import { allApis } from '../handlers/all-apis.ts';
-import { ask } from '../testing/ask.ts';
-import { batchOf } from '../testing/batches.ts';
-import { createTopic, fetch, fetchOf, produce, readAll } from '../testing/calls.ts';
+import { sendRequest } from '../testing/ask.ts';
+import { testBatch } from '../testing/batches.ts';
+import { createTopic, fetch, buildFetchRequest, produce, readAll } from '../testing/calls.ts';
 import { encodeRequest, type SimulatedClient } from '../testing/simulated-client.ts';
 import { simulate } from '../testing/simulated-cluster.ts';
 
 const versions = (client: SimulatedClient) =>
-  ask(client, apiVersionsRequest, apiVersionsResponse, {
+  sendRequest(client, apiVersionsRequest, apiVersionsResponse, {
     clientSoftwareName: 'test',
     clientSoftwareVersion: '1',
   });
@@ -22,13 +22,13 @@ const TELEMETRY: readonly number[] = [ApiKey.GetTelemetrySubscriptions, ApiKey.P
 
 test('ApiVersions advertises exactly what is served', () =>
   simulate({}, async (cluster) => {
-    const answer = await versions(await cluster.connect());
-    assert.equal(answer.errorCode, ErrorCode.NONE);
+    const response = await versions(await cluster.connect());
+    assert.equal(response.errorCode, ErrorCode.NONE);
     assert.deepEqual(
-      answer.apiKeys.map(({ apiKey }) => apiKey),
+      response.apiKeys.map(({ apiKey }) => apiKey),
       [...allApis().keys()].filter((key) => !TELEMETRY.includes(key)).sort((a, b) => a - b),
     );
-    for (const { apiKey, maxVersion } of answer.apiKeys)
+    for (const { apiKey, maxVersion } of response.apiKeys)
       assert.ok(maxVersion <= allApis().get(apiKey)!.request.highestVersion);
   }));
 
@@ -41,11 +41,11 @@ test('ApiVersions with an unknown version gets a v0 UNSUPPORTED_VERSION response
     frame.writeInt32BE(1, 4);
     const body = await client.requestBytes(frame, 1);
     const reader = new Reader(body);
-    const answer = apiVersionsResponse.decode(reader, 0);
+    const response = apiVersionsResponse.decode(reader, 0);
     reader.expectEnd();
-    assert.equal(answer.errorCode, ErrorCode.UNSUPPORTED_VERSION);
+    assert.equal(response.errorCode, ErrorCode.UNSUPPORTED_VERSION);
     assert.ok(
-      answer.apiKeys.some(
+      response.apiKeys.some(
         ({ apiKey, maxVersion }) => apiKey === 18 && maxVersion === apiVersionsRequest.highestVersion,
       ),
     );
@@ -54,38 +54,38 @@ test('ApiVersions with an unknown version gets a v0 UNSUPPORTED_VERSION response
 test('ApiVersions with an invalid client software name returns INVALID_REQUEST', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
-    const answer = await ask(client, apiVersionsRequest, apiVersionsResponse, {
+    const response = await sendRequest(client, apiVersionsRequest, apiVersionsResponse, {
       clientSoftwareName: '-',
       clientSoftwareVersion: '',
     });
-    assert.equal(answer.errorCode, ErrorCode.INVALID_REQUEST);
+    assert.equal(response.errorCode, ErrorCode.INVALID_REQUEST);
     assert.equal((await versions(client)).errorCode, ErrorCode.NONE);
   }));
 
-const whole = encodeRequest(fetchRequest, fetchOf('topic', 0), 12, 1);
+const encodedFetch = encodeRequest(fetchRequest, buildFetchRequest('topic', 0), 12, 1);
 const framed = (frame: Buffer): Buffer => {
   const length = Buffer.alloc(4);
   length.writeInt32BE(frame.length);
   return Buffer.concat([length, frame]);
 };
 
-for (const [what, bytes] of [
+for (const [description, bytes] of [
   ['a frame above the limit', Buffer.from([0x7f, 0xff, 0xff, 0xff])],
   ['a frame of negative size', Buffer.from([0xff, 0xff, 0xff, 0xff])],
   ['a frame without a header', framed(Buffer.alloc(0))],
   ['an unknown API', framed(Buffer.from([0x7f, 0, 0, 0, 0, 0, 0, 1, 0, 0]))],
   ['an unsupported version', framed(Buffer.from([0, 3, 0, 99, 0, 0, 0, 1, 0, 0]))],
-  ['a truncated request', framed(whole.subarray(4, whole.length - 9))],
+  ['a truncated request', framed(encodedFetch.subarray(4, encodedFetch.length - 9))],
   [
     'an array longer than the request',
     framed(Buffer.from([0, 3, 0, 1, 0, 0, 0, 1, 0, 0, 0x7f, 0xff, 0xff, 0xff])),
   ],
 ] as const) {
-  test(`${what} closes only its own connection and logs a warning`, () =>
+  test(`${description} closes only its own connection and logs a warning`, () =>
     simulate({}, async (cluster) => {
       const [bad, good] = [await cluster.connect(), await cluster.connect()];
       bad.sendBytes(bytes);
-      await bad.ended;
+      await bad.whenClosed;
       assert.equal((await versions(good)).errorCode, ErrorCode.NONE);
       assert.equal(cluster.logged.length, 1);
       assert.match(cluster.logged[0]!, /"level":"warn".*connection closed/);
@@ -95,18 +95,18 @@ for (const [what, bytes] of [
 test('ignores trailing bytes after a request, as Kafka does (librdkafka sends them)', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
-    const frame = whole.subarray(4);
+    const frame = encodedFetch.subarray(4);
     assert.ok((await client.requestBytes(Buffer.concat([frame, Buffer.alloc(3)]), 1)).length > 0);
-    assert.equal(client.over, false);
+    assert.equal(client.isClosed, false);
   }));
 
 test('requests that precede a malformed request take effect', () =>
   simulate({}, async (cluster) => {
     const [bad, good] = [await cluster.connect(), await cluster.connect()];
     await createTopic(good, 'topic');
-    const sent = produce(bad, 'topic', batchOf(['a'])).catch(() => undefined);
+    const sent = produce(bad, 'topic', testBatch(['a'])).catch(() => undefined);
     bad.sendBytes(Buffer.from([0xff, 0xff, 0xff, 0xff]));
-    await bad.ended;
+    await bad.whenClosed;
     await sent;
     await cluster.sleep(20);
     assert.deepEqual(
@@ -118,12 +118,12 @@ test('requests that precede a malformed request take effect', () =>
 test('handles frames that are split or coalesced', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
-    const answers = Array.from({ length: 20 }, () => versions(client));
-    assert.ok((await Promise.all(answers)).every(({ errorCode }) => errorCode === ErrorCode.NONE));
+    const responses = Array.from({ length: 20 }, () => versions(client));
+    assert.ok((await Promise.all(responses)).every(({ errorCode }) => errorCode === ErrorCode.NONE));
   }));
 
 test('rejects connections above the limits and accepts them again after others close', () =>
-  simulate({ settings: ['max.connections=3', 'max.connections.per.ip=2'] }, async (cluster) => {
+  simulate({ config: ['max.connections=3', 'max.connections.per.ip=2'] }, async (cluster) => {
     const served = async (client: SimulatedClient) =>
       versions(client).then(
         () => true,
@@ -143,7 +143,7 @@ test('rejects connections above the limits and accepts them again after others c
 test('admits a broker at max.connections by closing the least recently active client', () =>
   simulate(
     {
-      settings: [
+      config: [
         'listeners=PLAINTEXT://broker:9092,BROKERS://broker:9093',
         'listener.security.protocol.map=PLAINTEXT:PLAINTEXT,BROKERS:PLAINTEXT',
         'inter.broker.listener.name=BROKERS',
@@ -156,34 +156,34 @@ test('admits a broker at max.connections by closing the least recently active cl
       await versions(busy);
       const broker = await cluster.connect(1);
       assert.equal((await versions(broker)).errorCode, ErrorCode.NONE);
-      await silent.ended;
-      assert.deepEqual([busy.over, broker.over], [false, false]);
+      await silent.whenClosed;
+      assert.deepEqual([busy.isClosed, broker.isClosed], [false, false]);
     },
   ));
 
 test('closes an idle connection, but not one with a pending request', () =>
-  simulate({ settings: ['connections.max.idle.ms=20000'] }, async (cluster) => {
+  simulate({ config: ['connections.max.idle.ms=20000'] }, async (cluster) => {
     const [idle, busy] = [await cluster.connect(), await cluster.connect()];
     await createTopic(busy, 'topic');
-    const answer = fetch(busy, 'topic', 0, { maxWaitMs: 60_000 });
+    const response = fetch(busy, 'topic', 0, { maxWaitMs: 60_000 });
     await versions(idle);
     await cluster.sleep(50_000);
-    assert.deepEqual([idle.over, busy.over], [true, false]);
-    assert.equal((await answer).errorCode, ErrorCode.NONE);
-    assert.equal(cluster.running.brokers[0]!.services.waitingFetches.size, 0);
+    assert.deepEqual([idle.isClosed, busy.isClosed], [true, false]);
+    assert.equal((await response).errorCode, ErrorCode.NONE);
+    assert.equal(cluster.running.brokers[0]!.services.delayedFetches.size, 0);
   }));
 
 test('stops reading from a client that does not read its responses, and serves others', () =>
   simulate({}, async (cluster) => {
-    const [deaf, good] = [await cluster.connect(), await cluster.connect()];
+    const [nonReading, good] = [await cluster.connect(), await cluster.connect()];
     await createTopic(good, 'topic');
-    await produce(good, 'topic', batchOf(['x'.repeat(900_000)]));
-    deaf.pause();
-    const answers = Array.from({ length: 40 }, () => fetch(deaf, 'topic', 0));
+    await produce(good, 'topic', testBatch(['x'.repeat(900_000)]));
+    nonReading.yieldIfNeeded();
+    const responses = Array.from({ length: 40 }, () => fetch(nonReading, 'topic', 0));
     await cluster.sleep(1000);
     assert.equal((await versions(good)).errorCode, ErrorCode.NONE);
-    deaf.resume();
-    const all = await Promise.all(answers);
+    nonReading.resume();
+    const all = await Promise.all(responses);
     assert.ok(all.every(({ records }) => records!.length > 900_000));
   }));
 
@@ -200,12 +200,12 @@ test('a response is sent after the response to an earlier delayed fetch', () =>
 
 test('an invalid request releases its memory', () =>
   simulate(
-    { settings: ['queued.max.request.bytes=1024', 'socket.request.max.bytes=1024'] },
+    { config: ['queued.max.request.bytes=1024', 'socket.request.max.bytes=1024'] },
     async (cluster) => {
       for (let i = 0; i < 20; i++) {
         const client = await cluster.connect();
-        client.sendBytes(framed(whole.subarray(4, whole.length - 9)));
-        await client.ended;
+        client.sendBytes(framed(encodedFetch.subarray(4, encodedFetch.length - 9)));
+        await client.whenClosed;
       }
       const client = await cluster.connect();
       assert.equal((await versions(client)).errorCode, ErrorCode.NONE);
@@ -214,11 +214,11 @@ test('an invalid request releases its memory', () =>
 
 test('requests queued after an invalid request release their memory', () =>
   simulate(
-    { settings: ['queued.max.request.bytes=300000', 'socket.request.max.bytes=300000'] },
+    { config: ['queued.max.request.bytes=300000', 'socket.request.max.bytes=300000'] },
     async (cluster) => {
       const bytes = Buffer.concat([
         framed(Buffer.alloc(0)),
-        ...Array.from({ length: 100 }, () => framed(whole)),
+        ...Array.from({ length: 100 }, () => framed(encodedFetch)),
       ]);
       for (let i = 0; i < 200; i++) {
         (await cluster.connect()).sendBytes(bytes);
@@ -230,12 +230,12 @@ test('requests queued after an invalid request release their memory', () =>
   ));
 
 test('a client that reads no responses is closed as idle', () =>
-  simulate({ settings: ['connections.max.idle.ms=20000', 'max.connections.per.ip=1'] }, async (cluster) => {
-    const deaf = await cluster.connect();
-    await createTopic(deaf, 'topic');
-    await produce(deaf, 'topic', batchOf(['x'.repeat(900_000)]));
-    deaf.pause();
-    for (let i = 0; i < 10; i++) deaf.send(fetchRequest, fetchOf('topic', 0), 12);
+  simulate({ config: ['connections.max.idle.ms=20000', 'max.connections.per.ip=1'] }, async (cluster) => {
+    const nonReading = await cluster.connect();
+    await createTopic(nonReading, 'topic');
+    await produce(nonReading, 'topic', testBatch(['x'.repeat(900_000)]));
+    nonReading.yieldIfNeeded();
+    for (let i = 0; i < 10; i++) nonReading.send(fetchRequest, buildFetchRequest('topic', 0), 12);
     await cluster.sleep(70_000);
     assert.equal((await versions(await cluster.connect())).errorCode, ErrorCode.NONE);
   }));

@@ -22,42 +22,42 @@ import type {
   Network,
   Timer,
 } from '@moldau/runtime';
-import type { OwnConnections } from '../peers/own-connections.ts';
+import type { InProcessConnections } from '../peers/own-connections.ts';
 import type { ClientQuotas } from '../security/quotas/client-quotas.ts';
-import type { BrokerSettings } from '../settings/broker-settings.ts';
-import type { Audit } from '../telemetry/audit.ts';
+import type { BrokerConfig } from '../settings/broker-settings.ts';
+import type { AuditLog } from '../telemetry/audit.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import { ClientSession } from './client-session.ts';
-import type { ConnectionAccounts } from './connection-accounts.ts';
-import type { Turns } from '../fairness/turns.ts';
+import type { ConnectionMemoryPools } from './connection-accounts.ts';
+import type { CooperativeScheduler } from '../fairness/turns.ts';
 import type { LogStore } from '../log/partition-log.ts';
 import { ConnectionLimits } from './connection-limits.ts';
 import type { Dispatcher } from './dispatch.ts';
-import type { Door } from './door.ts';
-import type { ReusedMemory } from '../log/reused-memory.ts';
+import type { ListenerContext } from './door.ts';
+import type { BufferPool } from '../log/reused-memory.ts';
 import { ThrottledConnection } from './throttled-connection.ts';
 
-const IDLE_CHECK_MS = 10_000;
+const IDLE_CHECK_INTERVAL_MS = 10_000;
 
 export interface ConnectionServerOptions {
   readonly network: Network;
   /** Connections opened by brokers in this process. */
-  readonly ownConnections: OwnConnections;
+  readonly ownConnections: InProcessConnections;
   readonly clock: Clock;
   /** Time-slices connections that send many requests in a burst. */
-  readonly turns: Turns;
+  readonly scheduler: CooperativeScheduler;
   /** Returns the current broker config. */
-  readonly settings: () => BrokerSettings;
+  readonly config: () => BrokerConfig;
   readonly dispatcher: Dispatcher;
   readonly quotas: ClientQuotas;
-  readonly accounts: ConnectionAccounts;
-  readonly memory: ReusedMemory;
+  readonly memoryPools: ConnectionMemoryPools;
+  readonly memory: BufferPool;
   /** The number of sockets that this broker may use. */
   readonly maxSockets: number;
   /** The source of storage backpressure for producers. */
   readonly logs: Pick<LogStore, 'pressure' | 'onPressure'>;
   readonly logger: Logger;
-  readonly audit: Audit;
+  readonly audit: AuditLog;
 }
 
 export class ConnectionServer {
@@ -67,12 +67,12 @@ export class ConnectionServer {
   readonly #throttled = new Set<ThrottledConnection>();
   readonly #listeners: Listener[] = [];
   #open = false;
-  #forgetPressure: () => void = () => {};
+  #unsubscribePressure: () => void = () => {};
   #idleTimer: Timer | undefined;
 
   constructor(options: ConnectionServerOptions) {
     this.#options = options;
-    this.#limits = new ConnectionLimits(options.settings, options.maxSockets);
+    this.#limits = new ConnectionLimits(options.config, options.maxSockets);
   }
 
   get connections(): number {
@@ -80,14 +80,14 @@ export class ConnectionServer {
   }
 
   /** Binds the listeners. Resolves to their addresses, with the ports that were actually bound. */
-  async listen(places: readonly { readonly door: Door; readonly address: Address }[]): Promise<Address[]> {
-    for (const { door, address } of places) {
-      const accept = (connection: Connection) => this.#accept(connection, door);
-      this.#listeners.push(await this.#options.network.listen(address, accept, door.tls?.listener));
+  async listen(endpoints: readonly { readonly listenerContext: ListenerContext; readonly address: Address }[]): Promise<Address[]> {
+    for (const { listenerContext, address } of endpoints) {
+      const accept = (connection: Connection) => this.#accept(connection, listenerContext);
+      this.#listeners.push(await this.#options.network.listen(address, accept, listenerContext.tls?.listener));
     }
-    this.#watchIdle();
-    this.#forgetPressure = this.#options.logs.onPressure(() => {
-      for (const session of this.#sessions) session.regulate();
+    this.#scheduleIdleCheck();
+    this.#unsubscribePressure = this.#options.logs.onPressure(() => {
+      for (const session of this.#sessions) session.updateFlowControl();
     });
     return this.#listeners.map(({ address }) => address);
   }
@@ -122,38 +122,38 @@ export class ConnectionServer {
   /** Closes all connections after their completed responses have been sent. */
   close(): void {
     this.#idleTimer?.cancel();
-    this.#forgetPressure();
+    this.#unsubscribePressure();
     for (const session of this.#sessions) session.stop();
     for (const throttled of this.#throttled) throttled.end();
   }
 
-  #accept(connection: Connection, door: Door): ConnectionHandler | undefined {
+  #accept(connection: Connection, listenerContext: ListenerContext): ConnectionHandler | undefined {
     if (!this.#open) return undefined;
-    const arrival = { address: connection.remote.host, listener: door.name };
-    const refusal = this.#limits.refusal(arrival);
-    if (refusal !== undefined) {
+    const origin = { address: connection.remote.host, listener: listenerContext.name };
+    const exceededLimit = this.#limits.findExceededLimit(origin);
+    if (exceededLimit !== undefined) {
       this.#options.logger.warn(
-        { event: 'connection.limit_reached', remote: connection.remote, limit: refusal },
+        { event: 'connection.limit_reached', remote: connection.remote, limit: exceededLimit },
         'connection rejected, connection limit reached',
       );
       return undefined;
     }
-    this.#limits.opened(arrival);
-    const leave = (): void => this.#limits.closed(arrival);
+    this.#limits.opened(origin);
+    const release = (): void => this.#limits.closed(origin);
     const { clock, quotas } = this.#options;
-    const delayMs = quotas.active ? quotas.connected(arrival.address, clock.monotonic()) : 0;
-    if (delayMs > 0) return this.#throttle(connection, delayMs, leave);
-    if (this.#limits.exceeded) this.#makeRoom(door);
-    const session: ClientSession = new ClientSession(connection, door, this.#options, {
-      enter: (user) => this.#limits.entered(user),
-      leave: (user) => {
+    const delayMs = quotas.active ? quotas.recordConnection(origin.address, clock.monotonic()) : 0;
+    if (delayMs > 0) return this.#throttle(connection, delayMs, release);
+    if (this.#limits.exceeded) this.#closeLeastRecentlyActive(listenerContext);
+    const session: ClientSession = new ClientSession(connection, listenerContext, this.#options, {
+      assignPrincipal: (user) => this.#limits.addUserConnection(user),
+      release: (user) => {
         this.#sessions.delete(session);
-        if (user !== undefined) this.#limits.left(user);
-        leave();
+        if (user !== undefined) this.#limits.removeUserConnection(user);
+        release();
       },
     });
     this.#sessions.add(session);
-    const waitMs = this.#limits.delayMs(door.name, clock.monotonic());
+    const waitMs = this.#limits.delayMs(listenerContext.name, clock.monotonic());
     if (waitMs > 0) session.mute(waitMs);
     return session;
   }
@@ -162,10 +162,10 @@ export class ConnectionServer {
    * Closes the least recently active connection on another listener. Called when an inter-broker connection
    * exceeds `max.connections`.
    */
-  #makeRoom(door: Door): void {
+  #closeLeastRecentlyActive(listenerContext: ListenerContext): void {
     let oldest: ClientSession | undefined;
     for (const session of this.#sessions) {
-      if (session.connection.listener === door.name) continue;
+      if (session.connection.listener === listenerContext.name) continue;
       if (oldest === undefined || session.lastActiveMs < oldest.lastActiveMs) oldest = session;
     }
     if (oldest === undefined) return;
@@ -176,7 +176,7 @@ export class ConnectionServer {
     oldest.end();
   }
 
-  #throttle(connection: Connection, delayMs: number, leave: () => void): ConnectionHandler {
+  #throttle(connection: Connection, delayMs: number, release: () => void): ConnectionHandler {
     const { clock, logger } = this.#options;
     logger.debug(
       { event: 'connection.throttled', remote: connection.remote, delayMs },
@@ -184,25 +184,25 @@ export class ConnectionServer {
     );
     const throttled: ThrottledConnection = new ThrottledConnection(connection, clock, delayMs, () => {
       this.#throttled.delete(throttled);
-      leave();
+      release();
     });
     this.#throttled.add(throttled);
     return throttled;
   }
 
-  #watchIdle(): void {
+  #scheduleIdleCheck(): void {
     const { clock, logger } = this.#options;
-    this.#idleTimer = clock.setTimer(IDLE_CHECK_MS, () => {
-      const { connectionsMaxIdleMs } = this.#options.settings();
+    this.#idleTimer = clock.setTimer(IDLE_CHECK_INTERVAL_MS, () => {
+      const { connectionsMaxIdleMs } = this.#options.config();
       const nowMs = clock.monotonic();
       const oldest = nowMs - connectionsMaxIdleMs;
       for (const session of this.#sessions) {
-        if (session.late(nowMs)) {
+        if (session.isAuthenticationOverdue(nowMs)) {
           logger.warn({ event: 'connection.authentication_timeout', remote: session.remote }, 'connection closed, authentication timed out');
           session.end();
           continue;
         }
-        if (session.overdue(nowMs)) {
+        if (session.isPartialRequestOverdue(nowMs)) {
           logger.warn(
             { event: 'connection.request_timeout', remote: session.remote },
             'connection closed, partial request timed out',
@@ -214,7 +214,7 @@ export class ConnectionServer {
         logger.debug({ event: 'connection.idle', remote: session.remote }, 'idle connection closed (connections.max.idle.ms)');
         session.end();
       }
-      this.#watchIdle();
+      this.#scheduleIdleCheck();
     });
   }
 }

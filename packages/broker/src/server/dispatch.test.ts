@@ -8,20 +8,20 @@ import {
   type MetadataResponse,
 } from '@moldau/protocol/generated/metadata.ts';
 import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
-import { openLogin } from '../security/sasl/login.ts';
+import { createAnonymousAuthenticator } from '../security/sasl/login.ts';
 import { defineApi, type Services } from '../handlers/services.ts';
-import { BadRequest, Dispatcher } from './dispatch.ts';
+import { InvalidRequestError, Dispatcher } from './dispatch.ts';
 
-const services = { settings: { maxArrayLength: 1000 }, quotas: { active: false } } as unknown as Services;
+const services = { config: { maxArrayLength: 1000 }, quotas: { active: false } } as unknown as Services;
 
 /** Dispatches a frame. Returns the request that the handler saw, the response bytes, or the failure. */
-function dispatched(frame: Buffer): { asked?: MetadataRequest; answer?: Buffer; failure?: Error } {
-  const outcome: ReturnType<typeof dispatched> = {};
+function dispatchFrame(frame: Buffer): { received?: MetadataRequest; response?: Buffer; failure?: Error } {
+  const outcome: ReturnType<typeof dispatchFrame> = {};
   const api = defineApi<MetadataRequest, MetadataResponse>({
     request: metadataRequest,
     response: metadataResponse,
     handle(_services, _context, request) {
-      outcome.asked = request;
+      outcome.received = request;
       return newMetadataResponse({});
     },
   });
@@ -32,15 +32,15 @@ function dispatched(frame: Buffer): { asked?: MetadataRequest; answer?: Buffer; 
       connection: {
         port: 1,
         listener: 'PLAINTEXT',
-        login: openLogin(new SimulatedClock()),
+        authenticator: createAnonymousAuthenticator(new SimulatedClock()),
         software: undefined,
       },
       principal: 'ANONYMOUS',
       mute: () => {},
-      answerRoom: (wanted: number) => wanted,
+      reserveResponseBytes: (requested: number) => requested,
       onClosed: () => () => {},
     },
-    (answered) => (outcome.answer = Buffer.concat(answered?.chunks ?? [])),
+    (response) => (outcome.response = Buffer.concat(response?.chunks ?? [])),
     (failure) => (outcome.failure = failure),
   );
   return outcome;
@@ -52,31 +52,31 @@ function metadataFrame(...body: number[]): Buffer {
 }
 
 test('decodes and handles a request, and responds with its correlation ID', () => {
-  const { asked, answer, failure } = dispatched(metadataFrame(0, 1, 0, 0));
+  const { received, response, failure } = dispatchFrame(metadataFrame(0, 1, 0, 0));
   assert.equal(failure, undefined);
-  assert.equal(asked?.topics, null);
-  assert.equal(asked?.allowAutoTopicCreation, true);
-  assert.equal(answer?.readInt32BE(0), (answer?.length ?? 0) - 4);
-  assert.equal(answer?.readInt32BE(4), 7);
+  assert.equal(received?.topics, null);
+  assert.equal(received?.allowAutoTopicCreation, true);
+  assert.equal(response?.readInt32BE(0), (response?.length ?? 0) - 4);
+  assert.equal(response?.readInt32BE(4), 7);
 });
 
 test('ignores trailing bytes, which librdkafka sends when it requests all topics', () => {
-  const { asked, answer, failure } = dispatched(metadataFrame(0, 0, 0, 0, 1, 0, 0));
+  const { received, response, failure } = dispatchFrame(metadataFrame(0, 0, 0, 0, 1, 0, 0));
   assert.equal(failure, undefined);
-  assert.equal(asked?.topics, null);
-  assert.ok(answer !== undefined);
+  assert.equal(received?.topics, null);
+  assert.ok(response !== undefined);
 });
 
 test('a truncated request closes the connection', () => {
-  const { asked, answer, failure } = dispatched(metadataFrame(0, 1));
-  assert.ok(failure instanceof BadRequest);
+  const { received, response, failure } = dispatchFrame(metadataFrame(0, 1));
+  assert.ok(failure instanceof InvalidRequestError);
   assert.match(failure.message, /^MetadataRequest version 13 is malformed: /);
-  assert.equal(asked, undefined);
-  assert.equal(answer, undefined);
+  assert.equal(received, undefined);
+  assert.equal(response, undefined);
 });
 
 test('an unsupported API, an unsupported version or a truncated header closes the connection', () => {
-  assert.match(String(dispatched(Buffer.from([0, 99, 0, 0, 0, 0, 0, 1])).failure), /API key 99/);
-  assert.match(String(dispatched(Buffer.from([0, 3, 0, 99, 0, 0, 0, 1])).failure), /unsupported version 99/);
-  assert.match(String(dispatched(Buffer.from([0, 3, 0])).failure), /shorter than its header/);
+  assert.match(String(dispatchFrame(Buffer.from([0, 99, 0, 0, 0, 0, 0, 1])).failure), /API key 99/);
+  assert.match(String(dispatchFrame(Buffer.from([0, 3, 0, 99, 0, 0, 0, 1])).failure), /unsupported version 99/);
+  assert.match(String(dispatchFrame(Buffer.from([0, 3, 0])).failure), /shorter than its header/);
 });

@@ -25,15 +25,15 @@ import {
 } from '@moldau/protocol';
 import { apiVersionsResponse } from '@moldau/protocol/generated/api-versions.ts';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { AT_ONCE_ELEMENTS } from '@moldau/protocol/in-steps.ts';
+import { MAX_SYNC_ELEMENTS } from '@moldau/protocol/in-steps.ts';
 import { requestHeader } from '@moldau/protocol/generated/request-header.ts';
-import { apiVersionsAnswer } from '../handlers/api-versions.ts';
+import { buildApiVersionsResponse } from '../handlers/api-versions.ts';
 import type { AnyApi, ClientConnection, Services } from '../handlers/services.ts';
-import type { Answered, Received } from './request-pipeline.ts';
+import type { EncodedResponse, ReceivedFrame } from './request-pipeline.ts';
 import { BROKER_PRINCIPAL } from '../security/acls/access.ts';
 import type { RequestInterceptor } from './request-interceptor.ts';
-import { readInSteps, writeInSteps } from './long-messages.ts';
-import { LongRequests } from './long-requests.ts';
+import { decodeIncrementally, encodeIncrementally } from './long-messages.ts';
+import { LargeRequestLimiter } from './long-requests.ts';
 import { RunningRequest } from './running-request.ts';
 
 const LENGTH_SIZE = 4;
@@ -41,12 +41,12 @@ const LENGTH_SIZE = 4;
 const FIXED_HEADER_SIZE = 8;
 
 /** The client sent an invalid request. The connection must be closed. */
-export class BadRequest extends Error {
-  override readonly name = 'BadRequest';
+export class InvalidRequestError extends Error {
+  override readonly name = 'InvalidRequestError';
 }
 
 /** The connection that a request arrived on, as the dispatcher sees it. */
-export interface Peer {
+export interface RequestChannel {
   readonly clientHost: string;
   readonly connection: ClientConnection;
   /** The user name, or `ANONYMOUS` if the client has not authenticated. */
@@ -54,172 +54,172 @@ export interface Peer {
   /** Stops reading and starting requests for `ms`. Responses are still sent. */
   mute(ms: number): void;
   /** See RequestContext. With `force`, it never waits and may exceed the pool's limit. */
-  answerRoom(wanted: number, atOnce: boolean): number | Promise<number>;
+  reserveResponseBytes(requestedBytes: number, force: boolean): number | Promise<number>;
   onClosed(callback: () => void): () => void;
 }
 
-type Answer = (answered: Answered | undefined) => void;
+type Respond = (encoded: EncodedResponse | undefined) => void;
 export type Fail = (error: Error) => void;
 
 export class Dispatcher {
   readonly #services: Services;
   readonly #apis: ReadonlyMap<number, AnyApi>;
-  readonly #long: LongRequests;
+  readonly #largeRequests: LargeRequestLimiter;
   readonly #interceptor: RequestInterceptor | undefined;
 
   /** @param largeRequests shared by all brokers of the process */
   constructor(
     services: Services,
     apis: ReadonlyMap<number, AnyApi>,
-    long = new LongRequests(),
+    largeRequests = new LargeRequestLimiter(),
     interceptor?: RequestInterceptor,
   ) {
     this.#services = services;
     this.#apis = apis;
-    this.#long = long;
+    this.#largeRequests = largeRequests;
     this.#interceptor = interceptor;
   }
 
   /**
    * Connections that are decoding a large request. Later requests wait, because requests must start in order.
    */
-  readonly #reading = new WeakMap<ClientConnection, Promise<void>>();
+  readonly #decoding = new WeakMap<ClientConnection, Promise<void>>();
 
   /**
    * Handles a request. Calls exactly one of `respond` (with undefined if no response is expected) and `fail`
    * (which closes the connection), exactly once.
    */
-  dispatch(received: Received, peer: Peer, answer: Answer, fail: Fail): void {
-    const { connection } = peer;
-    const before = this.#reading.get(connection);
-    if (before !== undefined) {
-      void before.then(() => this.dispatch(received, peer, answer, fail));
+  dispatch(received: ReceivedFrame, channel: RequestChannel, respond: Respond, fail: Fail): void {
+    const { connection } = channel;
+    const earlier = this.#decoding.get(connection);
+    if (earlier !== undefined) {
+      void earlier.then(() => this.dispatch(received, channel, respond, fail));
       return;
     }
-    let handled: Handled | Promise<Handled>;
+    let handled: HandledRequest | Promise<HandledRequest>;
     try {
-      handled = this.#begin(received, peer);
+      handled = this.#decodeAndHandle(received, channel);
     } catch (error) {
       fail(error as Error);
       return;
     }
     if (!(handled instanceof Promise)) {
-      this.#finish(handled, peer, answer, fail);
+      this.#finish(handled, channel, respond, fail);
       return;
     }
-    const reading = handled
-      .then((read) => this.#finish(read, peer, answer, fail), fail)
-      .then(() => void this.#reading.delete(connection));
-    this.#reading.set(connection, reading);
+    const pending = handled
+      .then((decoded) => this.#finish(decoded, channel, respond, fail), fail)
+      .then(() => void this.#decoding.delete(connection));
+    this.#decoding.set(connection, pending);
   }
 
-  #finish(handled: Handled, peer: Peer, answer: Answer, fail: Fail): void {
+  #finish(handled: HandledRequest, channel: RequestChannel, respond: Respond, fail: Fail): void {
     const { running, result } = handled;
     const muteThrottled = (): void => {
-      if (running !== undefined && running.throttleMs > 0) peer.mute(running.throttleMs);
+      if (running !== undefined && running.throttleMs > 0) channel.mute(running.throttleMs);
     };
     // If the request is already throttled, mute now so that the requests queued after it do not start.
     muteThrottled();
-    const leave = (answered: Answered | undefined): void => {
+    const complete = (encoded: EncodedResponse | undefined): void => {
       // The response is sent immediately. Throttling delays the client's next request (KIP-219).
       muteThrottled();
-      running?.leavePlace();
-      answer(answered);
+      running?.releasePermit();
+      respond(encoded);
     };
     const failed = (error: Error): void => {
-      running?.leavePlace();
+      running?.releasePermit();
       fail(error);
     };
     const finish = (response: unknown): void => {
-      let answered: Answered | undefined;
+      let encoded: EncodedResponse | undefined;
       try {
-        answered = response === undefined ? undefined : answerTo(handled, response);
+        encoded = response === undefined ? undefined : encodeResponse(handled, response);
       } catch (error) {
         if (error instanceof TooManyElements)
-          longAnswerTo(handled, response, this.#services, peer.connection).then(leave, failed);
+          encodeLargeResponse(handled, response, this.#services, channel.connection).then(complete, failed);
         else failed(error as Error);
         return;
       }
-      leave(answered);
+      complete(encoded);
     };
     if (result instanceof Promise) result.then(finish, failed);
     else finish(result);
   }
 
-  #begin(received: Received, peer: Peer): Handled | Promise<Handled> {
+  #decodeAndHandle(received: ReceivedFrame, channel: RequestChannel): HandledRequest | Promise<HandledRequest> {
     const { frame } = received;
     if (frame.length < FIXED_HEADER_SIZE)
-      throw new BadRequest(`request of ${frame.length} bytes is shorter than its header`);
+      throw new InvalidRequestError(`request of ${frame.length} bytes is shorter than its header`);
     const key = frame.readInt16BE(0);
     const version = frame.readInt16BE(2);
     const correlationId = frame.readInt32BE(4);
     const api = this.#apis.get(key);
     if (api === undefined)
-      throw new BadRequest(`unsupported API key ${key}`);
+      throw new InvalidRequestError(`unsupported API key ${key}`);
     if (version < api.request.lowestVersion || version > api.request.highestVersion) {
-      if (key === ApiKey.ApiVersions) return this.#unknownApiVersions(api, correlationId);
-      throw new BadRequest(
+      if (key === ApiKey.ApiVersions) return this.#handleUnsupportedApiVersions(api, correlationId);
+      throw new InvalidRequestError(
         `${api.request.name} has unsupported version ${version} (supported: ` + `${api.request.lowestVersion} to ${api.request.highestVersion})`,
       );
     }
     const { quotas, clock } = this.#services;
     // Client quotas do not apply to brokers.
-    const startedMs = quotas.active && peer.principal !== BROKER_PRINCIPAL ? clock.monotonic() : undefined;
-    const { maxArrayLength } = this.#services.settings;
-    const reader = new Reader(frame, 0, frame.length, Math.min(maxArrayLength, AT_ONCE_ELEMENTS));
+    const startedMs = quotas.active && channel.principal !== BROKER_PRINCIPAL ? clock.monotonic() : undefined;
+    const { maxArrayLength } = this.#services.config;
+    const reader = new Reader(frame, 0, frame.length, Math.min(maxArrayLength, MAX_SYNC_ELEMENTS));
     try {
       const { clientId } = requestHeader.decode(reader, requestHeaderVersion(key, version));
       const request = api.request.decode(reader, version);
-      return this.#handle({ api, version, correlationId, clientId, startedMs }, request, received, peer);
+      return this.#handle({ api, version, correlationId, clientId, startedMs }, request, received, channel);
     } catch (error) {
-      if (error instanceof TooManyElements && maxArrayLength > AT_ONCE_ELEMENTS)
-        return this.#beginLong({ api, version, correlationId, clientId: null, startedMs }, received, peer);
-      throw asBadRequest(error, api, version);
+      if (error instanceof TooManyElements && maxArrayLength > MAX_SYNC_ELEMENTS)
+        return this.#decodeAndHandleLarge({ api, version, correlationId, clientId: null, startedMs }, received, channel);
+      throw wrapDecodeError(error, api, version);
     }
   }
 
-  async #beginLong(begun: Begun, received: Received, peer: Peer): Promise<Handled> {
-    const { api, version, startedMs } = begun;
+  async #decodeAndHandleLarge(header: ParsedHeader, received: ReceivedFrame, channel: RequestChannel): Promise<HandledRequest> {
+    const { api, version, startedMs } = header;
     const { frame } = received;
-    const { maxArrayLength } = this.#services.settings;
-    let gone = false;
-    const forget = peer.onClosed(() => (gone = true));
-    const read = async (maxElements: number) => {
-      if (gone) throw new BadRequest('connection closed before the request was decoded');
+    const { maxArrayLength } = this.#services.config;
+    let closed = false;
+    const unsubscribe = channel.onClosed(() => (closed = true));
+    const decode = async (maxElements: number) => {
+      if (closed) throw new InvalidRequestError('connection closed before the request was decoded');
       const reader = new Reader(frame, 0, frame.length, maxElements);
       const { clientId } = requestHeader.decode(reader, requestHeaderVersion(api.request.apiKey, version));
-      const message = await readInSteps(api.request, reader, version, this.#services, peer.connection);
+      const message = await decodeIncrementally(api.request, reader, version, this.#services, channel.connection);
       return { clientId, ...message };
     };
     try {
       // An inter-broker request is made on behalf of a client request that already holds a permit. Waiting
       // for another could deadlock.
-      const long =
-        peer.principal === BROKER_PRINCIPAL
-          ? { read: await read(maxArrayLength), leave: undefined }
-          : await this.#long.begin(peer.connection, maxArrayLength, read);
-      const { clientId, result, workedMs } = long.read;
-      const worked = startedMs === undefined ? undefined : this.#services.clock.monotonic() - workedMs;
+      const admitted =
+        channel.principal === BROKER_PRINCIPAL
+          ? { decoded: await decode(maxArrayLength), release: undefined }
+          : await this.#largeRequests.admit(channel.connection, maxArrayLength, decode);
+      const { clientId, result, workedMs } = admitted.decoded;
+      const adjustedStartMs = startedMs === undefined ? undefined : this.#services.clock.monotonic() - workedMs;
       try {
-        return this.#handle({ ...begun, clientId, startedMs: worked }, result, received, peer, long.leave);
+        return this.#handle({ ...header, clientId, startedMs: adjustedStartMs }, result, received, channel, admitted.release);
       } catch (error) {
-        long.leave?.();
+        admitted.release?.();
         throw error;
       }
     } catch (error) {
-      throw asBadRequest(error, api, version);
+      throw wrapDecodeError(error, api, version);
     } finally {
-      forget();
+      unsubscribe();
     }
   }
 
-  #handle(begun: Begun, request: unknown, received: Received, peer: Peer, leavePlace?: () => void): Handled {
-    const { api, version, correlationId, startedMs } = begun;
+  #handle(header: ParsedHeader, request: unknown, received: ReceivedFrame, channel: RequestChannel, releasePermit?: () => void): HandledRequest {
+    const { api, version, correlationId, startedMs } = header;
     const { quotas, clock } = this.#services;
-    const clientId = begun.clientId ?? '';
-    const measured = startedMs === undefined ? undefined : quotas;
-    const running = new RunningRequest(received, peer, { apiVersion: version, clientId }, clock, measured);
-    running.place = leavePlace;
+    const clientId = header.clientId ?? '';
+    const activeQuotas = startedMs === undefined ? undefined : quotas;
+    const running = new RunningRequest(received, channel, { apiVersion: version, clientId }, clock, activeQuotas);
+    running.permit = releasePermit;
     running.startWork(startedMs);
     const result =
       this.#interceptor === undefined
@@ -230,7 +230,7 @@ export class Dispatcher {
               apiKey: api.request.apiKey,
               apiVersion: version,
               clientId,
-              fromBroker: peer.principal === BROKER_PRINCIPAL,
+              fromBroker: channel.principal === BROKER_PRINCIPAL,
               message: request,
             },
             () => api.handle(this.#services, running, request),
@@ -239,8 +239,8 @@ export class Dispatcher {
     return { api, version, correlationId, running, result };
   }
 
-  #unknownApiVersions(api: AnyApi, correlationId: number): Handled {
-    const result = apiVersionsAnswer(this.#apis.values(), ErrorCode.UNSUPPORTED_VERSION);
+  #handleUnsupportedApiVersions(api: AnyApi, correlationId: number): HandledRequest {
+    const result = buildApiVersionsResponse(this.#apis.values(), ErrorCode.UNSUPPORTED_VERSION);
     return {
       api: { ...api, response: apiVersionsResponse },
       version: 0,
@@ -252,7 +252,7 @@ export class Dispatcher {
 }
 
 /** The header of a request whose API and version are supported. */
-interface Begun {
+interface ParsedHeader {
   readonly api: AnyApi;
   readonly version: number;
   readonly correlationId: number;
@@ -261,7 +261,7 @@ interface Begun {
   readonly startedMs: number | undefined;
 }
 
-interface Handled {
+interface HandledRequest {
   readonly api: AnyApi;
   readonly version: number;
   readonly correlationId: number;
@@ -270,37 +270,37 @@ interface Handled {
   readonly result: unknown;
 }
 
-function asBadRequest(error: unknown, { request }: AnyApi, version: number): unknown {
+function wrapDecodeError(error: unknown, { request }: AnyApi, version: number): unknown {
   return error instanceof DecodeError
-    ? new BadRequest(`${request.name} version ${version} is malformed: ${error.message}`, { cause: error })
+    ? new InvalidRequestError(`${request.name} version ${version} is malformed: ${error.message}`, { cause: error })
     : error;
 }
 
-function answerTo({ api, version, correlationId, running }: Handled, response: unknown): Answered {
+function encodeResponse({ api, version, correlationId, running }: HandledRequest, response: unknown): EncodedResponse {
   running?.startWork();
   running?.throttleForWork();
   if (running !== undefined && running.throttleMs > 0)
     (response as { throttleTimeMs?: number }).throttleTimeMs = running.throttleMs;
-  const writer = answerWriter(api, version, correlationId, AT_ONCE_ELEMENTS);
+  const writer = createResponseWriter(api, version, correlationId, MAX_SYNC_ELEMENTS);
   api.response.encode(writer, response, version);
-  return finished(writer, running);
+  return finishResponse(writer, running);
 }
 
 /** Encodes a large response incrementally. */
-async function longAnswerTo(
-  { api, version, correlationId, running }: Handled,
+async function encodeLargeResponse(
+  { api, version, correlationId, running }: HandledRequest,
   response: unknown,
   services: Services,
   owner: object,
-): Promise<Answered> {
-  const writer = answerWriter(api, version, correlationId, Infinity);
-  const workedMs = await writeInSteps(api.response, writer, response, version, services, owner);
+): Promise<EncodedResponse> {
+  const writer = createResponseWriter(api, version, correlationId, Infinity);
+  const workedMs = await encodeIncrementally(api.response, writer, response, version, services, owner);
   running?.startWork(services.clock.monotonic() - workedMs);
-  return finished(writer, running);
+  return finishResponse(writer, running);
 }
 
 /** Creates a writer that already contains the length placeholder and the response header. */
-function answerWriter(api: AnyApi, version: number, correlationId: number, maxElements: number): Writer {
+function createResponseWriter(api: AnyApi, version: number, correlationId: number, maxElements: number): Writer {
   const writer = new Writer(undefined, maxElements);
   writer.int32(0, 'length');
   writer.int32(correlationId, 'correlationId');
@@ -308,10 +308,10 @@ function answerWriter(api: AnyApi, version: number, correlationId: number, maxEl
   return writer;
 }
 
-function finished(writer: Writer, running: RunningRequest | undefined): Answered {
+function finishResponse(writer: Writer, running: RunningRequest | undefined): EncodedResponse {
   writer.patchInt32(0, writer.length - LENGTH_SIZE);
   const chunks = writer.finish();
   running?.finishWork();
-  const sent = running?.sent ?? [];
-  return { chunks, sent: sent.length === 0 ? undefined : () => sent.forEach((callback) => callback()) };
+  const sent = running?.sentCallbacks ?? [];
+  return { chunks, onSent: sent.length === 0 ? undefined : () => sent.forEach((callback) => callback()) };
 }

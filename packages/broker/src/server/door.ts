@@ -3,55 +3,55 @@
 // Invariants: before a client has authenticated, only the requests needed for authentication are decoded.
 import { ApiKey } from '@moldau/protocol';
 import type { ListenerTls } from '@moldau/runtime';
-import type { Login, LoginRules } from '../security/sasl/login.ts';
-import type { BrokerSettings } from '../settings/broker-settings.ts';
+import type { SaslAuthenticator, AuthenticationPolicy } from '../security/sasl/login.ts';
+import type { BrokerConfig } from '../settings/broker-settings.ts';
 import type { FrameLimits } from './frame-reader.ts';
-import type { Answered } from './request-pipeline.ts';
+import type { EncodedResponse } from './request-pipeline.ts';
 
 /** No known client needs more than five requests to authenticate. */
-export const MAX_REQUESTS_BEFORE_LOGIN = 20;
+export const MAX_UNAUTHENTICATED_REQUESTS = 20;
 const LENGTH_SIZE = 4;
 const API_KEY_SIZE = 2;
 
-export interface Door {
+export interface ListenerContext {
   /** Upper case, as in `listeners`. */
   readonly name: string;
-  readonly login: LoginRules;
+  readonly authentication: AuthenticationPolicy;
   /** Undefined if the listener does not use TLS. */
-  readonly tls: DoorTls | undefined;
+  readonly tls: ListenerTlsContext | undefined;
 }
 
-export interface DoorTls {
+export interface ListenerTlsContext {
   readonly listener: ListenerTls;
   /**
    * Maps a trusted client certificate to a principal.
    *
    * @throws if no mapping rule matches
    */
-  userOf(certificate: Uint8Array): string;
+  toPrincipal(certificate: Uint8Array): string;
 }
 
 /**
  * Returns frame limits that track the authentication state. Unauthenticated clients may only send small
  * frames.
  */
-export function frameLimits(
-  login: Login,
-  { socketRequestMaxBytes, saslServerMaxReceiveSize }: BrokerSettings,
+export function createFrameLimits(
+  authenticator: SaslAuthenticator,
+  { socketRequestMaxBytes, saslServerMaxReceiveSize }: BrokerConfig,
 ): FrameLimits {
-  const inside: FrameLimits = { maxFrameBytes: socketRequestMaxBytes };
-  if (login.done) return inside;
-  const outside: FrameLimits = {
+  const authenticated: FrameLimits = { maxFrameBytes: socketRequestMaxBytes };
+  if (authenticator.isAuthenticated) return authenticated;
+  const unauthenticated: FrameLimits = {
     maxFrameBytes: Math.min(socketRequestMaxBytes, saslServerMaxReceiveSize),
-    setting: 'sasl.server.max.receive.size',
+    configName: 'sasl.server.max.receive.size',
   };
-  const now = (): FrameLimits => (login.done ? inside : outside);
+  const current = (): FrameLimits => (authenticator.isAuthenticated ? authenticated : unauthenticated);
   return {
     get maxFrameBytes() {
-      return now().maxFrameBytes;
+      return current().maxFrameBytes;
     },
-    get setting() {
-      return now().setting;
+    get configName() {
+      return current().configName;
     },
   };
 }
@@ -62,12 +62,12 @@ export function frameLimits(
  *
  * @param count the number of requests sent without authentication, including this one
  */
-export function refusalAtTheDoor(frame: Buffer, login: Login, count: number): string | undefined {
-  if (count > MAX_REQUESTS_BEFORE_LOGIN)
-    return `the client sent ${MAX_REQUESTS_BEFORE_LOGIN} requests without authenticating`;
+export function checkUnauthenticatedRequest(frame: Buffer, authenticator: SaslAuthenticator, count: number): string | undefined {
+  if (count > MAX_UNAUTHENTICATED_REQUESTS)
+    return `the client sent ${MAX_UNAUTHENTICATED_REQUESTS} requests without authenticating`;
   const apiKey = frame.length < API_KEY_SIZE ? -1 : frame.readInt16BE(0);
-  if (login.admits(apiKey)) return undefined;
-  if (login.done) return 'the session expired and the client did not reauthenticate (connections.max.reauth.ms)';
+  if (authenticator.allowsApi(apiKey)) return undefined;
+  if (authenticator.isAuthenticated) return 'the session expired and the client did not reauthenticate (connections.max.reauth.ms)';
   const name = Object.entries(ApiKey).find(([, key]) => key === apiKey)?.[0];
   return name === undefined
     ? 'the listener requires SASL authentication, but the client did not send a Kafka request (it ' + 'may be using TLS or another protocol)'
@@ -75,8 +75,8 @@ export function refusalAtTheDoor(frame: Buffer, login: Login, count: number): st
 }
 
 /** Frames a raw SASL token, which has no Kafka response header (SaslHandshake v0). */
-export function bareAnswer(message: Uint8Array): Answered {
+export function encodeRawSaslResponse(message: Uint8Array): EncodedResponse {
   const length = Buffer.alloc(LENGTH_SIZE);
   length.writeInt32BE(message.length);
-  return { chunks: [length, message], sent: undefined };
+  return { chunks: [length, message], onSent: undefined };
 }

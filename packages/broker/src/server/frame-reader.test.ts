@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { ReusedMemory } from '../log/reused-memory.ts';
-import { FrameReader, FrameTooLarge } from './frame-reader.ts';
+import { BufferPool } from '../log/reused-memory.ts';
+import { FrameReader, FrameTooLargeError } from './frame-reader.ts';
 
-const memory = new ReusedMemory(1024 * 1024);
+const memory = new BufferPool(1024 * 1024);
 
 function framed(body: Uint8Array): Buffer {
   const frame = Buffer.alloc(4 + body.length);
@@ -33,7 +33,7 @@ test('delivers complete frames in order, in their own buffers, however the strea
           frames.map((frame) => [...frame]),
           bodies.map((body) => [...body]),
         );
-        assert.equal(reader.begun, 0);
+        assert.equal(reader.partialFrameSize, 0);
       },
     ),
   );
@@ -44,7 +44,7 @@ test('rejects an oversized or negative frame size as soon as the length arrives'
     const reader = new FrameReader({ maxFrameBytes: 100 }, memory, () => assert.fail('unexpected frame'));
     const bytes = Buffer.alloc(4);
     bytes.writeInt32BE(length);
-    assert.throws(() => reader.push(bytes), FrameTooLarge);
+    assert.throws(() => reader.push(bytes), FrameTooLargeError);
   }
 });
 
@@ -71,18 +71,18 @@ test('the rest of a large frame can be read in place without affecting the next 
         const reader = new FrameReader({ maxFrameBytes: 200_000 }, memory, (frame) => frames.push(frame));
         const stream = Buffer.concat(bodies.map(framed));
         const shared = Buffer.alloc(80_000);
-        let placed = 0;
+        let directBytes = 0;
         for (let at = 0, i = 0; at < stream.length; i++) {
-          const room = reader.room ?? shared;
-          const part = stream.subarray(at, at + Math.min(room.length, reads[i % reads.length] as number));
-          room.set(part);
-          reader.push(room.subarray(0, part.length));
-          if (room !== shared) placed += part.length;
+          const target = reader.receiveBuffer ?? shared;
+          const part = stream.subarray(at, at + Math.min(target.length, reads[i % reads.length] as number));
+          target.set(part);
+          reader.push(target.subarray(0, part.length));
+          if (target !== shared) directBytes += part.length;
           shared.fill(0xee);
           at += part.length;
         }
         assert.ok(frames.length === bodies.length && frames.every((frame, i) => frame.equals(bodies[i]!)));
-        assert.ok(placed > 0 || Math.max(...sizes) < 120_000);
+        assert.ok(directBytes > 0 || Math.max(...sizes) < 120_000);
       },
     ),
     { numRuns: 30 },
@@ -90,13 +90,13 @@ test('the rest of a large frame can be read in place without affecting the next 
 });
 
 test('only Produce requests use pooled buffers', () => {
-  const pieces: boolean[] = [];
-  const reader = new FrameReader({ maxFrameBytes: 10_000 }, memory, (_frame, piece) =>
-    pieces.push(piece !== undefined),
+  const isPooled: boolean[] = [];
+  const reader = new FrameReader({ maxFrameBytes: 10_000 }, memory, (_frame, chunk) =>
+    isPooled.push(chunk !== undefined),
   );
   const body = Buffer.alloc(8000);
   reader.push(framed(body));
   body[1] = 3;
   reader.push(framed(body));
-  assert.deepEqual(pieces, [true, false]);
+  assert.deepEqual(isPooled, [true, false]);
 });

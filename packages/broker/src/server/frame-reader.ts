@@ -12,7 +12,7 @@
 //
 // Invariants: frames are delivered complete and in order, each in a buffer that nothing else uses.
 import { ApiKey } from '@moldau/protocol';
-import type { ReusedMemory, MemoryPiece } from '../log/reused-memory.ts';
+import type { BufferPool, PoolAllocation } from '../log/reused-memory.ts';
 
 const LENGTH_SIZE = 4;
 
@@ -20,41 +20,41 @@ const LENGTH_SIZE = 4;
  * The rest of a frame is read in place if at least this much remains. Smaller remainders are copied, so that
  * one read can also include the following frames.
  */
-const LEAST_ROOM = 32 * 1024;
+const MIN_DIRECT_READ_BYTES = 32 * 1024;
 
 /**
  * Frames up to this size are allocated immediately. Larger frames are fully allocated once this much has
  * arrived.
  */
-const TRUSTED_SIZE = 2 * 1024 * 1024;
+const MAX_EAGER_ALLOCATION_BYTES = 2 * 1024 * 1024;
 
 export interface FrameLimits {
   readonly maxFrameBytes: number;
   /** The config that sets the limit, for error messages. */
-  readonly setting?: string | undefined;
+  readonly configName?: string | undefined;
 }
 
-export class FrameTooLarge extends Error {
-  override readonly name = 'FrameTooLarge';
-  readonly announced: number;
-  constructor(announced: number, { maxFrameBytes, setting = 'socket.request.max.bytes' }: FrameLimits) {
+export class FrameTooLargeError extends Error {
+  override readonly name = 'FrameTooLargeError';
+  readonly size: number;
+  constructor(size: number, { maxFrameBytes, configName = 'socket.request.max.bytes' }: FrameLimits) {
     super(
-      announced < 0
-        ? `invalid frame size ${announced}`
-        : `frame size ${announced} exceeds the limit of ${maxFrameBytes} bytes (${setting})`,
+      size < 0
+        ? `invalid frame size ${size}`
+        : `frame size ${size} exceeds the limit of ${maxFrameBytes} bytes (${configName})`,
     );
-    this.announced = announced;
+    this.size = size;
   }
 }
 
 export class FrameReader {
   readonly #limits: FrameLimits;
-  readonly #memory: ReusedMemory;
-  readonly #onFrame: (frame: Buffer, piece: MemoryPiece | undefined) => void;
+  readonly #bufferPool: BufferPool;
+  readonly #onFrame: (frame: Buffer, pooled: PoolAllocation | undefined) => void;
   readonly #length = Buffer.alloc(LENGTH_SIZE);
   #lengthFilled = 0;
   #frame: Buffer | undefined;
-  #piece: MemoryPiece | undefined;
+  #pooled: PoolAllocation | undefined;
   #frameSize = 0;
   #filled = 0;
 
@@ -63,16 +63,16 @@ export class FrameReader {
    */
   constructor(
     limits: FrameLimits,
-    memory: ReusedMemory,
-    onFrame: (frame: Buffer, piece: MemoryPiece | undefined) => void,
+    bufferPool: BufferPool,
+    onFrame: (frame: Buffer, pooled: PoolAllocation | undefined) => void,
   ) {
     this.#limits = limits;
-    this.#memory = memory;
+    this.#bufferPool = bufferPool;
     this.#onFrame = onFrame;
   }
 
   /** The size of the partly received frame, or 0 between frames. */
-  get begun(): number {
+  get partialFrameSize(): number {
     return this.#frame === undefined ? 0 : this.#frameSize;
   }
 
@@ -80,9 +80,9 @@ export class FrameReader {
    * The unfilled part of a large frame. The caller may read into it and then push() a view of the filled
    * part.
    */
-  get room(): Uint8Array | undefined {
+  get receiveBuffer(): Uint8Array | undefined {
     const frame = this.#frame;
-    if (frame === undefined || frame.length - this.#filled < LEAST_ROOM) return undefined;
+    if (frame === undefined || frame.length - this.#filled < MIN_DIRECT_READ_BYTES) return undefined;
     return frame.subarray(this.#filled);
   }
 
@@ -92,53 +92,53 @@ export class FrameReader {
    * @throws FrameTooLargeError after which the connection must be closed
    */
   push(chunk: Uint8Array): void {
-    let at = 0;
-    while (at < chunk.length) {
+    let position = 0;
+    while (position < chunk.length) {
       if (this.#frame === undefined) {
-        at = this.#readLength(chunk, at);
+        position = this.#readLength(chunk, position);
         if (this.#lengthFilled < LENGTH_SIZE) return;
-        this.#begin(chunk, at);
+        this.#startFrame(chunk, position);
       }
-      at = this.#fill(chunk, at);
+      position = this.#fill(chunk, position);
       if (this.#filled < this.#frameSize) return;
       const frame = this.#frame as unknown as Buffer;
-      const piece = this.#piece;
+      const pooled = this.#pooled;
       this.#frame = undefined;
-      this.#piece = undefined;
+      this.#pooled = undefined;
       this.#filled = 0;
       this.#lengthFilled = 0;
-      this.#onFrame(frame, piece);
+      this.#onFrame(frame, pooled);
     }
   }
 
   #readLength(chunk: Uint8Array, start: number): number {
-    let at = start;
-    while (at < chunk.length && this.#lengthFilled < LENGTH_SIZE)
-      this.#length[this.#lengthFilled++] = chunk[at++] as number;
-    return at;
+    let position = start;
+    while (position < chunk.length && this.#lengthFilled < LENGTH_SIZE)
+      this.#length[this.#lengthFilled++] = chunk[position++] as number;
+    return position;
   }
 
-  #begin(chunk: Uint8Array, at: number): void {
+  #startFrame(chunk: Uint8Array, position: number): void {
     const size = this.#length.readInt32BE(0);
-    if (size < 0 || size > this.#limits.maxFrameBytes) throw new FrameTooLarge(size, this.#limits);
+    if (size < 0 || size > this.#limits.maxFrameBytes) throw new FrameTooLargeError(size, this.#limits);
     this.#frameSize = size;
     // The frame starts with the API key. If that has not arrived yet, use an ordinary buffer.
-    const produces = at + 1 < chunk.length && chunk[at] === 0 && chunk[at + 1] === ApiKey.Produce;
-    this.#piece = produces ? this.#memory.take(size) : undefined;
-    if (this.#piece !== undefined) {
-      this.#frame = this.#piece.bytes;
+    const isProduce = position + 1 < chunk.length && chunk[position] === 0 && chunk[position + 1] === ApiKey.Produce;
+    this.#pooled = isProduce ? this.#bufferPool.allocate(size) : undefined;
+    if (this.#pooled !== undefined) {
+      this.#frame = this.#pooled.bytes;
       return;
     }
     // A small frame may use Node's shared buffer pool. A large frame gets its own allocation, so that a view
     // of it retains nothing else.
-    const first = Math.min(size, TRUSTED_SIZE);
-    this.#frame = first < 4096 ? Buffer.allocUnsafe(first) : Buffer.allocUnsafeSlow(first);
+    const initialSize = Math.min(size, MAX_EAGER_ALLOCATION_BYTES);
+    this.#frame = initialSize < 4096 ? Buffer.allocUnsafe(initialSize) : Buffer.allocUnsafeSlow(initialSize);
   }
 
   #fill(chunk: Uint8Array, start: number): number {
     let frame = this.#frame as Buffer;
-    const take = Math.min(chunk.length - start, this.#frameSize - this.#filled);
-    if (this.#filled + take > frame.length) {
+    const count = Math.min(chunk.length - start, this.#frameSize - this.#filled);
+    if (this.#filled + count > frame.length) {
       // The whole frame is already reserved (request-memory.ts), and the OS commits pages only on first
       // write. Growing in steps would copy the data repeatedly, and a 100 MB copy blocks the event loop.
       const grown = Buffer.allocUnsafeSlow(this.#frameSize);
@@ -147,12 +147,12 @@ export class FrameReader {
       this.#frame = grown;
     }
     // Bytes that were read into `receiveBuffer` need no copy.
-    if (chunk.buffer !== frame.buffer || frame.length < LEAST_ROOM)
+    if (chunk.buffer !== frame.buffer || frame.length < MIN_DIRECT_READ_BYTES)
       frame.set(
-        start === 0 && take === chunk.length ? chunk : chunk.subarray(start, start + take),
+        start === 0 && count === chunk.length ? chunk : chunk.subarray(start, start + count),
         this.#filled,
       );
-    this.#filled += take;
-    return start + take;
+    this.#filled += count;
+    return start + count;
   }
 }

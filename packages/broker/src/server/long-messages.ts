@@ -2,10 +2,10 @@
 // loaded on first use.
 import type { Codec, Reader, Writer } from '@moldau/protocol';
 import { APIS_IN_STEPS } from '@moldau/protocol/generated/apis-in-steps.ts';
-import { inMessage } from '@moldau/protocol/protocol-error.ts';
+import { withMessageName } from '@moldau/protocol/protocol-error.ts';
 import type { Services } from '../handlers/services.ts';
 
-interface Done<Result> {
+interface TimedResult<Result> {
   readonly result: Result;
   /** Excludes time spent yielding to other tasks. */
   readonly workedMs: number;
@@ -16,20 +16,20 @@ interface Done<Result> {
  *
  * @throws DecodeError
  */
-export async function readInSteps(
+export async function decodeIncrementally(
   codec: Codec<unknown>,
   reader: Reader,
   version: number,
   services: Services,
   owner: object,
-): Promise<Done<unknown>> {
-  const inSteps = await APIS_IN_STEPS[codec.apiKey]?.();
+): Promise<TimedResult<unknown>> {
+  const incremental = await APIS_IN_STEPS[codec.apiKey]?.();
   // An API without arrays has no incremental codec. Its normal codec rejects the oversized input.
-  if (inSteps?.readRequest === undefined) return { result: codec.decode(reader, version), workedMs: 0 };
+  if (incremental?.readRequest === undefined) return { result: codec.decode(reader, version), workedMs: 0 };
   try {
-    return await inTurns(inSteps.readRequest(reader, version), services, owner);
+    return await runTimeSliced(incremental.readRequest(reader, version), services, owner);
   } catch (error) {
-    throw inMessage(error, codec.name, version);
+    throw withMessageName(error, codec.name, version);
   }
 }
 
@@ -38,7 +38,7 @@ export async function readInSteps(
  *
  * @throws EncodeError
  */
-export async function writeInSteps(
+export async function encodeIncrementally(
   codec: Codec<unknown>,
   writer: Writer,
   message: unknown,
@@ -46,33 +46,33 @@ export async function writeInSteps(
   services: Services,
   owner: object,
 ): Promise<number> {
-  const inSteps = await APIS_IN_STEPS[codec.apiKey]?.();
-  if (inSteps?.writeResponse === undefined) {
+  const incremental = await APIS_IN_STEPS[codec.apiKey]?.();
+  if (incremental?.writeResponse === undefined) {
     codec.encode(writer, message, version);
     return 0;
   }
   try {
-    const steps = inSteps.writeResponse(writer, message as never, version);
-    return (await inTurns(steps, services, owner)).workedMs;
+    const steps = incremental.writeResponse(writer, message as never, version);
+    return (await runTimeSliced(steps, services, owner)).workedMs;
   } catch (error) {
-    throw inMessage(error, codec.name, version);
+    throw withMessageName(error, codec.name, version);
   }
 }
 
-async function inTurns<Result>(
+async function runTimeSliced<Result>(
   steps: Generator<undefined, Result>,
-  { turns, clock }: Services,
+  { scheduler, clock }: Services,
   owner: object,
-): Promise<Done<Result>> {
+): Promise<TimedResult<Result>> {
   let workedMs = 0;
   let sinceMs = clock.monotonic();
   for (;;) {
     const step = steps.next();
     if (step.done === true) return { result: step.value, workedMs: workedMs + clock.monotonic() - sinceMs };
-    const pause = turns.pause(owner);
-    if (pause === undefined) continue;
+    const yielded = scheduler.yieldIfNeeded(owner);
+    if (yielded === undefined) continue;
     workedMs += clock.monotonic() - sinceMs;
-    await pause;
+    await yielded;
     sinceMs = clock.monotonic();
   }
 }

@@ -3,7 +3,7 @@
 // A decoded array element takes up to 1 KB, many times the wire size that request-memory.ts accounts for. A
 // dozen requests with 100,000 elements each would need 500 MB of heap.
 //
-//   up to 5,000 elements    unlimited (`AT_ONCE_ELEMENTS`)
+//   up to 5,000 elements    unlimited (`MAX_SYNC_ELEMENTS`)
 //   up to 20,000            three at a time
 //   more                    one at a time
 //
@@ -15,55 +15,55 @@
 // - A request that holds a permit never waits for response memory. It would have to either block other
 //   requests or stay in memory without a permit.
 import { TooManyElements } from '@moldau/protocol';
-import { Places } from '../fairness/places.ts';
+import { FairSemaphore } from '../fairness/places.ts';
 
 /** Requests with more elements than this are processed one at a time. */
-export const LONG_ELEMENTS = 20_000;
-const LONG_PLACES = 3;
+export const MAX_LARGE_REQUEST_ELEMENTS = 20_000;
+const MAX_CONCURRENT_LARGE_REQUESTS = 3;
 
-export interface LongRequest<Read> {
-  readonly read: Read;
+export interface AdmittedRequest<Decoded> {
+  readonly decoded: Decoded;
   /** Releases the permit. Idempotent. */
-  readonly leave: () => void;
+  readonly release: () => void;
 }
 
-export class LongRequests {
-  readonly #long = new Places(LONG_PLACES);
-  readonly #longest = new Places(1);
+export class LargeRequestLimiter {
+  readonly #large = new FairSemaphore(MAX_CONCURRENT_LARGE_REQUESTS);
+  readonly #huge = new FairSemaphore(1);
 
   /** @param decode is called again with a higher limit if the request exceeds the first one */
-  async begin<Read>(
+  async admit<Decoded>(
     owner: object,
     maxElements: number,
-    read: (maxElements: number) => Promise<Read>,
-  ): Promise<LongRequest<Read>> {
-    if (maxElements > LONG_ELEMENTS) {
+    decode: (maxElements: number) => Promise<Decoded>,
+  ): Promise<AdmittedRequest<Decoded>> {
+    if (maxElements > MAX_LARGE_REQUEST_ELEMENTS) {
       try {
-        return await inPlace(this.#long, owner, () => read(LONG_ELEMENTS));
+        return await decodeWithPermit(this.#large, owner, () => decode(MAX_LARGE_REQUEST_ELEMENTS));
       } catch (error) {
         if (!(error instanceof TooManyElements)) throw error;
       }
-      return await inPlace(this.#longest, owner, () => read(maxElements));
+      return await decodeWithPermit(this.#huge, owner, () => decode(maxElements));
     }
-    return await inPlace(this.#long, owner, () => read(maxElements));
+    return await decodeWithPermit(this.#large, owner, () => decode(maxElements));
   }
 }
 
-async function inPlace<Read>(
-  places: Places,
+async function decodeWithPermit<Decoded>(
+  semaphore: FairSemaphore,
   owner: object,
-  read: () => Promise<Read>,
-): Promise<LongRequest<Read>> {
-  await places.take(owner);
-  let taken = true;
-  const leave = (): void => {
-    if (taken) places.leave();
-    taken = false;
+  decode: () => Promise<Decoded>,
+): Promise<AdmittedRequest<Decoded>> {
+  await semaphore.acquire(owner);
+  let held = true;
+  const release = (): void => {
+    if (held) semaphore.release();
+    held = false;
   };
   try {
-    return { read: await read(), leave };
+    return { decoded: await decode(), release };
   } catch (error) {
-    leave();
+    release();
     throw error;
   }
 }

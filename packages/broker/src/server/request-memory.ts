@@ -7,29 +7,29 @@
 //
 // Invariants: each frame is counted exactly once, from its first byte until it is finished, even if the
 // connection closes first.
-import type { Hold, Holder } from '../fairness/memory-account.ts';
-import { shareOfOne, type ConnectionAccounts } from './connection-accounts.ts';
+import type { MemoryReservation, MemoryOwner } from '../fairness/memory-account.ts';
+import { perConnectionLimit, type ConnectionMemoryPools } from './connection-accounts.ts';
 
 export class RequestMemory {
-  readonly #accounts: ConnectionAccounts;
-  readonly #holder: Holder;
+  readonly #memoryPools: ConnectionMemoryPools;
+  readonly #owner: MemoryOwner;
   readonly #resume: () => void;
   /** Keyed by pool. */
-  readonly #holds = new Map<object, Hold>();
+  readonly #reservations = new Map<object, MemoryReservation>();
   /** The reservation for the previous request. The next request is assumed to be of similar size. */
-  #last: Hold;
+  #last: MemoryReservation;
   /** The bytes reserved for the partly received frame. */
-  #half = 0;
+  #partialBytes = 0;
   /** True while waiting for the pool, either for a partial frame or for any free capacity. */
-  #asks = false;
+  #isWaiting = false;
   #closed = false;
 
   /** @param resume called when a pending reservation is granted */
-  constructor(accounts: ConnectionAccounts, holder: Holder, resume: () => void) {
-    this.#accounts = accounts;
-    this.#holder = holder;
+  constructor(memoryPools: ConnectionMemoryPools, owner: MemoryOwner, resume: () => void) {
+    this.#memoryPools = memoryPools;
+    this.#owner = owner;
     this.#resume = resume;
-    this.#last = this.#hold(0);
+    this.#last = this.#reservationFor(0);
   }
 
   /**
@@ -37,59 +37,59 @@ export class RequestMemory {
    *
    * @param partialSize the size of the partly received frame, or 0
    */
-  mustWait(half: number): boolean {
-    if (this.#asks) return true;
-    if (half > 0) return this.#half === 0 && !this.#ask(this.#hold(half), half);
-    const { account, bytes } = this.#last;
-    if (bytes > shareOfOne(account)) return true;
-    return account.full && !this.#ask(this.#last, 0);
+  mustWait(partialSize: number): boolean {
+    if (this.#isWaiting) return true;
+    if (partialSize > 0) return this.#partialBytes === 0 && !this.#reserve(this.#reservationFor(partialSize), partialSize);
+    const { pool, bytes } = this.#last;
+    if (bytes > perConnectionLimit(pool)) return true;
+    return pool.full && !this.#reserve(this.#last, 0);
   }
 
   /** Records a completely received frame. */
   received(bytes: number): void {
-    this.#forget();
-    this.#last = this.#hold(bytes);
-    if (this.#half === 0) this.#last.take(bytes);
-    this.#half = 0;
+    this.#cancelPending();
+    this.#last = this.#reservationFor(bytes);
+    if (this.#partialBytes === 0) this.#last.forceReserve(bytes);
+    this.#partialBytes = 0;
   }
 
   finished(bytes: number): void {
-    this.#hold(bytes).give(bytes);
+    this.#reservationFor(bytes).release(bytes);
   }
 
   /** Releases the partial frame. Complete requests are still released through finished(). */
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
-    this.#forget();
-    if (this.#half > 0) this.#hold(this.#half).give(this.#half);
-    this.#half = 0;
+    this.#cancelPending();
+    if (this.#partialBytes > 0) this.#reservationFor(this.#partialBytes).release(this.#partialBytes);
+    this.#partialBytes = 0;
   }
 
-  #hold(size: number): Hold {
-    const account = this.#accounts.requests(size);
-    let hold = this.#holds.get(account);
-    if (hold === undefined) {
-      hold = account.open(this.#holder);
-      this.#holds.set(account, hold);
+  #reservationFor(size: number): MemoryReservation {
+    const pool = this.#memoryPools.requests(size);
+    let reservation = this.#reservations.get(pool);
+    if (reservation === undefined) {
+      reservation = pool.createReservation(this.#owner);
+      this.#reservations.set(pool, reservation);
     }
-    return hold;
+    return reservation;
   }
 
-  #ask(hold: Hold, bytes: number): boolean {
-    const granted = hold.ask(bytes, () => {
-      this.#asks = false;
-      this.#half = bytes;
+  #reserve(reservation: MemoryReservation, bytes: number): boolean {
+    const granted = reservation.reserve(bytes, () => {
+      this.#isWaiting = false;
+      this.#partialBytes = bytes;
       this.#resume();
     });
-    if (granted) this.#half = bytes;
-    this.#asks = !granted;
+    if (granted) this.#partialBytes = bytes;
+    this.#isWaiting = !granted;
     return granted;
   }
 
-  #forget(): void {
-    if (!this.#asks) return;
-    this.#asks = false;
-    for (const hold of this.#holds.values()) hold.forget();
+  #cancelPending(): void {
+    if (!this.#isWaiting) return;
+    this.#isWaiting = false;
+    for (const reservation of this.#reservations.values()) reservation.cancelPending();
   }
 }

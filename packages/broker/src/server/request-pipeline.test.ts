@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RequestPipeline, type Answered } from './request-pipeline.ts';
+import { RequestPipeline, type EncodedResponse } from './request-pipeline.ts';
 
 /** Creates a pipeline that records its effects. The test completes requests manually. */
-function transcript(pause: () => Promise<void> | undefined = () => undefined) {
+function createRecordingPipeline(yieldIfNeeded: () => Promise<void> | undefined = () => undefined) {
   const lines: string[] = [];
-  const answers = new Map<string, (answered: Answered | undefined) => void>();
+  const callbacks = new Map<string, (response: EncodedResponse | undefined) => void>();
   const soon: (() => void)[] = [];
   const pipeline = new RequestPipeline({
-    pause,
-    soon: (callback) => soon.push(callback),
-    start({ frame }, answer) {
+    yieldIfNeeded,
+    defer: (callback) => soon.push(callback),
+    start({ frame }, respond) {
       const name = frame.toString('latin1', 2);
       lines.push(`start ${name}`);
-      answers.set(name, answer);
+      callbacks.set(name, respond);
     },
     send: ({ chunks }) => lines.push(`send ${Buffer.concat(chunks).toString()}`),
     finished: (bytes) => lines.push(`free ${bytes}`),
@@ -25,10 +25,10 @@ function transcript(pause: () => Promise<void> | undefined = () => undefined) {
       frame.writeInt16BE(name.startsWith('p') ? 0 : 3, 0);
       pipeline.receive({ frame, memory: undefined });
     },
-    answer: (name: string, text: string | undefined = name) =>
-      answers.get(name)?.({ chunks: [Buffer.from(text)], sent: () => lines.push(`sent ${text}`) }),
-    silent: (name: string) => answers.get(name)?.(undefined),
-    take: () => {
+    respond: (name: string, text: string | undefined = name) =>
+      callbacks.get(name)?.({ chunks: [Buffer.from(text)], onSent: () => lines.push(`sent ${text}`) }),
+    completeWithoutResponse: (name: string) => callbacks.get(name)?.(undefined),
+    drainLog: () => {
       for (const callback of soon.splice(0)) callback();
       return lines.splice(0);
     },
@@ -36,92 +36,92 @@ function transcript(pause: () => Promise<void> | undefined = () => undefined) {
 }
 
 test('Produce requests overlap, and responses are sent in request order', () => {
-  const t = transcript();
+  const t = createRecordingPipeline();
   t.receive('p1');
   t.receive('p2');
-  assert.deepEqual(t.take(), ['start p1', 'start p2']);
-  t.answer('p2');
-  assert.deepEqual(t.take(), []);
-  t.answer('p1');
-  assert.deepEqual(t.take(), ['send p1p2', 'free 4', 'free 4']);
+  assert.deepEqual(t.drainLog(), ['start p1', 'start p2']);
+  t.respond('p2');
+  assert.deepEqual(t.drainLog(), []);
+  t.respond('p1');
+  assert.deepEqual(t.drainLog(), ['send p1p2', 'free 4', 'free 4']);
 });
 
 test('responses from one commit are sent in one write without waiting for the next commit', () => {
-  const t = transcript();
+  const t = createRecordingPipeline();
   for (const name of ['p1', 'p2', 'p3']) t.receive(name);
-  t.take();
-  t.answer('p1');
-  t.answer('p2');
-  assert.deepEqual(t.take(), ['send p1p2', 'free 4', 'free 4']);
+  t.drainLog();
+  t.respond('p1');
+  t.respond('p2');
+  assert.deepEqual(t.drainLog(), ['send p1p2', 'free 4', 'free 4']);
 });
 
 test('a non-Produce request waits for earlier requests and blocks later ones', () => {
-  const t = transcript();
+  const t = createRecordingPipeline();
   for (const name of ['p1', 'm2', 'p3']) t.receive(name);
-  assert.deepEqual(t.take(), ['start p1']);
-  t.answer('p1');
-  assert.deepEqual(t.take(), ['send p1', 'free 4', 'start m2']);
-  t.answer('m2');
-  assert.deepEqual(t.take(), ['send m2', 'free 4', 'start p3']);
+  assert.deepEqual(t.drainLog(), ['start p1']);
+  t.respond('p1');
+  assert.deepEqual(t.drainLog(), ['send p1', 'free 4', 'start m2']);
+  t.respond('m2');
+  assert.deepEqual(t.drainLog(), ['send m2', 'free 4', 'start p3']);
 });
 
 test('a request without a response keeps its position and sends nothing', () => {
-  const t = transcript();
+  const t = createRecordingPipeline();
   t.receive('p1');
   t.receive('p2');
-  t.answer('p2');
-  t.silent('p1');
-  assert.deepEqual(t.take(), ['start p1', 'start p2', 'send p2', 'free 4', 'free 4']);
+  t.respond('p2');
+  t.completeWithoutResponse('p1');
+  assert.deepEqual(t.drainLog(), ['start p1', 'start p2', 'send p2', 'free 4', 'free 4']);
 });
 
 test('a second response to the same request is ignored', () => {
-  const t = transcript();
+  const t = createRecordingPipeline();
   t.receive('m1');
-  t.answer('m1');
-  t.answer('m1');
-  assert.deepEqual(t.take(), ['start m1', 'send m1', 'free 4']);
+  t.respond('m1');
+  t.respond('m1');
+  assert.deepEqual(t.drainLog(), ['start m1', 'send m1', 'free 4']);
 });
 
 test('starts nothing while paused, and drops queued requests and late responses once closed', () => {
-  const t = transcript();
-  t.pipeline.hold(true);
+  const t = createRecordingPipeline();
+  t.pipeline.setPaused(true);
   t.receive('m1');
-  assert.deepEqual(t.take(), []);
-  t.pipeline.hold(false);
+  assert.deepEqual(t.drainLog(), []);
+  t.pipeline.setPaused(false);
   t.receive('m2');
-  assert.deepEqual(t.take(), ['start m1']);
+  assert.deepEqual(t.drainLog(), ['start m1']);
   t.pipeline.close();
-  assert.deepEqual(t.take(), ['free 4']);
-  t.answer('m1');
-  assert.deepEqual(t.take(), ['sent m1', 'free 4']);
+  assert.deepEqual(t.drainLog(), ['free 4']);
+  t.respond('m1');
+  assert.deepEqual(t.drainLog(), ['sent m1', 'free 4']);
 });
 
 test('in a burst, only the first request and Produce requests start without yielding', async () => {
-  const turns: (() => void)[] = [];
-  const t = transcript(() => new Promise((resolve) => turns.push(resolve)));
-  t.pipeline.begin();
+  const resumes: (() => void)[] = [];
+  const t = createRecordingPipeline(() => new Promise((resolve) => resumes.push(resolve)));
+  t.pipeline.onData();
   for (const name of ['m1', 'm2', 'm3', 'p4']) t.receive(name);
-  assert.deepEqual(t.take(), ['start m1']);
-  t.answer('m1');
-  assert.deepEqual(t.take(), ['send m1', 'free 4']);
+  assert.deepEqual(t.drainLog(), ['start m1']);
+  t.respond('m1');
+  assert.deepEqual(t.drainLog(), ['send m1', 'free 4']);
   for (const name of ['m2', 'm3']) {
-    turns.shift()?.();
+    resumes.shift()?.();
     await Promise.resolve();
-    assert.deepEqual(t.take(), [`start ${name}`]);
-    t.answer(name);
-    t.take();
+    assert.deepEqual(t.drainLog(), [`start ${name}`]);
+    t.respond(name);
+    t.drainLog();
   }
-  assert.equal(turns.length, 0);
-  t.answer('p4');
-  t.pipeline.begin();
-  t.take();
+  assert.equal(resumes.length, 0);
+  t.respond('p4');
+  t.pipeline.onData();
+  t.drainLog();
   t.receive('m5');
-  assert.deepEqual(t.take(), ['start m5']);
+  assert.deepEqual(t.drainLog(), ['start m5']);
 });
 
 test('a frame received after close is released immediately', () => {
-  const t = transcript();
+  const t = createRecordingPipeline();
   t.pipeline.close();
   t.receive('m1');
-  assert.deepEqual([t.take(), t.pipeline.depth], [['free 4'], 0]);
+  assert.deepEqual([t.drainLog(), t.pipeline.depth], [['free 4'], 0]);
 });

@@ -17,54 +17,54 @@
 // - A request's memory is released exactly once.
 
 import { ApiKey } from '@moldau/protocol';
-import type { BatchMemory } from '../log/batch-memory.ts';
+import type { PooledBuffer } from '../log/batch-memory.ts';
 
 const API_KEY_SIZE = 2;
 
 /** A request frame and its pooled buffer, if any. The buffer is released when the request finishes. */
-export interface Received {
+export interface ReceivedFrame {
   readonly frame: Buffer;
-  readonly memory: BatchMemory | undefined;
+  readonly memory: PooledBuffer | undefined;
 }
 
 /** An encoded response, with an optional callback to run once it has been sent. */
-export interface Answered {
+export interface EncodedResponse {
   readonly chunks: readonly Uint8Array[];
-  readonly sent: (() => void) | undefined;
+  readonly onSent: (() => void) | undefined;
 }
 
-interface Slot {
-  readonly received: Received;
-  readonly produce: boolean;
+interface InFlightRequest {
+  readonly received: ReceivedFrame;
+  readonly isProduce: boolean;
   done: boolean;
-  answer: Answered | undefined;
+  response: EncodedResponse | undefined;
 }
 
 export interface PipelineEffects {
   /** Returns undefined if the next request may start now, else a promise that resolves when it may. */
-  pause(): Promise<void> | undefined;
+  yieldIfNeeded(): Promise<void> | undefined;
   /**
    * Starts a request. `respond` must be called exactly once, with undefined if the client expects no
    * response.
    */
-  start(received: Received, answer: (answered: Answered | undefined) => void): void;
-  send(answered: Answered): void;
+  start(received: ReceivedFrame, respond: (response: EncodedResponse | undefined) => void): void;
+  send(response: EncodedResponse): void;
   /** Runs the callback after the current task and before any I/O. */
-  soon(callback: () => void): void;
+  defer(callback: () => void): void;
   /** Called when a request has finished and its frame's memory is free. */
   finished(frameBytes: number): void;
 }
 
 export class RequestPipeline {
   readonly #effects: PipelineEffects;
-  readonly #waiting: Received[] = [];
-  readonly #running: Slot[] = [];
-  #held = false;
+  readonly #queued: ReceivedFrame[] = [];
+  readonly #running: InFlightRequest[] = [];
+  #paused = false;
   /** True if the next request may start without yielding. */
-  #atOnce = true;
+  #skipYield = true;
   #closed = false;
   #pumping = false;
-  #gathering = false;
+  #flushScheduled = false;
 
   constructor(effects: PipelineEffects) {
     this.#effects = effects;
@@ -72,110 +72,110 @@ export class RequestPipeline {
 
   /** The number of queued and running requests. */
   get depth(): number {
-    return this.#waiting.length + this.#running.length;
+    return this.#queued.length + this.#running.length;
   }
 
   /** True while Produce requests are running. */
-  get produces(): boolean {
-    return this.#running[0]?.produce === true;
+  get isProducing(): boolean {
+    return this.#running[0]?.isProduce === true;
   }
 
   /**
    * Called when bytes arrive. Ensures that a client with one request in flight never waits for the scheduler.
    */
-  begin(): void {
-    if (this.depth === 0) this.#atOnce = true;
+  onData(): void {
+    if (this.depth === 0) this.#skipYield = true;
   }
 
-  receive(received: Received): void {
+  receive(received: ReceivedFrame): void {
     // The frame arrived in the same chunk as a request that closed the connection.
     if (this.#closed) return this.#finish(received);
-    this.#waiting.push(received);
+    this.#queued.push(received);
     this.#pump();
   }
 
   /** While paused, no new request starts. Used for backpressure and throttling. */
-  hold(held: boolean): void {
-    this.#held = held;
-    if (!held) this.#pump();
+  setPaused(paused: boolean): void {
+    this.#paused = paused;
+    if (!paused) this.#pump();
   }
 
   /** Drops queued requests and the responses of running ones. */
   close(): void {
     this.#closed = true;
-    for (const received of this.#waiting.splice(0)) this.#finish(received);
+    for (const received of this.#queued.splice(0)) this.#finish(received);
   }
 
   #pump(): void {
     if (this.#pumping) return;
     this.#pumping = true;
-    while (!this.#closed && !this.#held && this.#mayStart()) {
-      const next = this.#waiting[0] as Received;
-      const pause = this.#atOnce || isProduce(next.frame) ? undefined : this.#effects.pause();
-      this.#atOnce = false;
-      if (pause !== undefined) return void pause.then(() => this.#goOn());
-      this.#waiting.shift();
+    while (!this.#closed && !this.#paused && this.#mayStart()) {
+      const next = this.#queued[0] as ReceivedFrame;
+      const yielded = this.#skipYield || isProduce(next.frame) ? undefined : this.#effects.yieldIfNeeded();
+      this.#skipYield = false;
+      if (yielded !== undefined) return void yielded.then(() => this.#resume());
+      this.#queued.shift();
       this.#start(next);
     }
     this.#pumping = false;
   }
 
-  #goOn(): void {
+  #resume(): void {
     this.#pumping = false;
-    this.#atOnce = true;
+    this.#skipYield = true;
     this.#pump();
   }
 
   #mayStart(): boolean {
-    const next = this.#waiting[0];
+    const next = this.#queued[0];
     if (next === undefined) return false;
     const last = this.#running.at(-1);
-    return last === undefined || (isProduce(next.frame) && last.produce);
+    return last === undefined || (isProduce(next.frame) && last.isProduce);
   }
 
-  #start(received: Received): void {
-    const slot: Slot = { received, produce: isProduce(received.frame), done: false, answer: undefined };
-    this.#running.push(slot);
-    this.#effects.start(received, (answered) => this.#answered(slot, answered));
+  #start(received: ReceivedFrame): void {
+    const request: InFlightRequest = { received, isProduce: isProduce(received.frame), done: false, response: undefined };
+    this.#running.push(request);
+    this.#effects.start(received, (response) => this.#complete(request, response));
   }
 
-  #answered(slot: Slot, answered: Answered | undefined): void {
-    if (slot.done) return;
-    slot.done = true;
-    slot.answer = answered;
-    if (this.#running.at(-1)!.done) this.#sendWhatIsDone();
-    else if (!this.#gathering) {
-      this.#gathering = true;
-      this.#effects.soon(() => {
-        this.#gathering = false;
-        this.#sendWhatIsDone();
+  #complete(request: InFlightRequest, response: EncodedResponse | undefined): void {
+    if (request.done) return;
+    request.done = true;
+    request.response = response;
+    if (this.#running.at(-1)!.done) this.#sendCompleted();
+    else if (!this.#flushScheduled) {
+      this.#flushScheduled = true;
+      this.#effects.defer(() => {
+        this.#flushScheduled = false;
+        this.#sendCompleted();
       });
     }
   }
 
-  #sendWhatIsDone(): void {
-    const open = this.#running.findIndex(({ done }) => !done);
-    const slots = this.#running.splice(0, open === -1 ? this.#running.length : open);
-    const answers: Answered[] = [];
-    for (const { answer } of slots) if (answer !== undefined) answers.push(answer);
-    if (this.#closed) joined(answers).sent?.();
-    else if (answers.length > 0) this.#effects.send(joined(answers));
-    for (const { received } of slots) this.#finish(received);
+  #sendCompleted(): void {
+    const firstPending = this.#running.findIndex(({ done }) => !done);
+    const completed = this.#running.splice(0, firstPending === -1 ? this.#running.length : firstPending);
+    const responses: EncodedResponse[] = [];
+    for (const { response } of completed) if (response !== undefined) responses.push(response);
+    if (this.#closed) concatResponses(responses).onSent?.();
+    else if (responses.length > 0) this.#effects.send(concatResponses(responses));
+    for (const { received } of completed) this.#finish(received);
     this.#pump();
   }
 
-  #finish(received: Received): void {
+  #finish(received: ReceivedFrame): void {
     received.memory?.release();
     this.#effects.finished(received.frame.length);
   }
 }
 
-function joined(answers: readonly Answered[]): Answered {
-  if (answers.length === 1) return answers[0]!;
+function concatResponses(responses: readonly EncodedResponse[]): EncodedResponse {
+  if (responses.length === 1) return responses[0]!;
   return {
-    chunks: answers.flatMap(({ chunks }) => chunks),
-    sent: () => {
-      for (const { sent } of answers) sent?.();
+    chunks: responses.flatMap(({ chunks }) => chunks),
+    onSent: () => {
+      for (const { onSent } of responses) onSent?.();
     },
   };
 }

@@ -3,11 +3,11 @@ import { test } from 'node:test';
 import type { Clock } from '@moldau/runtime';
 import { applyChange, emptyImage } from '../image/apply-change.ts';
 import { ClientQuotas } from '../security/quotas/client-quotas.ts';
-import type { Peer } from './dispatch.ts';
+import type { RequestChannel } from './dispatch.ts';
 import { RunningRequest } from './running-request.ts';
 
 /** A client with request_percentage=1, which allows 100 ms in the first ten seconds. */
-class World {
+class Fixture {
   nowMs = 0;
   readonly #clock = { monotonic: () => this.nowMs } as Clock;
   readonly #quotas: ClientQuotas;
@@ -18,14 +18,14 @@ class World {
       entity: { user: 'ANONYMOUS' },
       values: { request_percentage: 1 },
     });
-    this.#quotas = new ClientQuotas(() => image, { number: 11, sizeMs: 1000 }, 1e6);
+    this.#quotas = new ClientQuotas(() => image, { count: 11, sizeMs: 1000 }, 1e6);
     assert(this.#quotas.active);
   }
 
   request(measured = true): RunningRequest {
     return new RunningRequest(
       { frame: Buffer.alloc(10), memory: undefined },
-      { principal: 'ANONYMOUS' } as Peer,
+      { principal: 'ANONYMOUS' } as RequestChannel,
       { apiVersion: 1, clientId: 'c' },
       this.#clock,
       measured ? this.#quotas : undefined,
@@ -48,23 +48,23 @@ class World {
 }
 
 test('processing time counts towards the quota, and waiting time does not', () => {
-  const world = new World();
-  assert.equal(world.run(50, 9000, 40), 0);
-  assert.equal(world.run(5, 100, 0), 0);
-  assert.ok(world.run(20, 0, 0) > 0);
+  const fixture = new Fixture();
+  assert.equal(fixture.run(50, 9000, 40), 0);
+  assert.equal(fixture.run(5, 100, 0), 0);
+  assert.ok(fixture.run(20, 0, 0) > 0);
 });
 
 test('response encoding time counts towards the next request', () => {
-  const world = new World();
-  assert.equal(world.run(0, 0, 500), 0);
-  assert.equal(world.run(0, 0, 0), 1000);
+  const fixture = new Fixture();
+  assert.equal(fixture.run(0, 0, 500), 0);
+  assert.equal(fixture.run(0, 0, 0), 1000);
 });
 
 test('throttleForWork applies once, and the longest throttle time wins', () => {
-  const world = new World();
-  const request = world.request();
+  const fixture = new Fixture();
+  const request = fixture.request();
   request.startWork();
-  world.nowMs += 105;
+  fixture.nowMs += 105;
   request.throttle(200);
   assert.ok(request.throttleForWork() > 400);
   assert.equal(request.throttleForWork(), 0);
@@ -73,20 +73,20 @@ test('throttleForWork applies once, and the longest throttle time wins', () => {
 });
 
 test('a request without a response is exempt', () => {
-  const world = new World();
-  const request = world.request();
+  const fixture = new Fixture();
+  const request = fixture.request();
   request.startWork();
-  world.nowMs += 1000;
+  fixture.nowMs += 1000;
   request.pauseWork();
   request.finishWork();
-  assert.equal(world.run(50, 0, 0), 0);
+  assert.equal(fixture.run(50, 0, 0), 0);
 });
 
 test('nothing is measured without quotas', () => {
-  const world = new World();
-  const request = world.request(false);
+  const fixture = new Fixture();
+  const request = fixture.request(false);
   request.startWork();
-  world.nowMs += 5000;
+  fixture.nowMs += 5000;
   assert.equal(request.throttleForWork(), 0);
   assert.equal(request.throttleMs, 0);
 });

@@ -7,35 +7,35 @@
 // Nothing is measured while no quotas are defined.
 import type { Clock } from '@moldau/runtime';
 import type { ClientConnection, RequestContext } from '../handlers/services.ts';
-import type { BatchMemory } from '../log/batch-memory.ts';
+import type { PooledBuffer } from '../log/batch-memory.ts';
 import type { ClientQuotas } from '../security/quotas/client-quotas.ts';
-import type { Peer } from './dispatch.ts';
-import type { Received } from './request-pipeline.ts';
+import type { RequestChannel } from './dispatch.ts';
+import type { ReceivedFrame } from './request-pipeline.ts';
 
 export class RunningRequest implements RequestContext {
   readonly apiVersion: number;
   readonly clientId: string;
-  readonly memory: BatchMemory | undefined;
+  readonly memory: PooledBuffer | undefined;
   readonly requestBytes: number;
   /** Callbacks to run once the response has been sent. */
-  readonly sent: (() => void)[] = [];
+  readonly sentCallbacks: (() => void)[] = [];
   /** Releases the large-request permit. Undefined if the request does not hold one. */
-  place: (() => void) | undefined;
+  permit: (() => void) | undefined;
   /** How long to mute the connection. */
   throttleMs = 0;
-  readonly #peer: Peer;
+  readonly #channel: RequestChannel;
   readonly #clock: Clock;
   /** Undefined if no quotas apply. */
   readonly #quotas: ClientQuotas | undefined;
   /** The start of the current unrecorded work interval. Undefined while the request waits. */
   #workingSinceMs: number | undefined;
-  #uncountedMs = 0;
-  #judged = false;
+  #unrecordedMs = 0;
+  #quotaChecked = false;
 
   /** @param quotas undefined if no quotas apply */
   constructor(
-    { frame, memory }: Received,
-    peer: Peer,
+    { frame, memory }: ReceivedFrame,
+    channel: RequestChannel,
     header: { readonly apiVersion: number; readonly clientId: string },
     clock: Clock,
     quotas: ClientQuotas | undefined,
@@ -44,39 +44,39 @@ export class RunningRequest implements RequestContext {
     this.clientId = header.clientId;
     this.memory = memory;
     this.requestBytes = frame.length;
-    this.#peer = peer;
+    this.#channel = channel;
     this.#clock = clock;
     this.#quotas = quotas;
   }
 
   get principal(): string {
-    return this.#peer.principal;
+    return this.#channel.principal;
   }
 
   get connection(): ClientConnection {
-    return this.#peer.connection;
+    return this.#channel.connection;
   }
 
   get clientHost(): string {
-    return this.#peer.clientHost;
+    return this.#channel.clientHost;
   }
 
-  answerRoom(wanted: number): number | Promise<number> {
-    if (wanted === 0) this.leavePlace();
-    return this.#peer.answerRoom(wanted, this.place !== undefined);
+  reserveResponseBytes(requestedBytes: number): number | Promise<number> {
+    if (requestedBytes === 0) this.releasePermit();
+    return this.#channel.reserveResponseBytes(requestedBytes, this.permit !== undefined);
   }
 
-  leavePlace(): void {
-    this.place?.();
-    this.place = undefined;
+  releasePermit(): void {
+    this.permit?.();
+    this.permit = undefined;
   }
 
   onClosed(callback: () => void): () => void {
-    return this.#peer.onClosed(callback);
+    return this.#channel.onClosed(callback);
   }
 
   onSent(callback: () => void): void {
-    this.sent.push(callback);
+    this.sentCallbacks.push(callback);
   }
 
   throttle(ms: number): void {
@@ -84,10 +84,10 @@ export class RunningRequest implements RequestContext {
   }
 
   throttleForWork(): number {
-    if (this.#quotas === undefined || this.#judged) return 0;
-    this.#judged = true;
-    this.#count();
-    const ms = this.#quotas.worked(this, this.#take(), this.#clock.monotonic());
+    if (this.#quotas === undefined || this.#quotaChecked) return 0;
+    this.#quotaChecked = true;
+    this.#accumulate();
+    const ms = this.#quotas.recordRequestTime(this, this.#takeUnrecordedMs(), this.#clock.monotonic());
     this.throttle(ms);
     return ms;
   }
@@ -99,7 +99,7 @@ export class RunningRequest implements RequestContext {
 
   /** Called when the handler returns or starts waiting. */
   pauseWork(): void {
-    this.#count();
+    this.#accumulate();
     this.#workingSinceMs = undefined;
   }
 
@@ -108,21 +108,21 @@ export class RunningRequest implements RequestContext {
    * response are exempt, as in Kafka.
    */
   finishWork(): void {
-    if (this.#quotas === undefined || !this.#judged) return;
+    if (this.#quotas === undefined || !this.#quotaChecked) return;
     this.pauseWork();
-    this.#quotas.workedUnthrottled(this, this.#take(), this.#clock.monotonic());
+    this.#quotas.recordRequestTimeUnthrottled(this, this.#takeUnrecordedMs(), this.#clock.monotonic());
   }
 
-  #count(): void {
+  #accumulate(): void {
     if (this.#workingSinceMs === undefined) return;
     const nowMs = this.#clock.monotonic();
-    this.#uncountedMs += nowMs - this.#workingSinceMs;
+    this.#unrecordedMs += nowMs - this.#workingSinceMs;
     this.#workingSinceMs = nowMs;
   }
 
-  #take(): number {
-    const ms = this.#uncountedMs;
-    this.#uncountedMs = 0;
+  #takeUnrecordedMs(): number {
+    const ms = this.#unrecordedMs;
+    this.#unrecordedMs = 0;
     return ms;
   }
 }

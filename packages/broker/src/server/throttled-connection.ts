@@ -7,7 +7,7 @@ export class ThrottledConnection implements ConnectionHandler {
   readonly #connection: Connection;
   readonly #release: () => void;
   readonly #timer: Timer;
-  #over = false;
+  #isClosed = false;
 
   /** @param release called once, when the connection closes */
   constructor(connection: Connection, clock: Clock, delayMs: number, release: () => void) {
@@ -28,8 +28,8 @@ export class ThrottledConnection implements ConnectionHandler {
   drain(): void {}
 
   closed(): void {
-    if (this.#over) return;
-    this.#over = true;
+    if (this.#isClosed) return;
+    this.#isClosed = true;
     this.#timer.cancel();
     this.#release();
   }

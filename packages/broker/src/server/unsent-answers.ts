@@ -10,40 +10,40 @@
 // - The reservation equals the reserved bytes plus the unsent bytes.
 // - A pending reserve() resolves when the connection closes.
 import type { Clock, Connection } from '@moldau/runtime';
-import type { Hold } from '../fairness/memory-account.ts';
-import { shareOfOne, type ConnectionAccounts } from './connection-accounts.ts';
-import { AnswerWindow, LEAST_WINDOW_BYTES } from './answer-window.ts';
-import type { Answered } from './request-pipeline.ts';
+import type { MemoryReservation } from '../fairness/memory-account.ts';
+import { perConnectionLimit, type ConnectionMemoryPools } from './connection-accounts.ts';
+import { ResponseWindow, MIN_WINDOW_BYTES } from './answer-window.ts';
+import type { EncodedResponse } from './request-pipeline.ts';
 
 /** A connection's next request waits while it has more unsent response bytes than this. */
 export const MAX_UNSENT_BYTES = 1024 * 1024;
 
-export class UnsentAnswers {
+export class UnsentResponses {
   readonly #connection: Connection;
   readonly #clock: Clock;
-  readonly #hold: Hold;
-  readonly #window: AnswerWindow;
-  readonly #count = (): void => this.#hold.take(this.#reserved + this.#connection.unsent - this.#hold.bytes);
+  readonly #reservation: MemoryReservation;
+  readonly #window: ResponseWindow;
+  readonly #syncReservation = (): void => this.#reservation.forceReserve(this.#reserved + this.#connection.unsentBytes - this.#reservation.bytes);
   #reserved = 0;
-  #given = 0;
-  #granted: (() => void) | undefined;
+  #writtenBytes = 0;
+  #onGranted: (() => void) | undefined;
   #closed = false;
 
-  constructor(connection: Connection, clock: Clock, { answers }: ConnectionAccounts, expel: () => void) {
+  constructor(connection: Connection, clock: Clock, { responses }: ConnectionMemoryPools, evict: () => void) {
     this.#connection = connection;
     this.#clock = clock;
-    this.#hold = answers.open({ moved: () => (connection.unsent === 0 ? undefined : this.taken), expel });
-    this.#window = new AnswerWindow(shareOfOne(answers));
+    this.#reservation = responses.createReservation({ transferredBytes: () => (connection.unsentBytes === 0 ? undefined : this.sentBytes), evict });
+    this.#window = new ResponseWindow(perConnectionLimit(responses));
   }
 
   /** The total response bytes that have left the send buffer. */
-  get taken(): number {
-    return this.#given - this.#connection.unsent;
+  get sentBytes(): number {
+    return this.#writtenBytes - this.#connection.unsentBytes;
   }
 
   /** True if the client is not reading its responses, so no new request should start. */
-  get tooMany(): boolean {
-    return this.#connection.unsent > MAX_UNSENT_BYTES;
+  get isBackedUp(): boolean {
+    return this.#connection.unsentBytes > MAX_UNSENT_BYTES;
   }
 
   /**
@@ -52,67 +52,67 @@ export class UnsentAnswers {
    *
    * @param force if the pool is full, take the minimum window instead of waiting
    */
-  room(wanted: number, atOnce = false): number | Promise<number> {
+  reserve(requestedBytes: number, force = false): number | Promise<number> {
     this.#reserved = 0;
     if (this.#closed) return 0;
-    this.#count();
-    if (wanted === 0) return 0;
-    const bytes = Math.min(wanted, this.#window.bytes);
+    this.#syncReservation();
+    if (requestedBytes === 0) return 0;
+    const bytes = Math.min(requestedBytes, this.#window.bytes);
     // The first batch is always returned in full, however few bytes were requested.
-    const reserved = Math.max(bytes, LEAST_WINDOW_BYTES);
-    if (this.#hold.ask(reserved, () => this.#granted?.())) {
+    const reserved = Math.max(bytes, MIN_WINDOW_BYTES);
+    if (this.#reservation.reserve(reserved, () => this.#onGranted?.())) {
       this.#reserved = reserved;
       return bytes;
     }
-    if (atOnce) {
-      this.#hold.forget();
-      this.#hold.take(LEAST_WINDOW_BYTES);
-      this.#reserved = LEAST_WINDOW_BYTES;
-      return Math.min(wanted, LEAST_WINDOW_BYTES);
+    if (force) {
+      this.#reservation.cancelPending();
+      this.#reservation.forceReserve(MIN_WINDOW_BYTES);
+      this.#reserved = MIN_WINDOW_BYTES;
+      return Math.min(requestedBytes, MIN_WINDOW_BYTES);
     }
     return new Promise((resolve) => {
-      this.#granted = () => {
-        this.#granted = undefined;
+      this.#onGranted = () => {
+        this.#onGranted = undefined;
         if (!this.#closed) this.#reserved = reserved;
         resolve(this.#closed ? 0 : bytes);
       };
     });
   }
 
-  send({ chunks, sent }: Answered): void {
+  send({ chunks, onSent }: EncodedResponse): void {
     if (this.#closed) {
-      sent?.();
+      onSent?.();
       return;
     }
     let bytes = 0;
     for (const chunk of chunks) bytes += chunk.length;
-    this.#given += bytes;
+    this.#writtenBytes += bytes;
     this.#reserved = 0;
     this.#connection.write(
       chunks,
-      bytes < LEAST_WINDOW_BYTES / 2 && sent === undefined ? this.#left : this.#whenLeft(bytes, sent),
+      bytes < MIN_WINDOW_BYTES / 2 && onSent === undefined ? this.#onFlushed : this.#createFlushCallback(bytes, onSent),
     );
-    this.#count();
+    this.#syncReservation();
   }
 
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
-    this.#hold.forget();
-    this.#hold.give(this.#hold.bytes);
-    this.#granted?.();
+    this.#reservation.cancelPending();
+    this.#reservation.release(this.#reservation.bytes);
+    this.#onGranted?.();
   }
 
-  readonly #left = (): void => {
-    if (!this.#closed) this.#count();
+  readonly #onFlushed = (): void => {
+    if (!this.#closed) this.#syncReservation();
   };
 
-  #whenLeft(bytes: number, sent: (() => void) | undefined): () => void {
-    const givenMs = this.#clock.monotonic();
+  #createFlushCallback(bytes: number, sent: (() => void) | undefined): () => void {
+    const writtenAtMs = this.#clock.monotonic();
     return () => {
       sent?.();
-      this.#window.taken(bytes, this.#clock.monotonic() - givenMs);
-      this.#left();
+      this.#window.recordSent(bytes, this.#clock.monotonic() - writtenAtMs);
+      this.#onFlushed();
     };
   }
 }

@@ -4,12 +4,12 @@ import { describe, it } from 'node:test';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { applyChanges, emptyImage } from '../image/apply-change.ts';
 import type { MetadataImage } from '../image/image.ts';
-import { alterConfigs, type AlteredOutcome } from './alter-configs.ts';
+import { alterConfigs, type AlterConfigsResult } from './alter-configs.ts';
 import { AlterOperation } from './altered-resource.ts';
-import { brokerSettingsFrom } from './broker-settings.ts';
+import { parseBrokerConfig } from './broker-settings.ts';
 import { ConfigResourceType } from './config-resource.ts';
 
-const { settings } = brokerSettingsFrom('', []);
+const { config } = parseBrokerConfig('', []);
 const start = applyChanges(emptyImage(), [
   {
     kind: 'topic-created',
@@ -31,19 +31,19 @@ function alter(
   operation: Operation,
   name: string,
   value: string | null,
-): { image: MetadataImage; outcome: AlteredOutcome } {
+): { image: MetadataImage; outcome: AlterConfigsResult } {
   const resource = {
     resourceType: ConfigResourceType[kind],
     resourceName,
     configs: [{ name, value, configOperation: AlterOperation[operation] }],
   };
-  const { changes, answer } = alterConfigs(image, [resource], {
-    settings,
+  const { changes, response } = alterConfigs(image, [resource], {
+    config,
     brokerId: 0,
     mode: 'incremental',
     validateOnly: false,
   });
-  return { image: applyChanges(image, changes), outcome: answer[0] as AlteredOutcome };
+  return { image: applyChanges(image, changes), outcome: response[0] as AlterConfigsResult };
 }
 
 describe('IncrementalAlterConfigs', () => {
@@ -359,22 +359,22 @@ describe('IncrementalAlterConfigs', () => {
   });
 
   it('rejects a duplicate resource or key', () => {
-    const twice = {
+    const duplicate = {
       resourceType: ConfigResourceType.TOPIC,
       resourceName: 't',
       configs: [{ name: 'retention.ms', value: '1' }],
     };
-    const context = { settings, brokerId: 0, mode: 'incremental', validateOnly: false } as const;
+    const context = { config, brokerId: 0, mode: 'incremental', validateOnly: false } as const;
     assert.deepEqual(
-      alterConfigs(start, [twice, twice], context).answer.map(({ errorMessage }) => errorMessage),
+      alterConfigs(start, [duplicate, duplicate], context).response.map(({ errorMessage }) => errorMessage),
       Array(2).fill('Each resource must appear at most once.'),
     );
-    const [answer] = alterConfigs(
+    const [response] = alterConfigs(
       start,
-      [{ ...twice, configs: [...twice.configs, ...twice.configs] }],
+      [{ ...duplicate, configs: [...duplicate.configs, ...duplicate.configs] }],
       context,
-    ).answer;
-    assert.equal(answer?.errorMessage, 'Error due to duplicate config keys');
+    ).response;
+    assert.equal(response?.errorMessage, 'Error due to duplicate config keys');
   });
 });
 
@@ -389,7 +389,7 @@ describe('AlterConfigs', () => {
           configs: [{ name: 'retention.ms', value: '1' }],
         },
       ],
-      { settings, brokerId: 0, mode: 'replace', validateOnly },
+      { config, brokerId: 0, mode: 'replace', validateOnly },
     );
 
   it('replaces all existing configs', () => {
@@ -401,20 +401,20 @@ describe('AlterConfigs', () => {
 
   it('changes nothing with validateOnly', () => {
     assert.deepEqual(replace(true).changes, []);
-    assert.equal(replace(true).answer[0]?.errorCode, ErrorCode.NONE);
+    assert.equal(replace(true).response[0]?.errorCode, ErrorCode.NONE);
   });
 });
 
 it('rejects a request that names more than 1000 configs of one resource', () => {
-  const changed = (count: number): Pick<AlteredOutcome, 'errorCode' | 'errorMessage'> => {
+  const changed = (count: number): Pick<AlterConfigsResult, 'errorCode' | 'errorMessage'> => {
     const configs = Array.from({ length: count }, (_, index) => ({
       name: `unknown.${index}`,
       value: null,
       configOperation: AlterOperation.DELETE,
     }));
     const resource = { resourceType: ConfigResourceType.TOPIC, resourceName: 't', configs };
-    const context = { settings, brokerId: 0, mode: 'incremental', validateOnly: false } as const;
-    const [{ errorCode, errorMessage }] = alterConfigs(start, [resource], context).answer as [AlteredOutcome];
+    const context = { config, brokerId: 0, mode: 'incremental', validateOnly: false } as const;
+    const [{ errorCode, errorMessage }] = alterConfigs(start, [resource], context).response as [AlterConfigsResult];
     return { errorCode, errorMessage };
   };
   assert.equal(changed(1000).errorCode, ErrorCode.NONE);
@@ -433,12 +433,12 @@ describe('limits the total size of group and client metrics configs', () => {
     ['CLIENT_METRICS', 'match', 'client_id=a{99}', 20],
     ['CLIENT_METRICS', 'match', String.raw`client_id=\pL+`, 20],
   ];
-  for (const [kind, name, value, most] of cases)
+  for (const [kind, name, value, limit] of cases)
     it(`${kind} ${name}=${value.slice(0, 20)}`, () => {
       const resource = kind === 'GROUP' ? 'group' : 'client-metrics';
       const nearlyFull = applyChanges(
         start,
-        Array.from({ length: most - 1 }, (_, index) => ({
+        Array.from({ length: limit - 1 }, (_, index) => ({
           kind: 'configs-changed',
           resource,
           name: `${index}`,
@@ -446,13 +446,13 @@ describe('limits the total size of group and client metrics configs', () => {
         })),
       );
       const resourceType = ConfigResourceType[kind];
-      const { changes, answer } = alterConfigs(
+      const { changes, response } = alterConfigs(
         nearlyFull,
         ['last', 'more'].map((resourceName) => ({ resourceType, resourceName, configs: [{ name, value }] })),
-        { settings, brokerId: 0, mode: 'incremental', validateOnly: false },
+        { config, brokerId: 0, mode: 'incremental', validateOnly: false },
       );
       assert.deepEqual(
-        answer.map(({ errorCode }) => errorCode),
+        response.map(({ errorCode }) => errorCode),
         [ErrorCode.NONE, ErrorCode.POLICY_VIOLATION],
       );
       const full = applyChanges(nearlyFull, changes);

@@ -7,29 +7,29 @@
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { ConfigResource, MetadataChange } from '../image/change.ts';
 import type { ConfigOverrides, MetadataImage } from '../image/image.ts';
-import { topicNameProblem } from '../image/topic-rules.ts';
-import { BROKER_SETTINGS, GROUP_SETTINGS, TOPIC_SETTINGS } from './all-settings.ts';
+import { validateTopicName } from '../image/topic-rules.ts';
+import { BROKER_CONFIG_DEFS, GROUP_CONFIG_DEFS, TOPIC_CONFIG_DEFS } from './all-settings.ts';
 import {
   AlterOperation,
-  malformedChange,
+  validateChangeStructure,
   MAX_CONFIGS_PER_RESOURCE,
   OPERATION_NAMES,
-  type AlteredResource,
+  type AlterConfigsResource,
 } from './altered-resource.ts';
-import { dynamicBrokerConfigProblem } from './broker-config-rules.ts';
-import type { BrokerSettings } from './broker-settings.ts';
-import { clientMetricsProblem } from './client-metrics-config.ts';
-import { configResourceOf } from './config-resource.ts';
-import { ConfigRoom } from './config-room.ts';
-import { DEAD_LETTER_GRANTOR, groupConfigProblems } from './group-config.ts';
-import { refusal, SUCCESS, type Outcome } from './outcome.ts';
+import { validateDynamicBrokerConfig } from './broker-config-rules.ts';
+import type { BrokerConfig } from './broker-settings.ts';
+import { validateClientMetricsConfig } from './client-metrics-config.ts';
+import { toConfigResource } from './config-resource.ts';
+import { ConfigLimits } from './config-room.ts';
+import { DEAD_LETTER_GRANTOR, validateGroupConfig } from './group-config.ts';
+import { errorOutcome, SUCCESS, type Outcome } from './outcome.ts';
 import { brokerLayers } from './resolve-config.ts';
-import { topicConfigProblems } from './validate-topic-configs.ts';
+import { validateTopicConfigs } from './validate-topic-configs.ts';
 
 export const MAX_CONFIG_VALUE_BYTES = 32_767;
 
 export interface AlterContext {
-  readonly settings: BrokerSettings;
+  readonly config: BrokerConfig;
   /**
    * The broker that received the request. It accepts changes to its own configs and to the cluster-wide
    * defaults.
@@ -45,7 +45,7 @@ export interface AlterContext {
   readonly authorizeDeadLetters?: ((image: MetadataImage, topic: string) => Outcome | string) | undefined;
 }
 
-export interface AlteredOutcome extends Outcome {
+export interface AlterConfigsResult extends Outcome {
   readonly resourceType: number;
   readonly resourceName: string;
 }
@@ -53,64 +53,64 @@ export interface AlteredOutcome extends Outcome {
 /** Computes the changes for `MetadataStore.propose`, and one result per resource in request order. */
 export function alterConfigs(
   image: MetadataImage,
-  resources: readonly AlteredResource[],
+  resources: readonly AlterConfigsResource[],
   context: AlterContext,
-): { readonly changes: readonly MetadataChange[]; readonly answer: readonly AlteredOutcome[] } {
+): { readonly changes: readonly MetadataChange[]; readonly response: readonly AlterConfigsResult[] } {
   const changes: MetadataChange[] = [];
-  const key = ({ resourceType, resourceName }: AlteredResource): string => `${resourceType}/${resourceName}`;
-  const times = Map.groupBy(resources, key);
-  const room = new ConfigRoom(image);
-  const answer = resources.map((resource): AlteredOutcome => {
+  const key = ({ resourceType, resourceName }: AlterConfigsResource): string => `${resourceType}/${resourceName}`;
+  const occurrences = Map.groupBy(resources, key);
+  const limits = new ConfigLimits(image);
+  const response = resources.map((resource): AlterConfigsResult => {
     const { resourceType, resourceName } = resource;
-    const named = { resourceType, resourceName };
-    if ((times.get(key(resource)) as unknown[]).length > 1) {
-      return { ...named, ...refusal(ErrorCode.INVALID_REQUEST, 'Each resource must appear at most once.') };
+    const identity = { resourceType, resourceName };
+    if ((occurrences.get(key(resource)) as unknown[]).length > 1) {
+      return { ...identity, ...errorOutcome(ErrorCode.INVALID_REQUEST, 'Each resource must appear at most once.') };
     }
-    const decided = alterResource(image, resource, context, room);
-    if ('errorCode' in decided) {
-      return { ...named, ...decided };
+    const result = alterResource(image, resource, context, limits);
+    if ('errorCode' in result) {
+      return { ...identity, ...result };
     }
-    if (!context.validateOnly && Object.keys(decided.configs).length > 0) {
+    if (!context.validateOnly && Object.keys(result.configs).length > 0) {
       changes.push({
         kind: 'configs-changed',
-        resource: decided.resource,
+        resource: result.resource,
         name: resourceName,
-        configs: decided.configs,
+        configs: result.configs,
       });
     }
-    return { ...named, ...SUCCESS };
+    return { ...identity, ...SUCCESS };
   });
-  return { changes, answer };
+  return { changes, response };
 }
 
-interface Altered {
+interface ResourceChange {
   readonly resource: ConfigResource;
   readonly configs: Readonly<Record<string, string | null>>;
 }
 
 function alterResource(
   image: MetadataImage,
-  altered: AlteredResource,
+  altered: AlterConfigsResource,
   context: AlterContext,
-  room: ConfigRoom,
-): Altered | Outcome {
-  const resource = configResourceOf(altered.resourceType);
+  limits: ConfigLimits,
+): ResourceChange | Outcome {
+  const resource = toConfigResource(altered.resourceType);
   if (resource === undefined) {
-    return refusal(ErrorCode.INVALID_REQUEST, `Unknown resource type ${altered.resourceType}`);
+    return errorOutcome(ErrorCode.INVALID_REQUEST, `Unknown resource type ${altered.resourceType}`);
   }
-  const malformed = requestProblem(resource, altered, context);
+  const malformed = validateRequest(resource, altered, context);
   if (malformed !== undefined) {
-    return refusal(ErrorCode.INVALID_REQUEST, malformed);
+    return errorOutcome(ErrorCode.INVALID_REQUEST, malformed);
   }
-  const stored: ConfigOverrides = overridesOf(image, resource).get(altered.resourceName) ?? new Map();
+  const stored: ConfigOverrides = getOverrides(image, resource).get(altered.resourceName) ?? new Map();
   const current = new Map(stored);
   if (resource === 'group') current.delete(DEAD_LETTER_GRANTOR);
-  const next = context.mode === 'replace' ? replaced(altered) : operated(resource, altered, current);
+  const next = context.mode === 'replace' ? replaceConfigs(altered) : applyOperations(resource, altered, current);
   if ('errorCode' in next) {
     return next;
   }
   const invalid =
-    room.take(resource, current, next) ?? validate(image, resource, altered.resourceName, next, context);
+    limits.reserve(resource, current, next) ?? validate(image, resource, altered.resourceName, next, context);
   if (invalid !== undefined) return invalid;
   const grantor = resource === 'group' ? deadLetterGrantor(image, altered, stored, next, context) : undefined;
   if (typeof grantor === 'object') return grantor;
@@ -121,7 +121,7 @@ function alterResource(
 /** Returns the grantor after the change, undefined if there is none, or the authorization error. */
 function deadLetterGrantor(
   image: MetadataImage,
-  { configs }: AlteredResource,
+  { configs }: AlterConfigsResource,
   stored: ConfigOverrides,
   next: ConfigOverrides,
   { authorizeDeadLetters }: AlterContext,
@@ -140,12 +140,12 @@ function deadLetterGrantor(
  * Validates the parts of a request that do not depend on config definitions. Returns an error message or
  * undefined.
  */
-function requestProblem(
+function validateRequest(
   resource: ConfigResource,
-  { resourceName, configs }: AlteredResource,
+  { resourceName, configs }: AlterConfigsResource,
   { brokerId }: AlterContext,
 ): string | undefined {
-  const malformed = malformedChange(configs);
+  const malformed = validateChangeStructure(configs);
   if (malformed !== undefined) {
     return malformed;
   }
@@ -166,13 +166,13 @@ function requestProblem(
   return undefined;
 }
 
-function replaced({ configs }: AlteredResource): Map<string, string> {
+function replaceConfigs({ configs }: AlterConfigsResource): Map<string, string> {
   return new Map(configs.map(({ name, value }) => [name, value as string]));
 }
 
-function operated(
+function applyOperations(
   resource: ConfigResource,
-  { configs }: AlteredResource,
+  { configs }: AlterConfigsResource,
   current: ConfigOverrides,
 ): Map<string, string> | Outcome {
   const next = new Map(current);
@@ -182,11 +182,11 @@ function operated(
     } else if (configOperation === AlterOperation.DELETE) {
       next.delete(name);
     } else {
-      const definition = definitionsOf(resource).get(name);
+      const definition = getDefinitions(resource).get(name);
       if (definition?.type !== 'LIST') {
-        return refusal(
+        return errorOutcome(
           ErrorCode.INVALID_CONFIG,
-          notAList(resource, name, definition !== undefined, configOperation),
+          notAListMessage(resource, name, definition !== undefined, configOperation),
         );
       }
       const before = (current.get(name) ?? definition.default ?? '').split(',').filter((item) => item !== '');
@@ -201,7 +201,7 @@ function operated(
   return next;
 }
 
-function notAList(resource: ConfigResource, name: string, known: boolean, operation: number): string {
+function notAListMessage(resource: ConfigResource, name: string, known: boolean, operation: number): string {
   const verb = OPERATION_NAMES[operation] as string;
   if (resource === 'broker') {
     return known
@@ -216,43 +216,43 @@ function validate(
   resource: ConfigResource,
   name: string,
   next: ConfigOverrides,
-  { settings, brokerId }: AlterContext,
+  { config, brokerId }: AlterContext,
 ): Outcome | undefined {
   if ([...next.values()].some((value) => Buffer.byteLength(value) > MAX_CONFIG_VALUE_BYTES)) {
-    return refusal(
+    return errorOutcome(
       ErrorCode.INVALID_CONFIG,
       `The configuration value cannot be added because it exceeds the maximum value size of ${MAX_CONFIG_VALUE_BYTES} bytes.`,
     );
   }
   if (next.size > MAX_CONFIGS_PER_RESOURCE) {
-    return refusal(
+    return errorOutcome(
       ErrorCode.INVALID_CONFIG,
       `A resource can have at most ${MAX_CONFIGS_PER_RESOURCE} configs, but this one would have ${next.size}.`,
     );
   }
-  const layers = brokerLayers(image, settings, brokerId);
+  const layers = brokerLayers(image, config, brokerId);
   if (resource === 'broker') {
-    const problem = dynamicBrokerConfigProblem(image, settings, name, next);
-    return problem === undefined ? undefined : refusal(ErrorCode.INVALID_REQUEST, problem);
+    const error = validateDynamicBrokerConfig(image, config, name, next);
+    return error === undefined ? undefined : errorOutcome(ErrorCode.INVALID_REQUEST, error);
   }
   if (resource === 'group') {
-    const [problem] = groupConfigProblems(next, layers);
-    return problem === undefined ? undefined : refusal(ErrorCode.INVALID_CONFIG, problem);
+    const [error] = validateGroupConfig(next, layers);
+    return error === undefined ? undefined : errorOutcome(ErrorCode.INVALID_CONFIG, error);
   }
   if (resource === 'client-metrics') {
-    return clientMetricsProblem(next);
+    return validateClientMetricsConfig(next);
   }
-  const illegal = topicNameProblem(name);
+  const illegal = validateTopicName(name);
   if (illegal !== undefined) {
-    return refusal(ErrorCode.INVALID_TOPIC_EXCEPTION, illegal);
+    return errorOutcome(ErrorCode.INVALID_TOPIC_EXCEPTION, illegal);
   }
-  const [problem] = topicConfigProblems(next, layers);
-  if (problem !== undefined) {
-    return refusal(ErrorCode.INVALID_CONFIG, problem);
+  const [error] = validateTopicConfigs(next, layers);
+  if (error !== undefined) {
+    return errorOutcome(ErrorCode.INVALID_CONFIG, error);
   }
   return image.topics.has(name)
     ? undefined
-    : refusal(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `The topic '${name}' does not exist.`);
+    : errorOutcome(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `The topic '${name}' does not exist.`);
 }
 
 function difference(
@@ -266,7 +266,7 @@ function difference(
   return Object.fromEntries<string | null>([...set, ...removed]);
 }
 
-function overridesOf(image: MetadataImage, resource: ConfigResource): ReadonlyMap<string, ConfigOverrides> {
+function getOverrides(image: MetadataImage, resource: ConfigResource): ReadonlyMap<string, ConfigOverrides> {
   return {
     topic: image.topicConfigs,
     broker: image.brokerConfigs,
@@ -275,11 +275,11 @@ function overridesOf(image: MetadataImage, resource: ConfigResource): ReadonlyMa
   }[resource];
 }
 
-function definitionsOf(resource: ConfigResource): typeof TOPIC_SETTINGS {
+function getDefinitions(resource: ConfigResource): typeof TOPIC_CONFIG_DEFS {
   return {
-    topic: TOPIC_SETTINGS,
-    broker: BROKER_SETTINGS,
-    group: GROUP_SETTINGS,
+    topic: TOPIC_CONFIG_DEFS,
+    broker: BROKER_CONFIG_DEFS,
+    group: GROUP_CONFIG_DEFS,
     // As in Kafka, client metrics lists can be replaced, but APPEND and SUBTRACT are rejected.
     'client-metrics': new Map(),
   }[resource];

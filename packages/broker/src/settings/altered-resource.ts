@@ -4,7 +4,7 @@ export const AlterOperation = { SET: 0, DELETE: 1, APPEND: 2, SUBTRACT: 3 } as c
 /** Indexed by operation code. */
 export const OPERATION_NAMES = ['SET', 'DELETE', 'APPEND', 'SUBTRACT'];
 
-export interface AlteredResource {
+export interface AlterConfigsResource {
   /** A `ConfigResourceType` code. */
   readonly resourceType: number;
   readonly resourceName: string;
@@ -23,7 +23,7 @@ export interface AlteredResource {
 export const MAX_CONFIGS_PER_RESOURCE = 1_000;
 
 /** Returns an error message if the changes are malformed for any resource type, or undefined. */
-export function malformedChange(configs: AlteredResource['configs']): string | undefined {
+export function validateChangeStructure(configs: AlterConfigsResource['configs']): string | undefined {
   // Check the count first, because validation blocks the event loop.
   if (configs.length > MAX_CONFIGS_PER_RESOURCE) {
     return `A request can name at most ${MAX_CONFIGS_PER_RESOURCE} configs of a resource, but this one ` + `names ${configs.length}.`;

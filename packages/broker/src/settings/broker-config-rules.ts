@@ -2,10 +2,10 @@
 // cluster-wide, and tracks the resulting broker config.
 import { hasPlaceholder } from '@moldau/primitives/config-providers.ts';
 import type { ConfigOverrides, MetadataImage } from '../image/image.ts';
-import { BROKER_SETTINGS } from './all-settings.ts';
-import { applyDynamicConfigs, type BrokerSettings } from './broker-settings.ts';
+import { BROKER_CONFIG_DEFS } from './all-settings.ts';
+import { applyDynamicConfigs, type BrokerConfig } from './broker-settings.ts';
 import { isProviderConfig } from './config-placeholders.ts';
-import { parseSetting } from './setting-value.ts';
+import { parseConfigValue } from './setting-value.ts';
 
 const LISTENER_PREFIX = /^listener\.name\.[^.]+\.(.+)$/;
 
@@ -15,37 +15,37 @@ const LISTENER_PREFIX = /^listener\.name\.[^.]+\.(.+)$/;
  *
  * @param resourceName the broker id, or '' for the cluster-wide defaults
  */
-export function dynamicBrokerConfigProblem(
+export function validateDynamicBrokerConfig(
   image: MetadataImage,
-  settings: BrokerSettings,
+  config: BrokerConfig,
   resourceName: string,
   next: ConfigOverrides,
 ): string | undefined {
-  const { configs, problems } = settings.placeholders.resolve(next);
+  const { configs, errors } = config.placeholders.resolve(next);
   const defaults = resourceName === '' ? undefined : image.brokerConfigs.get('');
   const unresolved =
-    listed(
+    errorWithNames(
       'Config providers can be set only in the static broker config',
       [...next.keys()].filter(isProviderConfig),
-    ) ?? problems[0];
+    ) ?? errors[0];
   if (unresolved !== undefined) return unresolved;
   const isDefault = resourceName === '';
-  const problem =
-    brokerConfigProblem(configs, isDefault) ??
-    applyDynamicConfigs(settings, [defaults, next]).problems.find(isSaslProblem);
+  const error =
+    validateBrokerConfig(configs, isDefault) ??
+    applyDynamicConfigs(config, [defaults, next]).errors.find(isSaslError);
   const names = [...(defaults ?? []), ...next]
     .filter(([, text]) => hasPlaceholder(text))
     .map(([name]) => name);
-  if (problem === undefined || names.length === 0) return problem;
+  if (error === undefined || names.length === 0) return error;
   // A check may quote a value split or trimmed, so searching the message for it is not enough. A message is safe if
   // it also occurs when no placeholder is resolved.
   const safe = [
-    brokerConfigProblem(next, isDefault),
-    brokerConfigProblem(withoutPlaceholders(next), isDefault),
-    ...applyDynamicConfigs(settings, [withoutPlaceholders(defaults), withoutPlaceholders(next)]).problems,
+    validateBrokerConfig(next, isDefault),
+    validateBrokerConfig(withoutPlaceholders(next), isDefault),
+    ...applyDynamicConfigs(config, [withoutPlaceholders(defaults), withoutPlaceholders(next)]).errors,
   ];
-  return safe.includes(problem)
-    ? problem
+  return safe.includes(error)
+    ? error
     : `Invalid value for one of the configurations [${names.join(', ')}]. The reason is hidden because it could reveal the value of a placeholder.`;
 }
 
@@ -54,47 +54,47 @@ function withoutPlaceholders(configs: ConfigOverrides = new Map()): ConfigOverri
 }
 
 /** SASL configs take effect at the next startup, where an invalid one would stop the broker. */
-export const isSaslProblem = (problem: string): boolean => problem.includes('sasl.');
+export const isSaslError = (error: string): boolean => error.includes('sasl.');
 
 /** Returns Kafka's error message for invalid dynamic broker configs, or undefined if they are valid. */
-export function brokerConfigProblem(configs: ConfigOverrides, allBrokers: boolean): string | undefined {
+export function validateBrokerConfig(configs: ConfigOverrides, isClusterDefault: boolean): string | undefined {
   const names = [...configs.keys()];
-  const refused =
-    listed('Cannot update these configs dynamically', names.filter(isReadOnly)) ??
-    listed(
+  const notAllowed =
+    errorWithNames('Cannot update these configs dynamically', names.filter(isReadOnly)) ??
+    errorWithNames(
       'These security configs can be dynamically updated only per-listener using the listener prefix',
       names.filter(isSecurityConfig),
     );
-  if (refused !== undefined) {
-    return refused;
+  if (notAllowed !== undefined) {
+    return notAllowed;
   }
   for (const [name, text] of configs) {
-    const definition = BROKER_SETTINGS.get(LISTENER_PREFIX.exec(name)?.[1] ?? name);
-    const parsed = definition === undefined ? undefined : parseSetting(definition, text);
-    if (parsed !== undefined && 'problem' in parsed) {
-      return parsed.problem;
+    const definition = BROKER_CONFIG_DEFS.get(LISTENER_PREFIX.exec(name)?.[1] ?? name);
+    const parsed = definition === undefined ? undefined : parseConfigValue(definition, text);
+    if (parsed !== undefined && 'error' in parsed) {
+      return parsed.error;
     }
   }
-  return allBrokers
-    ? listed(
+  return isClusterDefault
+    ? errorWithNames(
         'Cannot update these configs at default cluster level, broker id must be specified',
-        names.filter(isForOneBroker),
+        names.filter(isPerBroker),
       )
     : undefined;
 }
 
-function listed(problem: string, names: readonly string[]): string | undefined {
-  return names.length === 0 ? undefined : `${problem}: [${names.join(', ')}]`;
+function errorWithNames(error: string, names: readonly string[]): string | undefined {
+  return names.length === 0 ? undefined : `${error}: [${names.join(', ')}]`;
 }
 
 function isReadOnly(name: string): boolean {
-  return BROKER_SETTINGS.get(name)?.dynamic === 'read-only';
+  return BROKER_CONFIG_DEFS.get(name)?.dynamic === 'read-only';
 }
 
 function isSecurityConfig(name: string): boolean {
-  return name.startsWith('ssl.') && BROKER_SETTINGS.get(name)?.dynamic === 'per-broker';
+  return name.startsWith('ssl.') && BROKER_CONFIG_DEFS.get(name)?.dynamic === 'per-broker';
 }
 
-function isForOneBroker(name: string): boolean {
-  return LISTENER_PREFIX.test(name) || BROKER_SETTINGS.get(name)?.dynamic === 'per-broker';
+function isPerBroker(name: string): boolean {
+  return LISTENER_PREFIX.test(name) || BROKER_CONFIG_DEFS.get(name)?.dynamic === 'per-broker';
 }

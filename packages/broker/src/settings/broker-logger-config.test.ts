@@ -20,7 +20,7 @@ describe('the BROKER_LOGGER resource', () => {
     );
   });
 
-  for (const [name, problem] of [
+  for (const [name, message] of [
     ['', 'Broker id must not be empty'],
     ['x', 'Broker id must be an integer, but it is: x'],
     ['1', 'Unexpected broker id, expected 0 but received 1'],
@@ -28,7 +28,7 @@ describe('the BROKER_LOGGER resource', () => {
     it(`rejects the resource name '${name}'`, () =>
       assert.deepEqual(describeBrokerLogger(name, 0, 'info'), {
         errorCode: ErrorCode.INVALID_REQUEST,
-        errorMessage: problem,
+        errorMessage: message,
       }));
 
   it('changes the root logger\'s level', () => {
@@ -38,7 +38,7 @@ describe('the BROKER_LOGGER resource', () => {
     });
   });
 
-  const refusals: readonly [string, string, string | null, number, keyof typeof ErrorCode, string][] = [
+  const invalidCases: readonly [string, string, string | null, number, keyof typeof ErrorCode, string][] = [
     ['0', 'kafka', 'DEBUG', SET, 'INVALID_CONFIG', 'Logger kafka does not exist!'],
     ['0', 'root', 'info', SET, 'INVALID_CONFIG', `Cannot set the log level of root to info ${SUPPORTED}`],
     ['0', 'root', 'OFF', SET, 'INVALID_CONFIG', `Cannot set the log level of root to OFF ${SUPPORTED}`],
@@ -72,7 +72,7 @@ describe('the BROKER_LOGGER resource', () => {
     ['x', 'root', 'WARN', SET, 'INVALID_REQUEST', 'Node id must be an integer, but it is: x'],
     ['', 'root', 'WARN', SET, 'INVALID_REQUEST', 'Node id must be an integer, but it is: '],
   ];
-  for (const [resourceName, name, value, configOperation, code, message] of refusals)
+  for (const [resourceName, name, value, configOperation, code, message] of invalidCases)
     it(`broker '${resourceName}': operation ${configOperation} ${name}=${value} -> ${code}`, () => {
       const altered = { resourceType: 8, resourceName, configs: [{ name, value, configOperation }] };
       assert.deepEqual(alterBrokerLogger(altered, 0), { errorCode: ErrorCode[code], errorMessage: message });

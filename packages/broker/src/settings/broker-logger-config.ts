@@ -2,10 +2,10 @@
 // described and changed at run time. The level is not persisted across restarts. All brokers in a process
 // share the logger.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { AlterOperation, malformedChange, type AlteredResource } from './altered-resource.ts';
+import { AlterOperation, validateChangeStructure, type AlterConfigsResource } from './altered-resource.ts';
 import { ConfigSource } from './config-source.ts';
 import type { DescribedConfig } from './describe-configs.ts';
-import { refusal, type Outcome } from './outcome.ts';
+import { errorOutcome, type Outcome } from './outcome.ts';
 
 const ROOT = 'root';
 /** Kafka's level names. The logger uses the same names in lower case. */
@@ -21,7 +21,7 @@ export function describeBrokerLogger(
   brokerId: number,
   level: string,
 ): readonly DescribedConfig[] | Outcome {
-  const problem =
+  const error =
     resourceName === ''
       ? 'Broker id must not be empty'
       : !/^[+-]?\d+$/.test(resourceName)
@@ -29,7 +29,7 @@ export function describeBrokerLogger(
         : Number(resourceName) !== brokerId
           ? `Unexpected broker id, expected ${brokerId} but received ${resourceName}`
           : undefined;
-  if (problem !== undefined) return refusal(ErrorCode.INVALID_REQUEST, problem);
+  if (error !== undefined) return errorOutcome(ErrorCode.INVALID_REQUEST, error);
   const upper = level.toUpperCase();
   return [
     {
@@ -50,26 +50,26 @@ export function describeBrokerLogger(
  * configs.
  */
 export function alterBrokerLogger(
-  { resourceName, configs }: AlteredResource,
+  { resourceName, configs }: AlterConfigsResource,
   brokerId: number,
 ): { readonly level: string | undefined } | Outcome {
-  const malformed = requestProblem(resourceName, configs, brokerId);
-  if (malformed !== undefined) return refusal(ErrorCode.INVALID_REQUEST, malformed);
+  const malformed = validateLoggerRequest(resourceName, configs, brokerId);
+  if (malformed !== undefined) return errorOutcome(ErrorCode.INVALID_REQUEST, malformed);
   let level: string | undefined;
   for (const { name, value, configOperation } of configs) {
     if (configOperation === AlterOperation.APPEND || configOperation === AlterOperation.SUBTRACT) {
       const verb = configOperation === AlterOperation.APPEND ? 'APPEND' : 'SUBTRACT';
-      return refusal(
+      return errorOutcome(
         ErrorCode.INVALID_REQUEST,
         `${verb} operation is not allowed for the BROKER_LOGGER resource`,
       );
     }
-    if (name !== ROOT) return refusal(ErrorCode.INVALID_CONFIG, `Logger ${name} does not exist!`);
+    if (name !== ROOT) return errorOutcome(ErrorCode.INVALID_CONFIG, `Logger ${name} does not exist!`);
     if (configOperation === AlterOperation.DELETE) {
-      return refusal(ErrorCode.INVALID_REQUEST, 'Removing the log level of the root logger is not allowed');
+      return errorOutcome(ErrorCode.INVALID_REQUEST, 'Removing the log level of the root logger is not allowed');
     }
     if (value === null || !LEVELS.includes(value)) {
-      return refusal(
+      return errorOutcome(
         ErrorCode.INVALID_CONFIG,
         `Cannot set the log level of ${name} to ${value} as it is not a supported log level. Valid log levels are ${LEVELS.join(', ')}`,
       );
@@ -79,12 +79,12 @@ export function alterBrokerLogger(
   return { level };
 }
 
-function requestProblem(
+function validateLoggerRequest(
   resourceName: string,
-  configs: AlteredResource['configs'],
+  configs: AlterConfigsResource['configs'],
   brokerId: number,
 ): string | undefined {
-  const malformed = malformedChange(configs);
+  const malformed = validateChangeStructure(configs);
   if (malformed !== undefined) return malformed;
   if (!/^[+-]?\d+$/.test(resourceName)) return `Node id must be an integer, but it is: ${resourceName}`;
   return Number(resourceName) === brokerId

@@ -6,22 +6,22 @@
 // overrides.
 import type { Environment } from '@moldau/primitives/config-providers.ts';
 import { parseProperties } from '@moldau/primitives/properties.ts';
-import type { CleanerSettings } from '../log/compaction/cleaner-settings.ts';
+import type { CleanerConfig } from '../log/compaction/cleaner-settings.ts';
 import type { ConfigOverrides } from '../image/image.ts';
 import { ConfigPlaceholders, isProviderConfig } from './config-placeholders.ts';
-import { consumerGroupsSettings, type ConsumerGroupsSettings } from './consumer-group-config.ts';
-import { listenersOf, peerListenerOf, type ListenerSettings } from './listeners.ts';
-import { parseSetting } from './setting-value.ts';
-import { definitionOf, SettingValues } from './setting-values.ts';
-import type { SettingValue } from './setting.ts';
-import { shareSettings, type ShareSettings } from './share-settings.ts';
+import { consumerBrokerConfig, type ConsumerBrokerConfig } from './consumer-group-config.ts';
+import { parseListeners, selectInterBrokerListener, type ListenerConfig } from './listeners.ts';
+import { parseConfigValue } from './setting-value.ts';
+import { findBrokerDefinition, ConfigValues } from './setting-values.ts';
+import type { ConfigValue } from './setting.ts';
+import { shareBrokerConfig, type ShareBrokerConfig } from './share-settings.ts';
 import { streamsBrokerConfig, type StreamsBrokerConfig } from './streams-group-config.ts';
-import { tokenSettings, type TokenSettings } from './token-settings.ts';
+import { delegationTokenConfig, type DelegationTokenConfig } from './token-settings.ts';
 import type { JumpLimits } from '../time/jump-guard.ts';
 
-export interface BrokerSettings {
+export interface BrokerConfig {
   /** The static configs as text, with placeholders resolved. */
-  readonly given: ReadonlyMap<string, string>;
+  readonly originals: ReadonlyMap<string, string>;
   /** Resolves placeholders in dynamic configs. */
   readonly placeholders: ConfigPlaceholders;
 
@@ -30,9 +30,9 @@ export interface BrokerSettings {
   readonly nodeIdIsSet: boolean;
   readonly brokerRack: string | null;
   /** The client and inter-broker listeners, in the order of `listeners`. Never empty. */
-  readonly listeners: readonly ListenerSettings[];
+  readonly listeners: readonly ListenerConfig[];
   /** The inter-broker listener. */
-  readonly peerListener: ListenerSettings;
+  readonly peerListener: ListenerConfig;
   /** The value of `log.dirs` or `log.dir`, or undefined if neither is set. */
   readonly logDir: string | undefined;
 
@@ -45,7 +45,7 @@ export interface BrokerSettings {
   readonly maxPartitionsPerRequest: number;
 
   readonly logRetentionCheckIntervalMs: number;
-  readonly cleaner: CleanerSettings;
+  readonly cleaner: CleanerConfig;
   readonly producerIdExpirationMs: number;
   readonly transactionPartitionVerification: boolean;
   readonly producerIdExpirationCheckIntervalMs: number;
@@ -109,7 +109,7 @@ export interface BrokerSettings {
   readonly superUsers: ReadonlySet<string>;
   readonly allowEveryoneIfNoAclFound: boolean;
 
-  readonly tokens: TokenSettings;
+  readonly tokens: DelegationTokenConfig;
 
   readonly transactionMaxTimeoutMs: number;
   readonly transactionAbortTimedOutIntervalMs: number;
@@ -123,16 +123,16 @@ export interface BrokerSettings {
   readonly transactionMaxIdsPerPartition: number;
   readonly transactionMaxPendingRequests: number;
 
-  readonly share: ShareSettings;
-  readonly consumer: ConsumerGroupsSettings;
+  readonly share: ShareBrokerConfig;
+  readonly consumer: ConsumerBrokerConfig;
   readonly streams: StreamsBrokerConfig;
 }
 
-export interface SettingsOutcome {
+export interface BrokerConfigResult {
   /** Valid only if there are no errors. An invalid value is replaced by its default. */
-  readonly settings: BrokerSettings;
+  readonly config: BrokerConfig;
   /** One message per invalid config. */
-  readonly problems: readonly string[];
+  readonly errors: readonly string[];
   /** One message per unknown or ignored config. */
   readonly warnings: readonly string[];
 }
@@ -144,58 +144,58 @@ export interface SettingsOutcome {
  * @param sets `key=value` overrides, which take precedence over the file
  * @param environment the variables that an `env` config provider reads
  */
-export function brokerSettingsFrom(
+export function parseBrokerConfig(
   file: string,
   sets: readonly string[],
   environment: Environment = {},
-): SettingsOutcome {
+): BrokerConfigResult {
   const properties = parseProperties(file);
-  const problems = properties.problems.map((problem) => `Invalid config file, ${problem}.`);
-  const given = new Map(properties.entries.map(({ key, value }) => [key, value]));
+  const errors = properties.errors.map((message) => `Invalid config file, ${message}.`);
+  const originals = new Map(properties.entries.map(({ key, value }) => [key, value]));
   for (const set of sets) {
     const equals = set.indexOf('=');
     if (equals <= 0) {
-      problems.push(`--set ${set}: expected the form key=value.`);
+      errors.push(`--set ${set}: expected the form key=value.`);
     } else {
-      given.set(set.slice(0, equals).trim(), set.slice(equals + 1));
+      originals.set(set.slice(0, equals).trim(), set.slice(equals + 1));
     }
   }
-  given.delete('');
-  const placeholders = new ConfigPlaceholders(given, environment);
-  const resolved = placeholders.resolve(given);
-  problems.push(...placeholders.problems, ...resolved.problems);
-  return brokerSettingsOf(resolved.configs, problems, placeholders);
+  originals.delete('');
+  const placeholders = new ConfigPlaceholders(originals, environment);
+  const resolved = placeholders.resolve(originals);
+  errors.push(...placeholders.errors, ...resolved.errors);
+  return brokerConfigFromMap(resolved.configs, errors, placeholders);
 }
 
 /** Like `parseBrokerConfig`, for a map of configs whose placeholders are already resolved. */
-export function brokerSettingsOf(
-  given: ReadonlyMap<string, string>,
-  earlierProblems: readonly string[] = [],
+export function brokerConfigFromMap(
+  originals: ReadonlyMap<string, string>,
+  earlierErrors: readonly string[] = [],
   placeholders = new ConfigPlaceholders(new Map(), {}),
-): SettingsOutcome {
-  const problems = [...earlierProblems];
+): BrokerConfigResult {
+  const errors = [...earlierErrors];
   const warnings: string[] = [];
-  const values = new Map<string, SettingValue>();
-  for (const [name, text] of given) {
-    const definition = definitionOf(name);
+  const values = new Map<string, ConfigValue>();
+  for (const [name, text] of originals) {
+    const definition = findBrokerDefinition(name);
     if (definition === undefined) {
       if (isProviderConfig(name)) continue;
       warnings.push(`The config ${name} is unknown and has no effect.`);
       continue;
     }
-    const parsed = parseSetting(definition, text);
-    if ('problem' in parsed) {
-      problems.push(parsed.problem);
+    const parsed = parseConfigValue(definition, text);
+    if ('error' in parsed) {
+      errors.push(parsed.error);
       continue;
     }
     values.set(name, parsed.value);
-    if (!definition.honoured) {
+    if (!definition.supported) {
       warnings.push(`The config ${name} is accepted for compatibility with Kafka, but has no effect.`);
     }
   }
   return {
-    settings: { ...typed(new SettingValues(values, problems)), given, placeholders },
-    problems,
+    config: { ...toTypedConfig(new ConfigValues(values, errors)), originals, placeholders },
+    errors,
     warnings,
   };
 }
@@ -207,34 +207,34 @@ export function brokerSettingsOf(
  *   the broker's own
  */
 export function withDynamicConfigs(
-  settings: BrokerSettings,
+  config: BrokerConfig,
   ...overrides: readonly (ConfigOverrides | undefined)[]
-): BrokerSettings {
+): BrokerConfig {
   return overrides.some((configs) => configs !== undefined)
-    ? applyDynamicConfigs(settings, overrides).settings
-    : settings;
+    ? applyDynamicConfigs(config, overrides).config
+    : config;
 }
 
 /** Like `withDynamicConfigs`, but also returns the errors of the resulting configuration. */
 export function applyDynamicConfigs(
-  { given, placeholders }: BrokerSettings,
+  { originals, placeholders }: BrokerConfig,
   overrides: readonly (ConfigOverrides | undefined)[],
-): Omit<SettingsOutcome, 'warnings'> {
+): Omit<BrokerConfigResult, 'warnings'> {
   const resolved = overrides
     .filter((configs) => configs !== undefined)
     .map((configs) => placeholders.resolve(configs));
   const dynamic = resolved
     .flatMap(({ configs }) => [...configs])
-    .filter(([name]) => (definitionOf(name)?.dynamic ?? 'read-only') !== 'read-only');
-  const unresolved = resolved.flatMap(({ problems }) => problems);
-  const { settings, problems } = brokerSettingsOf(new Map([...given, ...dynamic]), unresolved, placeholders);
-  return { settings: { ...settings, given }, problems };
+    .filter(([name]) => (findBrokerDefinition(name)?.dynamic ?? 'read-only') !== 'read-only');
+  const unresolved = resolved.flatMap(({ errors }) => errors);
+  const { config, errors } = brokerConfigFromMap(new Map([...originals, ...dynamic]), unresolved, placeholders);
+  return { config: { ...config, originals }, errors };
 }
 
-function typed(values: SettingValues): Omit<BrokerSettings, 'given' | 'placeholders'> {
-  checkTogether(values);
+function toTypedConfig(values: ConfigValues): Omit<BrokerConfig, 'originals' | 'placeholders'> {
+  validateCombinations(values);
   return {
-    ...place(values),
+    ...identityAndListeners(values),
     autoCreateTopicsEnable: values.boolean('auto.create.topics.enable'),
     autoLeaderRebalanceEnable: values.boolean('auto.leader.rebalance.enable'),
     deleteTopicEnable: values.boolean('delete.topic.enable'),
@@ -298,9 +298,9 @@ function typed(values: SettingValues): Omit<BrokerSettings, 'given' | 'placehold
     offsetsTopicNumPartitions: values.number('offsets.topic.num.partitions'),
     offsetsTopicReplicationFactor: values.number('offsets.topic.replication.factor'),
     offsetsTopicSegmentBytes: values.number('offsets.topic.segment.bytes'),
-    share: shareSettings(values),
-    consumer: consumerGroupsSettings(values),
-    tokens: tokenSettings(values),
+    share: shareBrokerConfig(values),
+    consumer: consumerBrokerConfig(values),
+    tokens: delegationTokenConfig(values),
     streams: streamsBrokerConfig(values),
     ...authorization(values),
     ...transactions(values),
@@ -308,7 +308,7 @@ function typed(values: SettingValues): Omit<BrokerSettings, 'given' | 'placehold
 }
 
 /** Parses comma-separated ADDRESS:NUMBER pairs. */
-function connectionOverrides(values: SettingValues): ReadonlyMap<string, number> {
+function connectionOverrides(values: ConfigValues): ReadonlyMap<string, number> {
   const pairs = (values.text('max.connections.per.ip.overrides') ?? '')
     .split(',')
     .filter((pair) => pair.trim() !== '');
@@ -330,7 +330,7 @@ const AUTHORIZERS: readonly string[] = [
   'kafka.security.authorizer.AclAuthorizer',
 ];
 
-function authorization(values: SettingValues) {
+function authorization(values: ConfigValues) {
   const name = values.text('authorizer.class.name') ?? '';
   values.require(
     name === '' || AUTHORIZERS.includes(name),
@@ -352,7 +352,7 @@ function authorization(values: SettingValues) {
   };
 }
 
-function transactions(values: SettingValues) {
+function transactions(values: ConfigValues) {
   return {
     transactionMaxTimeoutMs: values.number('transaction.max.timeout.ms'),
     transactionAbortTimedOutIntervalMs: values.number(
@@ -373,28 +373,28 @@ function transactions(values: SettingValues) {
 }
 
 /** Parses the broker's id, rack, listeners and log dir. */
-function place(
-  values: SettingValues,
-): Pick<BrokerSettings, 'nodeId' | 'nodeIdIsSet' | 'brokerRack' | 'listeners' | 'peerListener' | 'logDir'> {
-  const listeners = listenersOf(values);
-  const folders = values.list(values.isSet('log.dirs') ? 'log.dirs' : 'log.dir');
+function identityAndListeners(
+  values: ConfigValues,
+): Pick<BrokerConfig, 'nodeId' | 'nodeIdIsSet' | 'brokerRack' | 'listeners' | 'peerListener' | 'logDir'> {
+  const listeners = parseListeners(values);
+  const logDirs = values.list(values.isSet('log.dirs') ? 'log.dirs' : 'log.dir');
   values.require(
-    folders.length === 1,
-    `log.dirs lists ${folders.length} directories, but only one is supported.`,
+    logDirs.length === 1,
+    `log.dirs lists ${logDirs.length} directories, but only one is supported.`,
   );
-  const byOldName = values.isSet('broker.id') && !values.isSet('node.id');
+  const usesBrokerId = values.isSet('broker.id') && !values.isSet('node.id');
   return {
-    nodeId: values.number(byOldName ? 'broker.id' : 'node.id'),
+    nodeId: values.number(usesBrokerId ? 'broker.id' : 'node.id'),
     nodeIdIsSet: values.isSet('node.id') || values.isSet('broker.id'),
     brokerRack: values.text('broker.rack'),
     listeners,
-    peerListener: peerListenerOf(listeners, values),
-    logDir: values.isSet('log.dirs') || values.isSet('log.dir') ? folders[0] : undefined,
+    peerListener: selectInterBrokerListener(listeners, values),
+    logDir: values.isSet('log.dirs') || values.isSet('log.dir') ? logDirs[0] : undefined,
   };
 }
 
 /** Applies Kafka's checks of config combinations. */
-function checkTogether(values: SettingValues): void {
+function validateCombinations(values: ConfigValues): void {
   const number = (name: string): number => values.number(name);
   if (values.isSet('broker.id') && values.isSet('node.id')) {
     values.require(number('broker.id') === number('node.id'), 'broker.id and node.id must be the same.');

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { RE2JS } from 're2js';
 import { applyChange, emptyImage } from '../image/apply-change.ts';
 import type { MetadataImage } from '../image/image.ts';
-import { clientTask, type ClientIdentity } from '../telemetry/client-metrics/subscription.ts';
+import { resolveSubscription, type ClientIdentity } from '../telemetry/client-metrics/subscription.ts';
 import { ClientMetricsSubscriptions } from './client-metrics-config.ts';
 
 const subscribed = (image: MetadataImage, name: string): MetadataImage =>
@@ -25,8 +25,8 @@ test('adding a subscription does not recompile the others', () => {
 test('a pattern caches no state from matched names, and does not match names over 512 characters', (t) => {
   const compile = t.mock.method(RE2JS, 'compile');
   const { current } = new ClientMetricsSubscriptions(() => subscribed(emptyImage(), 'first'));
-  const asked = (id: string) => clientTask({ client_id: id } as ClientIdentity, current, 1000).metrics;
-  assert.deepEqual([asked('a'.repeat(512)), asked('b'.repeat(512))], [['*'], []]);
+  const requestedMetrics = (id: string) => resolveSubscription({ client_id: id } as ClientIdentity, current, 1000).metrics;
+  assert.deepEqual([requestedMetrics('a'.repeat(512)), requestedMetrics('b'.repeat(512))], [['*'], []]);
   assert.equal(compile.mock.calls.at(-1)?.result?.re2().lazyDFA, null);
-  assert.deepEqual(asked('a'.repeat(513)), []);
+  assert.deepEqual(requestedMetrics('a'.repeat(513)), []);
 });

@@ -2,7 +2,7 @@
 // clients.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { RE2JS } from 're2js';
-import { boundedPattern } from '../fairness/bounded-pattern.ts';
+import { compileBoundedPattern } from '../fairness/bounded-pattern.ts';
 import type { ConfigOverrides, MetadataImage } from '../image/image.ts';
 import {
   CLIENT_SELECTORS,
@@ -10,40 +10,40 @@ import {
   type ClientSelector,
   type TextPattern,
 } from '../telemetry/client-metrics/subscription.ts';
-import { CLIENT_METRICS_SETTINGS } from './all-settings.ts';
-import { refusal, type Outcome } from './outcome.ts';
-import { parseSetting } from './setting-value.ts';
-import type { SettingDefinition, SettingValue } from './setting.ts';
+import { CLIENT_METRICS_CONFIG_DEFS } from './all-settings.ts';
+import { errorOutcome, type Outcome } from './outcome.ts';
+import { parseConfigValue } from './setting-value.ts';
+import type { ConfigDefinition, ConfigValue } from './setting.ts';
 
 const MIN_INTERVAL_MS = 100;
 const MAX_INTERVAL_MS = 3_600_000;
 
 /** Returns Kafka's error for an invalid subscription, or undefined if it is valid. */
-export function clientMetricsProblem(configs: ConfigOverrides): Outcome | undefined {
+export function validateClientMetricsConfig(configs: ConfigOverrides): Outcome | undefined {
   for (const name of configs.keys()) {
-    if (!CLIENT_METRICS_SETTINGS.has(name)) {
-      return refusal(ErrorCode.INVALID_REQUEST, `Unknown client metrics configuration: ${name}`);
+    if (!CLIENT_METRICS_CONFIG_DEFS.has(name)) {
+      return errorOutcome(ErrorCode.INVALID_REQUEST, `Unknown client metrics configuration: ${name}`);
     }
   }
-  for (const definition of CLIENT_METRICS_SETTINGS.values()) {
+  for (const definition of CLIENT_METRICS_CONFIG_DEFS.values()) {
     const text = configs.get(definition.name);
-    const parsed = text === undefined ? undefined : parseSetting(definition, text);
-    if (parsed !== undefined && 'problem' in parsed) {
-      return refusal(ErrorCode.INVALID_CONFIG, parsed.problem);
+    const parsed = text === undefined ? undefined : parseConfigValue(definition, text);
+    if (parsed !== undefined && 'error' in parsed) {
+      return errorOutcome(ErrorCode.INVALID_CONFIG, parsed.error);
     }
   }
-  const intervalMs = valueOf(configs, 'interval.ms') as number;
+  const intervalMs = getParsedValue(configs, 'interval.ms') as number;
   if (intervalMs < MIN_INTERVAL_MS || intervalMs > MAX_INTERVAL_MS) {
-    return refusal(
+    return errorOutcome(
       ErrorCode.INVALID_REQUEST,
       `Invalid value ${intervalMs} for interval.ms, interval must be between ${MIN_INTERVAL_MS} and ${MAX_INTERVAL_MS} (1 hour)`,
     );
   }
-  const patterns = valueOf(configs, 'match') as readonly string[];
+  const patterns = getParsedValue(configs, 'match') as readonly string[];
   const illegal = patterns.find((pattern) => parsePattern(pattern) === undefined);
   return illegal === undefined
     ? undefined
-    : refusal(ErrorCode.INVALID_CONFIG, `Illegal client matching pattern: ${illegal}`);
+    : errorOutcome(ErrorCode.INVALID_CONFIG, `Illegal client matching pattern: ${illegal}`);
 }
 
 /**
@@ -51,13 +51,13 @@ export function clientMetricsProblem(configs: ConfigOverrides): Outcome | undefi
  * metrics.
  */
 function clientMetricsSubscription(configs: ConfigOverrides): ClientMetricsSubscription {
-  if (clientMetricsProblem(configs) !== undefined) {
+  if (validateClientMetricsConfig(configs) !== undefined) {
     return { metrics: [], intervalMs: MAX_INTERVAL_MS, match: new Map() };
   }
-  const patterns = valueOf(configs, 'match') as readonly string[];
+  const patterns = getParsedValue(configs, 'match') as readonly string[];
   return {
-    metrics: valueOf(configs, 'metrics') as readonly string[],
-    intervalMs: valueOf(configs, 'interval.ms') as number,
+    metrics: getParsedValue(configs, 'metrics') as readonly string[],
+    intervalMs: getParsedValue(configs, 'interval.ms') as number,
     match: new Map(
       patterns.map((pattern) => parsePattern(pattern) as readonly [ClientSelector, TextPattern]),
     ),
@@ -66,7 +66,7 @@ function clientMetricsSubscription(configs: ConfigOverrides): ClientMetricsSubsc
 
 /** Returns the push interval of clients that match no subscription. */
 export function defaultPushIntervalMs(): number {
-  return valueOf(new Map(), 'interval.ms') as number;
+  return getParsedValue(new Map(), 'interval.ms') as number;
 }
 
 /** Caches the parsed subscriptions. `current` returns the same array until a subscription changes. */
@@ -74,7 +74,7 @@ export class ClientMetricsSubscriptions {
   readonly #image: () => MetadataImage;
   #configs: ReadonlyMap<string, ConfigOverrides> | undefined;
   /** Avoids recompiling the patterns of unchanged subscriptions. */
-  readonly #known = new WeakMap<ConfigOverrides, ClientMetricsSubscription>();
+  readonly #cache = new WeakMap<ConfigOverrides, ClientMetricsSubscription>();
   #current: readonly ClientMetricsSubscription[] = [];
 
   /** @param image returns the current metadata image */
@@ -87,8 +87,8 @@ export class ClientMetricsSubscriptions {
     if (clientMetricsConfigs !== this.#configs) {
       this.#configs = clientMetricsConfigs;
       this.#current = [...clientMetricsConfigs.values()].map((configs) => {
-        const subscription = this.#known.get(configs) ?? clientMetricsSubscription(configs);
-        this.#known.set(configs, subscription);
+        const subscription = this.#cache.get(configs) ?? clientMetricsSubscription(configs);
+        this.#cache.set(configs, subscription);
         return subscription;
       });
     }
@@ -96,19 +96,19 @@ export class ClientMetricsSubscriptions {
   }
 }
 
-function valueOf(configs: ConfigOverrides, name: string): SettingValue | undefined {
-  const definition = CLIENT_METRICS_SETTINGS.get(name) as SettingDefinition;
-  const parsed = parseSetting(definition, configs.get(name) ?? definition.default ?? '');
-  return 'problem' in parsed ? undefined : parsed.value;
+function getParsedValue(configs: ConfigOverrides, name: string): ConfigValue | undefined {
+  const definition = CLIENT_METRICS_CONFIG_DEFS.get(name) as ConfigDefinition;
+  const parsed = parseConfigValue(definition, configs.get(name) ?? definition.default ?? '');
+  return 'error' in parsed ? undefined : parsed.value;
 }
 
 /** Parses `selector=regular expression`. The cost of matching is bounded for any pattern. */
 function parsePattern(text: string): readonly [ClientSelector, TextPattern] | undefined {
-  const [selector, expression, ...more] = text.split('=').map((part) => part.trim());
+  const [selector, expression, ...rest] = text.split('=').map((part) => part.trim());
   const known = CLIENT_SELECTORS.find((name) => name === selector);
-  if (known === undefined || expression === undefined || expression === '' || more.length > 0) {
+  if (known === undefined || expression === undefined || expression === '' || rest.length > 0) {
     return undefined;
   }
-  const pattern = boundedPattern(expression, RE2JS.DOTALL, true);
+  const pattern = compileBoundedPattern(expression, RE2JS.DOTALL, true);
   return pattern === undefined ? undefined : [known, pattern];
 }

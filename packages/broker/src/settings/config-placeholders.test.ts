@@ -7,12 +7,12 @@ import test, { type TestContext } from 'node:test';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { MetadataImage } from '../image/image.ts';
 import { createTopic } from '../testing/calls.ts';
-import { configOf, setConfig, topicResource } from '../testing/config-calls.ts';
+import { getConfig, setConfig, topicResource } from '../testing/config-calls.ts';
 import { authenticate, handshake } from '../testing/login-calls.ts';
 import { simulate, type SimulatedCluster } from '../testing/simulated-cluster.ts';
-import { BROKER_SETTINGS } from './all-settings.ts';
-import { dynamicBrokerConfigProblem } from './broker-config-rules.ts';
-import { brokerSettingsFrom } from './broker-settings.ts';
+import { BROKER_CONFIG_DEFS } from './all-settings.ts';
+import { validateDynamicBrokerConfig } from './broker-config-rules.ts';
+import { parseBrokerConfig } from './broker-settings.ts';
 import { ConfigResourceType } from './config-resource.ts';
 
 const MODULE = 'org.apache.kafka.common.security.plain.PlainLoginModule required';
@@ -30,11 +30,11 @@ ${JAAS}=${MODULE} \\
 `;
 
 test('resolves a JAAS password from the environment, and follows Java\'s quoting rules', () => {
-  const { settings, problems, warnings } = brokerSettingsFrom(SERVER_PROPERTIES, [], {
+  const { config, errors, warnings } = parseBrokerConfig(SERVER_PROPERTIES, [], {
     ADMIN_PASSWORD: 'real-one',
   });
-  assert.deepEqual([problems, warnings], [[], []]);
-  assert.deepEqual(Object.fromEntries(settings.listeners[0]!.sasl!.plainUsers!), {
+  assert.deepEqual([errors, warnings], [[], []]);
+  assert.deepEqual(Object.fromEntries(config.listeners[0]!.sasl!.plainUsers!), {
     single: 's3cret',
     odd: 'a;b=c,d "q" \\ ü',
     'svc-a.b': 'x',
@@ -43,33 +43,33 @@ test('resolves a JAAS password from the environment, and follows Java\'s quoting
 });
 
 test('reports an unresolved or invalid placeholder without revealing its value', () => {
-  const problemsOf = (...sets: string[]) =>
-    brokerSettingsFrom('', sets, { SECRET: 'planted' }).problems.join('\n');
-  assert.match(brokerSettingsFrom(SERVER_PROPERTIES, []).problems.join(), /ADMIN_PASSWORD is not set/);
-  assert.match(problemsOf('broker.rack=${env:SECRET}'), /no config provider named "env"/);
-  assert.match(problemsOf('config.providers=vault'), /Cannot create config provider "vault"/);
-  const invalid = problemsOf('config.providers=env', 'num.partitions=${env:SECRET}');
+  const staticErrors = (...sets: string[]) =>
+    parseBrokerConfig('', sets, { SECRET: 'planted' }).errors.join('\n');
+  assert.match(parseBrokerConfig(SERVER_PROPERTIES, []).errors.join(), /ADMIN_PASSWORD is not set/);
+  assert.match(staticErrors('broker.rack=${env:SECRET}'), /no config provider named "env"/);
+  assert.match(staticErrors('config.providers=vault'), /Cannot create config provider "vault"/);
+  const invalid = staticErrors('config.providers=env', 'num.partitions=${env:SECRET}');
   assert.match(invalid, /num\.partitions.*not a valid INT/);
   assert.doesNotMatch(invalid, /planted/);
 });
 
 test('the error for a dynamic config never contains the value of a placeholder', () => {
-  const { settings } = brokerSettingsFrom(SERVER_PROPERTIES, [], { ADMIN_PASSWORD: 'planted' });
+  const { config } = parseBrokerConfig(SERVER_PROPERTIES, [], { ADMIN_PASSWORD: 'planted' });
   const placeholder = '${env:ADMIN_PASSWORD}';
-  const problemOf = (configs: Record<string, string>, defaults: Record<string, string> = {}) => {
+  const dynamicError = (configs: Record<string, string>, defaults: Record<string, string> = {}) => {
     const brokerConfigs = new Map([['', new Map(Object.entries(defaults))]]);
     const image = { brokerConfigs } as unknown as MetadataImage;
-    return dynamicBrokerConfigProblem(image, settings, '1', new Map(Object.entries(configs))) ?? '';
+    return validateDynamicBrokerConfig(image, config, '1', new Map(Object.entries(configs))) ?? '';
   };
-  for (const name of BROKER_SETTINGS.keys())
+  for (const name of BROKER_CONFIG_DEFS.keys())
     for (const prefix of ['', 'listener.name.sasl_plaintext.'])
-      assert.doesNotMatch(problemOf({ [prefix + name]: placeholder }), /planted/i, prefix + name);
+      assert.doesNotMatch(dynamicError({ [prefix + name]: placeholder }), /planted/i, prefix + name);
   const mechanisms = { 'sasl.enabled.mechanisms': placeholder };
-  assert.match(problemOf(mechanisms), /sasl\.enabled\.mechanisms.*hidden/);
-  assert.doesNotMatch(problemOf({}, mechanisms), /planted/i);
+  assert.match(dynamicError(mechanisms), /sasl\.enabled\.mechanisms.*hidden/);
+  assert.doesNotMatch(dynamicError({}, mechanisms), /planted/i);
   // An error that does not depend on a resolved value keeps its text.
-  assert.match(problemOf({ 'broker.rack': placeholder }), /Cannot update these configs dynamically/);
-  assert.match(problemOf({ unknown: placeholder, 'sasl.enabled.mechanisms': 'NONE' }), /is NONE/);
+  assert.match(dynamicError({ 'broker.rack': placeholder }), /Cannot update these configs dynamically/);
+  assert.match(dynamicError({ unknown: placeholder, 'sasl.enabled.mechanisms': 'NONE' }), /is NONE/);
 });
 
 /** Creates a directory of secrets, and returns the broker configs that allow reading it. */
@@ -78,7 +78,7 @@ function secrets(t: TestContext) {
   t.after(() => rmSync(directory, { recursive: true }));
   writeFileSync(join(directory, 'retention'), '12345');
   writeFileSync(join(directory, 'password'), 'from-file');
-  const settings = [
+  const config = [
     'listeners=PLAINTEXT://broker:9092,SASL_PLAINTEXT://broker:9093',
     'sasl.enabled.mechanisms=PLAIN',
     `${JAAS}=${MODULE} user_admin="static";`,
@@ -86,7 +86,7 @@ function secrets(t: TestContext) {
     'config.providers=directory',
     `config.providers.directory.param.allowed.paths=${directory}`,
   ];
-  return { directory, settings, placeholder: (name: string) => `\${directory:${directory}:${name}}` };
+  return { directory, config, placeholder: (name: string) => `\${directory:${directory}:${name}}` };
 }
 
 const broker = (resourceName: string) => ({ resourceType: ConfigResourceType.BROKER, resourceName });
@@ -98,22 +98,22 @@ async function canAuthenticate(cluster: SimulatedCluster, password: string): Pro
 }
 
 test('a dynamic config is stored as its placeholder, applied as its value, and never described', (t) => {
-  const { settings, placeholder } = secrets(t);
-  return simulate({ settings }, async (cluster) => {
+  const { config, placeholder } = secrets(t);
+  return simulate({ config }, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'orders');
     assert.equal(await setConfig(client, broker(''), 'log.retention.ms', placeholder('retention')), 0);
     const { brokerConfigs } = cluster.running.brokers[0]!.services.metadata.image;
     assert.equal(brokerConfigs.get('')?.get('log.retention.ms'), placeholder('retention'));
-    assert.equal((await configOf(client, topicResource('orders'), 'retention.ms'))?.[0], '12345');
+    assert.equal((await getConfig(client, topicResource('orders'), 'retention.ms'))?.[0], '12345');
     for (const name of ['', '1'])
-      assert.equal((await configOf(client, broker(name), 'log.retention.ms'))?.[0], null);
+      assert.equal((await getConfig(client, broker(name), 'log.retention.ms'))?.[0], null);
   });
 });
 
 test('a client can neither store an unresolvable config nor change the providers', (t) => {
-  const { settings, placeholder } = secrets(t);
-  return simulate({ settings }, async (cluster) => {
+  const { config, placeholder } = secrets(t);
+  return simulate({ config }, async (cluster) => {
     const client = await cluster.connect();
     for (const [name, value] of [
       ['log.retention.ms', placeholder('missing')],
@@ -132,8 +132,8 @@ test('a client can neither store an unresolvable config nor change the providers
 });
 
 test('a dynamic JAAS config applies after a restart, and stops startup if it no longer resolves', (t) => {
-  const { directory, settings, placeholder } = secrets(t);
-  return simulate({ settings }, async (cluster) => {
+  const { directory, config, placeholder } = secrets(t);
+  return simulate({ config }, async (cluster) => {
     const jaas = `${MODULE} user_admin="${placeholder('password')}";`;
     assert.equal(await setConfig(await cluster.connect(), broker('1'), JAAS, jaas), 0);
     await cluster.stop();

@@ -16,13 +16,13 @@ import {
   type Environment,
 } from '@moldau/primitives/config-providers.ts';
 import type { ConfigOverrides } from '../image/image.ts';
-import { parseSetting } from './setting-value.ts';
-import { definitionOf } from './setting-values.ts';
+import { parseConfigValue } from './setting-value.ts';
+import { findBrokerDefinition } from './setting-values.ts';
 
 export interface ResolvedConfigs {
   /** Omits the configs that could not be resolved. */
   readonly configs: ConfigOverrides;
-  readonly problems: readonly string[];
+  readonly errors: readonly string[];
 }
 
 /** Whether the config declares a provider or sets one of its parameters. */
@@ -30,7 +30,7 @@ export const isProviderConfig = (name: string): boolean => /^config\.providers(?
 
 export class ConfigPlaceholders {
   /** Errors in the declaration of the providers. */
-  readonly problems: readonly string[] = [];
+  readonly errors: readonly string[] = [];
   readonly #providers: ConfigProviders = new Map();
   /** Avoids reading files on every request. An entry lasts until any config of the same resource changes. */
   readonly #resolved = new WeakMap<ConfigOverrides, ResolvedConfigs>();
@@ -40,7 +40,7 @@ export class ConfigPlaceholders {
       this.#providers = providersFromConfig(staticConfigs, environment);
     } catch (error) {
       if (!(error instanceof ConfigProviderError)) throw error;
-      this.problems = [error.message];
+      this.errors = [error.message];
     }
   }
 
@@ -53,7 +53,7 @@ export class ConfigPlaceholders {
 
   #resolveAll(raw: ConfigOverrides): ResolvedConfigs {
     const configs = new Map(raw);
-    const problems: string[] = [];
+    const errors: string[] = [];
     for (const [name, text] of raw) {
       if (!hasPlaceholder(text)) continue;
       try {
@@ -61,18 +61,18 @@ export class ConfigPlaceholders {
       } catch (error) {
         if (!(error instanceof ConfigProviderError)) throw error;
         configs.delete(name);
-        problems.push(`Invalid value for configuration ${name}: ${error.message}`);
+        errors.push(`Invalid value for configuration ${name}: ${error.message}`);
       }
     }
-    return { configs, problems };
+    return { configs, errors };
   }
 
   #resolveOne(name: string, text: string): string {
     if (isProviderConfig(name))
       throw new ConfigProviderError('Provider configs cannot contain placeholders.');
     const value = resolvePlaceholders(text, this.#providers);
-    const definition = definitionOf(name);
-    if (definition === undefined || !('problem' in parseSetting(definition, value))) return value;
+    const definition = findBrokerDefinition(name);
+    if (definition === undefined || !('error' in parseConfigValue(definition, value))) return value;
     const expected = [definition.type, definition.valid ?? ''].join(' ').trim();
     throw new ConfigProviderError(`The value that the placeholder resolves to is not a valid ${expected}.`);
   }

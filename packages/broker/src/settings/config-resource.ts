@@ -11,7 +11,7 @@ export const ConfigResourceType = {
 } as const;
 
 /** Returns undefined for a resource type whose configs are not stored in the metadata. */
-export function configResourceOf(type: number): ConfigResource | undefined {
+export function toConfigResource(type: number): ConfigResource | undefined {
   switch (type) {
     case ConfigResourceType.TOPIC:
       return 'topic';

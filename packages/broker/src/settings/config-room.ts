@@ -7,13 +7,13 @@
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { ConfigResource } from '../image/change.ts';
 import type { ConfigOverrides, MetadataImage } from '../image/image.ts';
-import { refusal, type Outcome } from './outcome.ts';
+import { errorOutcome, type Outcome } from './outcome.ts';
 
 interface Limit {
   readonly resource: ConfigResource;
-  readonly what: string;
-  readonly most: number;
-  readonly of: (configs: ConfigOverrides) => number;
+  readonly description: string;
+  readonly max: number;
+  readonly measure: (configs: ConfigOverrides) => number;
   readonly used: (image: MetadataImage) => number;
 }
 
@@ -21,48 +21,48 @@ interface Limit {
  * The minimum cost of a pattern with a counted repetition or a Unicode class, which is expensive even if it
  * is short.
  */
-const LARGE_PATTERN = 250;
+const EXPENSIVE_PATTERN_COST = 250;
 
-const patternSteps = (pattern: string): number =>
-  Math.max(pattern.length, /\{|\\p/i.test(pattern) ? LARGE_PATTERN : 0);
+const patternCost = (pattern: string): number =>
+  Math.max(pattern.length, /\{|\\p/i.test(pattern) ? EXPENSIVE_PATTERN_COST : 0);
 
-const listOf = (configs: ConfigOverrides, name: string): string[] => configs.get(name)?.split(',') ?? [];
+const getList = (configs: ConfigOverrides, name: string): string[] => configs.get(name)?.split(',') ?? [];
 const exists = (configs: ConfigOverrides): number => Math.min(1, configs.size);
 
-const ofSubscriptions = (what: string, most: number, of: Limit['of']): Limit => ({
+const subscriptionLimit = (description: string, max: number, measure: Limit['measure']): Limit => ({
   resource: 'client-metrics',
-  what,
-  most,
-  of,
-  used: (image) => image.clientMetricsConfigs.values().reduce((sum, configs) => sum + of(configs), 0),
+  description,
+  max,
+  measure,
+  used: (image) => image.clientMetricsConfigs.values().reduce((sum, configs) => sum + measure(configs), 0),
 });
 
 const LIMITS: readonly Limit[] = [
   {
     resource: 'group',
-    what: 'groups with config overrides',
-    most: 100_000,
-    of: exists,
+    description: 'groups with config overrides',
+    max: 100_000,
+    measure: exists,
     used: (image) => image.groupConfigs.size,
   },
-  ofSubscriptions('client metrics subscriptions', 1_000, exists),
-  ofSubscriptions(
+  subscriptionLimit('client metrics subscriptions', 1_000, exists),
+  subscriptionLimit(
     'metric names in all subscriptions',
     1_000,
-    (configs) => listOf(configs, 'metrics').length,
+    (configs) => getList(configs, 'metrics').length,
   ),
-  ofSubscriptions(
+  subscriptionLimit(
     'characters of metric names in all subscriptions',
     100_000,
     (configs) => configs.get('metrics')?.length ?? 0,
   ),
-  ofSubscriptions('units of pattern cost in all subscriptions', 5_000, (configs) =>
-    listOf(configs, 'match').reduce((sum, pattern) => sum + patternSteps(pattern), 0),
+  subscriptionLimit('units of pattern cost in all subscriptions', 5_000, (configs) =>
+    getList(configs, 'match').reduce((sum, pattern) => sum + patternCost(pattern), 0),
   ),
 ];
 
 /** Tracks usage across the changes of one request. */
-export class ConfigRoom {
+export class ConfigLimits {
   readonly #image: MetadataImage;
   readonly #used = new Map<Limit, number>();
 
@@ -73,21 +73,21 @@ export class ConfigRoom {
   /**
    * Reserves what a change adds, or returns an error. Call it before validation, which compiles the patterns.
    */
-  take(resource: ConfigResource, current: ConfigOverrides, next: ConfigOverrides): Outcome | undefined {
-    const taken: [Limit, number][] = [];
+  reserve(resource: ConfigResource, current: ConfigOverrides, next: ConfigOverrides): Outcome | undefined {
+    const reservations: [Limit, number][] = [];
     for (const limit of LIMITS) {
-      const more = limit.resource === resource ? limit.of(next) - limit.of(current) : 0;
-      if (more <= 0) continue;
+      const added = limit.resource === resource ? limit.measure(next) - limit.measure(current) : 0;
+      if (added <= 0) continue;
       const used = this.#used.get(limit) ?? limit.used(this.#image);
       this.#used.set(limit, used);
-      if (used + more > limit.most)
-        return refusal(
+      if (used + added > limit.max)
+        return errorOutcome(
           ErrorCode.POLICY_VIOLATION,
-          `The change would result in ${used + more} ${limit.what}, but the limit is ${limit.most}.`,
+          `The change would result in ${used + added} ${limit.description}, but the limit is ${limit.max}.`,
         );
-      taken.push([limit, used + more]);
+      reservations.push([limit, used + added]);
     }
-    for (const [limit, used] of taken) this.#used.set(limit, used);
+    for (const [limit, used] of reservations) this.#used.set(limit, used);
     return undefined;
   }
 }

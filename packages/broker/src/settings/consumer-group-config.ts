@@ -1,7 +1,7 @@
 // The configs of consumer groups that use the consumer protocol (KIP-848): per-group values and broker-wide
 // values.
-import type { GroupValue } from './group-configs.ts';
-import type { SettingValues } from './setting-values.ts';
+import type { GroupConfigLookup } from './group-configs.ts';
+import type { ConfigValues } from './setting-values.ts';
 
 export interface ConsumerGroupConfig {
   readonly sessionTimeoutMs: number;
@@ -9,13 +9,13 @@ export interface ConsumerGroupConfig {
   readonly assignmentIntervalMs: number;
 }
 
-export const consumerGroupConfig = (value: GroupValue): ConsumerGroupConfig => ({
+export const consumerGroupConfig = (value: GroupConfigLookup): ConsumerGroupConfig => ({
   sessionTimeoutMs: value('consumer.session.timeout.ms') as number,
   heartbeatIntervalMs: value('consumer.heartbeat.interval.ms') as number,
   assignmentIntervalMs: value('consumer.assignment.interval.ms') as number,
 });
 
-export interface ConsumerGroupsSettings {
+export interface ConsumerBrokerConfig {
   /** `group.consumer.max.size`: the maximum number of members per group. */
   readonly maxSize: number;
   /** `group.consumer.assignors`. The first is the default. */
@@ -26,7 +26,7 @@ export interface ConsumerGroupsSettings {
   readonly patternRefreshIntervalMs: number;
 }
 
-export const consumerGroupsSettings = (values: SettingValues): ConsumerGroupsSettings => ({
+export const consumerBrokerConfig = (values: ConfigValues): ConsumerBrokerConfig => ({
   maxSize: values.number('group.consumer.max.size'),
   assignors: values.list('group.consumer.assignors'),
   migrationPolicy: (values.text('group.consumer.migration.policy') ?? '').toLowerCase(),

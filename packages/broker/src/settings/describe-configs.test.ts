@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { applyChanges, emptyImage } from '../image/apply-change.ts';
-import { BROKER_SETTINGS } from './all-settings.ts';
-import { brokerSettingsFrom } from './broker-settings.ts';
+import { BROKER_CONFIG_DEFS } from './all-settings.ts';
+import { parseBrokerConfig } from './broker-settings.ts';
 import { ConfigResourceType } from './config-resource.ts';
 import { ConfigSource } from './config-source.ts';
 import { describeConfigs, type DescribedConfig, type DescribedResource } from './describe-configs.ts';
@@ -13,7 +13,7 @@ import { describeConfigs, type DescribedConfig, type DescribedResource } from '.
  * the name, type, value, source and synonym names.
  */
 // oxfmt-ignore
-const OF_KAFKA: readonly (readonly [string, number, string, keyof typeof ConfigSource, readonly string[]])[] = [
+const KAFKA_TOPIC_CONFIGS: readonly (readonly [string, number, string, keyof typeof ConfigSource, readonly string[]])[] = [
   ['cleanup.policy', 7, 'compact,delete', 'DYNAMIC_TOPIC_CONFIG', ['cleanup.policy', 'log.cleanup.policy']],
   ['compression.gzip.level', 3, '-1', 'DEFAULT_CONFIG', ['compression.gzip.level']],
   ['compression.lz4.level', 3, '9', 'DEFAULT_CONFIG', ['compression.lz4.level']],
@@ -67,34 +67,34 @@ const image = applyChanges(emptyImage(), [
   { kind: 'configs-changed', resource: 'client-metrics', name: 'm', configs: { metrics: 'a, b' } },
 ]);
 
-function told(
+function describeResource(
   kind: keyof typeof ConfigResourceType,
   resourceName: string,
   file = '',
   names: readonly string[] | null = null,
 ): DescribedResource {
-  const { settings } = brokerSettingsFrom(file, []);
+  const { config } = parseBrokerConfig(file, []);
   return describeConfigs(
     image,
     { resourceType: ConfigResourceType[kind], resourceName, names },
-    { settings, brokerId: 0 },
+    { config, brokerId: 0 },
   );
 }
 
-function one(
+function describeOne(
   kind: keyof typeof ConfigResourceType,
   resource: string,
   name: string,
   file = '',
 ): DescribedConfig {
-  const { configs } = told(kind, resource, file, [name]);
+  const { configs } = describeResource(kind, resource, file, [name]);
   assert.equal(configs.length, 1);
   return configs[0] as DescribedConfig;
 }
 
 describe('DescribeConfigs', () => {
   it('describes a topic as Kafka does', () => {
-    const { configs } = told('TOPIC', 't');
+    const { configs } = describeResource('TOPIC', 't');
     const seen = configs
       .filter(({ name }) => name !== 'max.message.bytes')
       .map(({ name, configType, value, configSource, synonyms }) => [
@@ -104,14 +104,14 @@ describe('DescribeConfigs', () => {
         configSource,
         synonyms.map((synonym) => synonym.name),
       ]);
-    const expected = OF_KAFKA.filter(([name]) => name !== 'max.message.bytes').map(
+    const expected = KAFKA_TOPIC_CONFIGS.filter(([name]) => name !== 'max.message.bytes').map(
       ([name, type, value, source, synonyms]) => [name, type, value, ConfigSource[source], synonyms],
     );
     assert.deepEqual(seen, expected);
   });
 
   it('reports a cluster-wide default, with the values that it overrides as synonyms', () => {
-    const { value, configSource, synonyms } = one('TOPIC', 't', 'max.message.bytes', 'message.max.bytes=7');
+    const { value, configSource, synonyms } = describeOne('TOPIC', 't', 'max.message.bytes', 'message.max.bytes=7');
     assert.deepEqual([value, configSource], ['5', ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG]);
     assert.deepEqual(
       synonyms.map((synonym) => [synonym.value, synonym.source]),
@@ -124,7 +124,7 @@ describe('DescribeConfigs', () => {
   });
 
   it('converts a static value in hours to ms, and reports its source', () => {
-    const { value, configSource, synonyms } = one('TOPIC', 't', 'segment.ms', 'log.roll.hours=2');
+    const { value, configSource, synonyms } = describeOne('TOPIC', 't', 'segment.ms', 'log.roll.hours=2');
     assert.deepEqual(
       [value, configSource, synonyms],
       ['7200000', ConfigSource.STATIC_BROKER_CONFIG, [{ name: 'log.roll.hours', value: '2', source: 4 }]],
@@ -133,7 +133,7 @@ describe('DescribeConfigs', () => {
 
   it('hides passwords and the values of unknown configs', () => {
     for (const name of ['ssl.key.password', 'my.secret']) {
-      const { value, isSensitive, synonyms } = one('BROKER', '0', name, `${name}=geheim`);
+      const { value, isSensitive, synonyms } = describeOne('BROKER', '0', name, `${name}=geheim`);
       assert.deepEqual(
         [value, isSensitive, synonyms.map((synonym) => synonym.value)],
         [null, true, [null]],
@@ -143,10 +143,10 @@ describe('DescribeConfigs', () => {
   });
 
   it('describes every config of the receiving broker, including its id', () => {
-    const { configs } = told('BROKER', '0');
+    const { configs } = describeResource('BROKER', '0');
     assert.equal(
       configs.length,
-      [...BROKER_SETTINGS.values()].filter(({ internal }) => internal === undefined).length,
+      [...BROKER_CONFIG_DEFS.values()].filter(({ internal }) => internal === undefined).length,
     );
     assert.equal(configs.find(({ name }) => name === 'node.id')?.value, '0');
     assert.deepEqual(
@@ -157,13 +157,13 @@ describe('DescribeConfigs', () => {
 
   it('describes only the dynamic defaults for the default broker resource', () => {
     assert.deepEqual(
-      told('BROKER', '').configs.map(({ name, value, synonyms }) => [name, value, synonyms.length]),
+      describeResource('BROKER', '').configs.map(({ name, value, synonyms }) => [name, value, synonyms.length]),
       [['message.max.bytes', '5', 1]],
     );
   });
 
   it('falls back to the broker config for a group without overrides', () => {
-    const { value, configSource } = one(
+    const { value, configSource } = describeOne(
       'GROUP',
       'g',
       'consumer.session.timeout.ms',
@@ -179,19 +179,19 @@ describe('DescribeConfigs', () => {
       ['GROUP', 'g'],
       ['CLIENT_METRICS', 'm'],
     ] as const) {
-      const { configs } = told(kind, name);
+      const { configs } = describeResource(kind, name);
       assert.deepEqual(
         configs.filter(({ documentation }) => documentation.length < 20).map((config) => config.name),
         [],
       );
     }
-    const { documentation } = one('BROKER', '0', 'zookeeper.nothing', 'zookeeper.nothing=1');
+    const { documentation } = describeOne('BROKER', '0', 'zookeeper.nothing', 'zookeeper.nothing=1');
     assert.equal(documentation, '');
-    assert.match(one('BROKER', '0', 'ssl.protocol').documentation, /but it has no effect/);
+    assert.match(describeOne('BROKER', '0', 'ssl.protocol').documentation, /but it has no effect/);
   });
 
   it('describes a client metrics subscription, with only its own value as a synonym', () => {
-    const { configs } = told('CLIENT_METRICS', 'm');
+    const { configs } = describeResource('CLIENT_METRICS', 'm');
     assert.deepEqual(
       configs.map(({ name, value, configSource, synonyms }) => [name, value, configSource, synonyms]),
       [
@@ -207,7 +207,7 @@ describe('DescribeConfigs', () => {
     );
   });
 
-  const refused: readonly [keyof typeof ConfigResourceType, string, keyof typeof ErrorCode, string | null][] =
+  const invalidCases: readonly [keyof typeof ConfigResourceType, string, keyof typeof ErrorCode, string | null][] =
     [
       ['TOPIC', 'none', 'UNKNOWN_TOPIC_OR_PARTITION', null],
       ['TOPIC', '..', 'INVALID_TOPIC_EXCEPTION', "Topic name is invalid: '..' is not allowed"],
@@ -218,16 +218,16 @@ describe('DescribeConfigs', () => {
       ['CLIENT_METRICS', '', 'INVALID_REQUEST', 'Client metrics subscription name must not be empty'],
       ['UNKNOWN', 'x', 'INVALID_REQUEST', 'Unsupported resource type: 0'],
     ];
-  for (const [kind, name, code, message] of refused) {
+  for (const [kind, name, code, message] of invalidCases) {
     it(`rejects ${kind} '${name}'`, () => {
-      const { errorCode, errorMessage, configs } = told(kind, name);
+      const { errorCode, errorMessage, configs } = describeResource(kind, name);
       assert.deepEqual([errorCode, errorMessage, configs], [ErrorCode[code], message, []]);
     });
   }
 });
 
 describe('a listener-prefixed config', () => {
-  const described = (name: string, file: string) => told('BROKER', '0', file, [name]).configs[0];
+  const described = (name: string, file: string) => describeResource('BROKER', '0', file, [name]).configs[0];
 
   it('has the type, value and synonyms of the config that it overrides', () => {
     const name = 'listener.name.outer.ssl.keystore.type';

@@ -7,21 +7,21 @@
 import { hasPlaceholder } from '@moldau/primitives/config-providers.ts';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { ConfigOverrides, MetadataImage } from '../image/image.ts';
-import { topicNameProblem } from '../image/topic-rules.ts';
-import { BROKER_SETTINGS, CLIENT_METRICS_SETTINGS, GROUP_SETTINGS, TOPIC_SETTINGS } from './all-settings.ts';
-import type { BrokerSettings } from './broker-settings.ts';
+import { validateTopicName } from '../image/topic-rules.ts';
+import { BROKER_CONFIG_DEFS, CLIENT_METRICS_CONFIG_DEFS, GROUP_CONFIG_DEFS, TOPIC_CONFIG_DEFS } from './all-settings.ts';
+import type { BrokerConfig } from './broker-settings.ts';
 import { describeBrokerLogger } from './broker-logger-config.ts';
-import { ConfigResourceType, configResourceOf } from './config-resource.ts';
+import { ConfigResourceType, toConfigResource } from './config-resource.ts';
 import { ConfigSource, type BrokerConfigLayer } from './config-source.ts';
 import { groupSynonym, resolveGroupConfig } from './group-config.ts';
-import { refusal, SUCCESS, type Outcome } from './outcome.ts';
+import { errorOutcome, SUCCESS, type Outcome } from './outcome.ts';
 import { brokerLayers, resolveConfig, type ResolvedConfig } from './resolve-config.ts';
-import { isSensitive, type SettingDefinition, type SettingType } from './setting.ts';
-import { definitionOf, unprefixedName } from './setting-values.ts';
+import { isSensitive, type ConfigDefinition, type ConfigType } from './setting.ts';
+import { findBrokerDefinition, unprefixedName } from './setting-values.ts';
 import { resolveTopicConfig } from './topic-config.ts';
 import { brokerSynonyms, TOPIC_SYNONYMS } from './topic-synonyms.ts';
 
-const TYPE_CODES: Readonly<Record<SettingType, number>> = {
+const TYPE_CODES: Readonly<Record<ConfigType, number>> = {
   BOOLEAN: 1,
   STRING: 2,
   INT: 3,
@@ -35,7 +35,7 @@ const TYPE_CODES: Readonly<Record<SettingType, number>> = {
 const UNKNOWN_TYPE = 0;
 
 /** Appended to the documentation of configs that are accepted but ignored. */
-const WITHOUT_EFFECT = 'Moldau validates, stores and describes this config, but it has no effect.';
+const IGNORED_NOTE = 'Moldau validates, stores and describes this config, but it has no effect.';
 
 export interface DescribedSynonym {
   readonly name: string;
@@ -58,7 +58,7 @@ export interface DescribedConfig {
 }
 
 export interface DescribeContext {
-  readonly settings: BrokerSettings;
+  readonly config: BrokerConfig;
   /** The broker that received the request. It describes only itself and the cluster-wide defaults. */
   readonly brokerId: number;
   /** The logger's level in lower case. Needed only to describe BROKER_LOGGER resources. */
@@ -66,7 +66,7 @@ export interface DescribeContext {
   /**
    * Values derived from CLI flags and bound ports, such as `listeners`. They are reported as static configs.
    */
-  readonly facts?: ReadonlyMap<string, string>;
+  readonly derivedConfigs?: ReadonlyMap<string, string>;
 }
 
 export interface DescribedResource extends Outcome {
@@ -84,7 +84,7 @@ export function describeConfigs(
   context: DescribeContext,
 ): DescribedResource {
   const { resourceName: name } = resource;
-  const layers = layersOf(image, context);
+  const layers = buildLayers(image, context);
   const wanted = resource.names === null || resource.names.length === 0 ? undefined : new Set(resource.names);
   const found = (configs: readonly DescribedConfig[]): DescribedResource => ({
     ...SUCCESS,
@@ -94,41 +94,41 @@ export function describeConfigs(
     const loggers = describeBrokerLogger(name, context.brokerId, context.logLevel ?? '');
     return 'errorCode' in loggers ? { ...loggers, configs: [] } : found(loggers);
   }
-  switch (configResourceOf(resource.resourceType)) {
+  switch (toConfigResource(resource.resourceType)) {
     case 'topic': {
-      const illegal = topicNameProblem(name);
+      const illegal = validateTopicName(name);
       if (illegal !== undefined) {
-        return refused(ErrorCode.INVALID_TOPIC_EXCEPTION, illegal);
+        return errorResponse(ErrorCode.INVALID_TOPIC_EXCEPTION, illegal);
       }
       return image.topics.has(name)
         ? found(describeTopic(image.topicConfigs.get(name), layers))
-        : refused(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, null);
+        : errorResponse(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, null);
     }
     case 'group':
       return name === ''
-        ? refused(ErrorCode.INVALID_REQUEST, 'Group name must not be empty')
+        ? errorResponse(ErrorCode.INVALID_REQUEST, 'Group name must not be empty')
         : found(describeGroup(image.groupConfigs.get(name), layers));
     case 'client-metrics':
       return name === ''
-        ? refused(ErrorCode.INVALID_REQUEST, 'Client metrics subscription name must not be empty')
+        ? errorResponse(ErrorCode.INVALID_REQUEST, 'Client metrics subscription name must not be empty')
         : found(describeClientMetrics(image.clientMetricsConfigs.get(name)));
     case 'broker':
       if (name === '') {
         const defaults = layers.find(({ source }) => source === ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG);
-        return found(redactResolved(describeAllBrokers(defaults?.configs), image, context.brokerId));
+        return found(redactResolved(describeClusterDefaults(defaults?.configs), image, context.brokerId));
       }
       if (!/^[+-]?\d+$/.test(name)) {
-        return refused(ErrorCode.INVALID_REQUEST, `Broker id must be an integer, but it is: ${name}`);
+        return errorResponse(ErrorCode.INVALID_REQUEST, `Broker id must be an integer, but it is: ${name}`);
       }
       if (Number(name) !== context.brokerId) {
-        return refused(
+        return errorResponse(
           ErrorCode.INVALID_REQUEST,
           `Unexpected broker id, expected ${context.brokerId} or empty string, but received ${name}`,
         );
       }
       return found(redactResolved(describeBroker(layers), image, context.brokerId));
     default:
-      return refused(ErrorCode.INVALID_REQUEST, `Unsupported resource type: ${resource.resourceType}`);
+      return errorResponse(ErrorCode.INVALID_REQUEST, `Unsupported resource type: ${resource.resourceType}`);
   }
 }
 
@@ -137,10 +137,10 @@ export function describeTopic(
   overrides: ConfigOverrides | undefined,
   layers: readonly BrokerConfigLayer[],
 ): DescribedConfig[] {
-  return shown(TOPIC_SETTINGS.values(), overrides).map((definition) => {
+  return visibleDefinitions(TOPIC_CONFIG_DEFS.values(), overrides).map((definition) => {
     const resolved = resolveTopicConfig(definition, overrides, layers);
-    const own: DescribedSynonym[] = ownSynonym(definition, overrides, ConfigSource.DYNAMIC_TOPIC_CONFIG);
-    return describe(definition, resolved, [...own, ...topicSynonyms(definition.name, layers)], false);
+    const overrideSynonyms: DescribedSynonym[] = overrideSynonym(definition, overrides, ConfigSource.DYNAMIC_TOPIC_CONFIG);
+    return describe(definition, resolved, [...overrideSynonyms, ...topicSynonyms(definition.name, layers)], false);
   });
 }
 
@@ -148,17 +148,17 @@ function describeGroup(
   overrides: ConfigOverrides | undefined,
   layers: readonly BrokerConfigLayer[],
 ): DescribedConfig[] {
-  return shown(GROUP_SETTINGS.values(), overrides).map((definition) => {
+  return visibleDefinitions(GROUP_CONFIG_DEFS.values(), overrides).map((definition) => {
     const synonym = groupSynonym(definition.name);
-    const own = ownSynonym(definition, overrides, ConfigSource.GROUP_CONFIG);
+    const overrideSynonyms = overrideSynonym(definition, overrides, ConfigSource.GROUP_CONFIG);
     const others =
       synonym === undefined
         ? [{ name: definition.name, value: definition.default, source: ConfigSource.DEFAULT_CONFIG }]
-        : synonymsOf(synonym, layers);
+        : listSynonyms(synonym, layers);
     return describe(
       definition,
       resolveGroupConfig(definition, overrides, layers),
-      [...own, ...others],
+      [...overrideSynonyms, ...others],
       false,
     );
   });
@@ -166,33 +166,33 @@ function describeGroup(
 
 /** Only the subscription can set these configs, so it is their only synonym. */
 function describeClientMetrics(overrides: ConfigOverrides | undefined): DescribedConfig[] {
-  return [...CLIENT_METRICS_SETTINGS.values()].map((definition) => {
-    const own = { configs: overrides, source: ConfigSource.CLIENT_METRICS_CONFIG };
-    const resolved = resolveConfig(definition, own, [], []);
-    const set = resolved?.source === own.source;
-    const synonyms = set ? [{ name: definition.name, value: resolved.text, source: own.source }] : [];
+  return [...CLIENT_METRICS_CONFIG_DEFS.values()].map((definition) => {
+    const subscription = { configs: overrides, source: ConfigSource.CLIENT_METRICS_CONFIG };
+    const resolved = resolveConfig(definition, subscription, [], []);
+    const set = resolved?.source === subscription.source;
+    const synonyms = set ? [{ name: definition.name, value: resolved.text, source: subscription.source }] : [];
     return describe(definition, resolved, synonyms, false);
   });
 }
 
 function describeBroker(layers: readonly BrokerConfigLayer[]): DescribedConfig[] {
   const set = new Map(layers.toReversed().flatMap(({ configs }) => [...configs]));
-  const others = [...set.keys()].filter((name) => !BROKER_SETTINGS.has(name));
-  const prefixed = others.flatMap((name) => definitionOf(name) ?? []);
-  const known = [...shown(BROKER_SETTINGS.values(), set), ...prefixed].map((definition) => {
+  const others = [...set.keys()].filter((name) => !BROKER_CONFIG_DEFS.has(name));
+  const prefixed = others.flatMap((name) => findBrokerDefinition(name) ?? []);
+  const known = [...visibleDefinitions(BROKER_CONFIG_DEFS.values(), set), ...prefixed].map((definition) => {
     const none = { configs: undefined, source: ConfigSource.UNKNOWN };
     const resolved = resolveConfig(definition, none, [{ name: definition.name, factor: 1 }], layers);
     return describe(
       definition,
       resolved,
-      synonymsOf(definition.name, layers),
+      listSynonyms(definition.name, layers),
       // Kafka reports the JAAS config of a listener's mechanism as read-only.
       definition.dynamic === 'read-only' || definition.name.endsWith('.sasl.jaas.config'),
     );
   });
   const unknown = others
-    .filter((name) => definitionOf(name) === undefined)
-    .map((name) => describeUnknown(name, synonymsOf(name, layers)));
+    .filter((name) => findBrokerDefinition(name) === undefined)
+    .map((name) => describeUnknown(name, listSynonyms(name, layers)));
   return [...known, ...unknown].sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
@@ -215,7 +215,7 @@ function redactResolved(
 }
 
 /** Describes only the configs that have a cluster-wide dynamic default. */
-function describeAllBrokers(overrides: ConfigOverrides | undefined): DescribedConfig[] {
+function describeClusterDefaults(overrides: ConfigOverrides | undefined): DescribedConfig[] {
   const layers: BrokerConfigLayer[] = [
     { source: ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG, configs: overrides ?? new Map() },
   ];
@@ -228,7 +228,7 @@ function describeAllBrokers(overrides: ConfigOverrides | undefined): DescribedCo
 }
 
 function describe(
-  definition: SettingDefinition,
+  definition: ConfigDefinition,
   resolved: ResolvedConfig | undefined,
   synonyms: readonly DescribedSynonym[],
   readOnly: boolean,
@@ -242,12 +242,12 @@ function describe(
     isSensitive: sensitive,
     synonyms: sensitive ? synonyms.map((synonym) => ({ ...synonym, value: null })) : synonyms,
     configType: TYPE_CODES[definition.type],
-    documentation: documentationOf(definition),
+    documentation: getDocumentation(definition),
   };
 }
 
-function documentationOf({ documentation, honoured }: SettingDefinition): string {
-  return honoured ? documentation : `${documentation} ${WITHOUT_EFFECT}`.trimStart();
+function getDocumentation({ documentation, supported }: ConfigDefinition): string {
+  return supported ? documentation : `${documentation} ${IGNORED_NOTE}`.trimStart();
 }
 
 /** An unknown config may be a secret, so its value is hidden. */
@@ -264,8 +264,8 @@ function describeUnknown(name: string, synonyms: readonly DescribedSynonym[]): D
   };
 }
 
-function ownSynonym(
-  { name }: SettingDefinition,
+function overrideSynonym(
+  { name }: ConfigDefinition,
   overrides: ConfigOverrides | undefined,
   source: ConfigSource,
 ): DescribedSynonym[] {
@@ -277,28 +277,28 @@ function ownSynonym(
  * Returns the broker synonyms of a topic config. Kafka reports none if only a variant in another unit, such
  * as `log.retention.hours`, is set. Moldau reports that variant, so that the source of the value is visible.
  */
-function topicSynonyms(topicSetting: string, layers: readonly BrokerConfigLayer[]): DescribedSynonym[] {
-  const [first] = TOPIC_SYNONYMS.get(topicSetting) ?? [];
+function topicSynonyms(topicConfigName: string, layers: readonly BrokerConfigLayer[]): DescribedSynonym[] {
+  const [first] = TOPIC_SYNONYMS.get(topicConfigName) ?? [];
   if (first === undefined) {
     return [];
   }
-  const listed = synonymsOf(first.name, layers);
-  return listed.length > 0 ? listed : setSynonyms(brokerSynonyms(first.name), layers);
+  const listed = listSynonyms(first.name, layers);
+  return listed.length > 0 ? listed : configuredSynonyms(brokerSynonyms(first.name), layers);
 }
 
-function synonymsOf(name: string, layers: readonly BrokerConfigLayer[]): DescribedSynonym[] {
+function listSynonyms(name: string, layers: readonly BrokerConfigLayer[]): DescribedSynonym[] {
   const general = unprefixedName(name);
   const names = general === undefined ? brokerSynonyms(name) : [name, general];
   const defaults = names.flatMap((synonym) => {
-    const value = BROKER_SETTINGS.get(synonym)?.default ?? null;
+    const value = BROKER_CONFIG_DEFS.get(synonym)?.default ?? null;
     return value === null ? [] : [{ name: synonym, value, source: ConfigSource.DEFAULT_CONFIG }];
   });
-  const all = [...setSynonyms(names, layers), ...defaults];
+  const all = [...configuredSynonyms(names, layers), ...defaults];
   const from = all.findIndex((synonym) => synonym.name === name);
   return from < 0 ? [] : all.slice(from);
 }
 
-function setSynonyms(names: readonly string[], layers: readonly BrokerConfigLayer[]): DescribedSynonym[] {
+function configuredSynonyms(names: readonly string[], layers: readonly BrokerConfigLayer[]): DescribedSynonym[] {
   return layers.flatMap(({ source, configs }) =>
     names.flatMap((name) => {
       const value = configs.get(name);
@@ -307,26 +307,26 @@ function setSynonyms(names: readonly string[], layers: readonly BrokerConfigLaye
   );
 }
 
-function shown(
-  definitions: Iterable<SettingDefinition>,
+function visibleDefinitions(
+  definitions: Iterable<ConfigDefinition>,
   set: ConfigOverrides | undefined,
-): SettingDefinition[] {
+): ConfigDefinition[] {
   return [...definitions].filter(({ name, internal }) => internal === undefined || set?.has(name) === true);
 }
 
-function layersOf(
+function buildLayers(
   image: MetadataImage,
-  { settings, brokerId, facts }: DescribeContext,
+  { config, brokerId, derivedConfigs }: DescribeContext,
 ): readonly BrokerConfigLayer[] {
-  const given = new Map([
-    ...settings.given,
+  const originals = new Map([
+    ...config.originals,
     ['node.id', String(brokerId)],
     ['broker.id', String(brokerId)],
-    ...(facts ?? []),
+    ...(derivedConfigs ?? []),
   ] as [string, string][]);
-  return brokerLayers(image, { ...settings, given }, brokerId);
+  return brokerLayers(image, { ...config, originals }, brokerId);
 }
 
-function refused(errorCode: ErrorCode, errorMessage: string | null): DescribedResource {
-  return { ...refusal(errorCode, errorMessage), configs: [] };
+function errorResponse(errorCode: ErrorCode, errorMessage: string | null): DescribedResource {
+  return { ...errorOutcome(errorCode, errorMessage), configs: [] };
 }

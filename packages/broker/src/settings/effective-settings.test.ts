@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { applyChange, emptyImage } from '../image/apply-change.ts';
-import { brokerSettingsFrom } from './broker-settings.ts';
-import { EffectiveSettings } from './effective-settings.ts';
+import { parseBrokerConfig } from './broker-settings.ts';
+import { DynamicBrokerConfig } from './effective-settings.ts';
 
 test('applies dynamic configs immediately, and prefers per-broker values to cluster-wide ones', () => {
   const metadata = { image: emptyImage() };
-  const { settings } = brokerSettingsFrom('', ['max.connections=5']);
-  const effective = new EffectiveSettings(settings, () => metadata.image, 1);
+  const { config } = parseBrokerConfig('', ['max.connections=5']);
+  const effective = new DynamicBrokerConfig(config, () => metadata.image, 1);
   const change = (name: string, value: string | null): void => {
     metadata.image = applyChange(metadata.image, {
       kind: 'configs-changed',
@@ -28,13 +28,13 @@ test('applies dynamic configs immediately, and prefers per-broker values to clus
 });
 
 test('applies listener-prefixed dynamic configs', () => {
-  const { settings } = brokerSettingsFrom('', ['listeners=SSL://:1', 'ssl.keystore.location=/old']);
+  const { config } = parseBrokerConfig('', ['listeners=SSL://:1', 'ssl.keystore.location=/old']);
   const image = applyChange(emptyImage(), {
     kind: 'configs-changed',
     resource: 'broker',
     name: '1',
     configs: { 'listener.name.ssl.ssl.keystore.location': '/new', 'listener.name.ssl.max.connections': '7' },
   });
-  const [listener] = new EffectiveSettings(settings, () => image, 1).current.listeners;
+  const [listener] = new DynamicBrokerConfig(config, () => image, 1).current.listeners;
   assert.deepEqual([listener?.tls?.keys.location, listener?.maxConnections], ['/new', 7]);
 });

@@ -1,11 +1,11 @@
 // Resolves and validates the configs of one group (KIP-848, KIP-932, KIP-1071). They fall back to broker
 // configs as topic configs do, and must be within the bounds that the broker config sets.
 import type { ConfigOverrides } from '../image/image.ts';
-import { BROKER_SETTINGS, GROUP_SETTINGS } from './all-settings.ts';
+import { BROKER_CONFIG_DEFS, GROUP_CONFIG_DEFS } from './all-settings.ts';
 import { ConfigSource, type BrokerConfigLayer } from './config-source.ts';
 import { resolveConfig, type ResolvedConfig } from './resolve-config.ts';
-import { parseSetting } from './setting-value.ts';
-import type { SettingDefinition } from './setting.ts';
+import { parseConfigValue } from './setting-value.ts';
+import type { ConfigDefinition } from './setting.ts';
 import { STICKY_ASSIGNOR } from './streams-group-config.ts';
 import type { Synonym } from './topic-synonyms.ts';
 
@@ -18,11 +18,11 @@ export const DEAD_LETTER_GRANTOR = 'moldau.deadletterqueue.grantor';
 /** Returns the broker config that a group config falls back to, or undefined if there is none. */
 export function groupSynonym(name: string): string | undefined {
   if (name === 'streams.assignor.name') return 'group.streams.assignors';
-  return BROKER_SETTINGS.has(`group.${name}`) ? `group.${name}` : undefined;
+  return BROKER_CONFIG_DEFS.has(`group.${name}`) ? `group.${name}` : undefined;
 }
 
 export function resolveGroupConfig(
-  definition: SettingDefinition,
+  definition: ConfigDefinition,
   overrides: ConfigOverrides | undefined,
   layers: readonly BrokerConfigLayer[],
 ): ResolvedConfig | undefined {
@@ -67,65 +67,65 @@ const BOUNDS: readonly (readonly [name: string, min: string | undefined, max: st
  * Returns all validation errors of a group's configs, with Kafka's messages. Kafka reports the first as
  * INVALID_CONFIG.
  */
-export function groupConfigProblems(
+export function validateGroupConfig(
   configs: ConfigOverrides,
   layers: readonly BrokerConfigLayer[],
 ): string[] {
-  const problems: string[] = [];
+  const errors: string[] = [];
   for (const [name, text] of configs) {
-    const definition = GROUP_SETTINGS.get(name);
+    const definition = GROUP_CONFIG_DEFS.get(name);
     const parsed =
       definition === undefined
-        ? { problem: `Unknown group config name: ${name}` }
-        : parseSetting(definition, text);
-    if ('problem' in parsed) {
-      problems.push(parsed.problem);
+        ? { error: `Unknown group config name: ${name}` }
+        : parseConfigValue(definition, text);
+    if ('error' in parsed) {
+      errors.push(parsed.error);
     }
   }
-  if (problems.length > 0) {
-    return problems;
+  if (errors.length > 0) {
+    return errors;
   }
   const value = (name: string): number =>
-    resolveGroupConfig(GROUP_SETTINGS.get(name) as SettingDefinition, configs, layers)?.value as number;
+    resolveGroupConfig(GROUP_CONFIG_DEFS.get(name) as ConfigDefinition, configs, layers)?.value as number;
   for (const [name, min, max] of BOUNDS.filter(([name]) => configs.has(name))) {
     const lowest = min === undefined ? -Infinity : brokerNumber(min, layers);
     const highest = max === undefined ? Infinity : brokerNumber(max, layers);
     if (value(name) >= lowest && value(name) <= highest) continue;
-    if (min === undefined) problems.push(`${name} must be less than or equal to ${highest}`);
-    else if (max === undefined) problems.push(`${name} must be greater than or equal to ${lowest}`);
-    else problems.push(`${name} must be in the range ${lowest} to ${highest} inclusive.`);
+    if (min === undefined) errors.push(`${name} must be less than or equal to ${highest}`);
+    else if (max === undefined) errors.push(`${name} must be greater than or equal to ${lowest}`);
+    else errors.push(`${name} must be in the range ${lowest} to ${highest} inclusive.`);
   }
-  problems.push(...textProblems(configs));
+  errors.push(...validateStringConfigs(configs));
   for (const kind of ['consumer', 'share', 'streams']) {
     const [session, heartbeat] = [`${kind}.session.timeout.ms`, `${kind}.heartbeat.interval.ms`];
     if ((configs.has(session) || configs.has(heartbeat)) && value(session) <= value(heartbeat)) {
-      problems.push(`${session} must be greater than ${heartbeat}`);
+      errors.push(`${session} must be greater than ${heartbeat}`);
     }
   }
-  return problems;
+  return errors;
 }
 
-function textProblems(configs: ConfigOverrides): string[] {
-  const problems: string[] = [];
+function validateStringConfigs(configs: ConfigOverrides): string[] {
+  const errors: string[] = [];
   const tags =
     configs
       .get('streams.rack.aware.assignment.tags')
       ?.trim()
       .split(/\s*,\s*/) ?? [];
   if (new Set(tags).size < tags.length)
-    problems.push('streams.rack.aware.assignment.tags must not contain duplicate tag keys.');
+    errors.push('streams.rack.aware.assignment.tags must not contain duplicate tag keys.');
   const assignor = configs.get('streams.assignor.name')?.trim() ?? STICKY_ASSIGNOR;
   if (assignor !== STICKY_ASSIGNOR)
-    problems.push(
+    errors.push(
       `streams.assignor.name '${assignor}' is not a registered task assignor. Registered assignors are: [${STICKY_ASSIGNOR}].`,
     );
   if (configs.get('errors.deadletterqueue.topic.name')?.trim().startsWith('__') === true)
-    problems.push("errors.deadletterqueue.topic.name: DLQ topic name must not start with '__'");
-  return problems;
+    errors.push("errors.deadletterqueue.topic.name: DLQ topic name must not start with '__'");
+  return errors;
 }
 
 function brokerNumber(name: string, layers: readonly BrokerConfigLayer[]): number {
-  const definition = BROKER_SETTINGS.get(name) as SettingDefinition;
+  const definition = BROKER_CONFIG_DEFS.get(name) as ConfigDefinition;
   const none = { configs: undefined, source: ConfigSource.UNKNOWN };
   return resolveConfig(definition, none, [{ name, factor: 1 }], layers)?.value as number;
 }

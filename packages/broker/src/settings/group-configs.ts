@@ -1,50 +1,50 @@
 // Caches the typed config of each group of one type. A group's overrides take precedence over the broker
 // config. Every request reads the config, so it is recomputed only after a change.
 import type { ConfigOverrides, MetadataImage } from '../image/image.ts';
-import { GROUP_SETTINGS } from './all-settings.ts';
-import type { BrokerSettings } from './broker-settings.ts';
+import { GROUP_CONFIG_DEFS } from './all-settings.ts';
+import type { BrokerConfig } from './broker-settings.ts';
 import { resolveGroupConfig } from './group-config.ts';
 import { brokerLayers } from './resolve-config.ts';
-import type { SettingDefinition, SettingValue } from './setting.ts';
+import type { ConfigDefinition, ConfigValue } from './setting.ts';
 
 /** Returns the resolved value of one group config. */
-export type GroupValue = (name: string) => SettingValue | undefined;
+export type GroupConfigLookup = (name: string) => ConfigValue | undefined;
 
 const NO_OVERRIDES: ConfigOverrides = new Map();
 
 export class GroupConfigs<Config> {
   readonly #image: () => MetadataImage;
-  readonly #settings: BrokerSettings;
+  readonly #brokerConfig: BrokerConfig;
   readonly #brokerId: number;
-  readonly #typed: (value: GroupValue) => Config;
-  #known = new WeakMap<ConfigOverrides, { readonly config: Config }>();
+  readonly #toTypedConfig: (value: GroupConfigLookup) => Config;
+  #cache = new WeakMap<ConfigOverrides, { readonly config: Config }>();
   #brokerConfigs: MetadataImage['brokerConfigs'] | undefined;
 
   /** @param image returns the current metadata image */
   constructor(
     image: () => MetadataImage,
-    settings: BrokerSettings,
+    brokerConfig: BrokerConfig,
     brokerId: number,
-    typed: (value: GroupValue) => Config,
+    toTypedConfig: (value: GroupConfigLookup) => Config,
   ) {
     this.#image = image;
-    this.#settings = settings;
+    this.#brokerConfig = brokerConfig;
     this.#brokerId = brokerId;
-    this.#typed = typed;
+    this.#toTypedConfig = toTypedConfig;
   }
 
-  of(groupId: string): Config {
+  get(groupId: string): Config {
     const image = this.#image();
-    if (image.brokerConfigs !== this.#brokerConfigs) this.#known = new WeakMap();
+    if (image.brokerConfigs !== this.#brokerConfigs) this.#cache = new WeakMap();
     this.#brokerConfigs = image.brokerConfigs;
     const overrides = image.groupConfigs.get(groupId) ?? NO_OVERRIDES;
-    const known = this.#known.get(overrides);
-    if (known !== undefined) return known.config;
-    const layers = brokerLayers(image, this.#settings, this.#brokerId);
-    const config = this.#typed(
-      (name) => resolveGroupConfig(GROUP_SETTINGS.get(name) as SettingDefinition, overrides, layers)?.value,
+    const cached = this.#cache.get(overrides);
+    if (cached !== undefined) return cached.config;
+    const layers = brokerLayers(image, this.#brokerConfig, this.#brokerId);
+    const config = this.#toTypedConfig(
+      (name) => resolveGroupConfig(GROUP_CONFIG_DEFS.get(name) as ConfigDefinition, overrides, layers)?.value,
     );
-    this.#known.set(overrides, { config });
+    this.#cache.set(overrides, { config });
     return config;
   }
 }

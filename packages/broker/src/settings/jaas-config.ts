@@ -49,8 +49,8 @@ const CONTROL_FLAG = /^(?:required|requisite|sufficient|optional)$/i;
 export function parseJaasOptions(config: string): ReadonlyMap<string, string> {
   const tokens = tokenize(config);
   const fail = (expected: string, token: Token | undefined): never => {
-    const place = token === undefined ? 'at the end' : `at character ${token.position + 1}`;
-    throw new JaasError(`expected ${expected} ${place}`);
+    const location = token === undefined ? 'at the end' : `at character ${token.position + 1}`;
+    throw new JaasError(`expected ${expected} ${location}`);
   };
   const [module, flag] = [tokens.next().value, tokens.next().value];
   if (module?.text === undefined) fail('the class name of a login module', module);

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { brokerSettingsFrom } from './broker-settings.ts';
+import { parseBrokerConfig } from './broker-settings.ts';
 
-const problemsOf = (...sets: string[]): readonly string[] => brokerSettingsFrom('', sets).problems;
+const errorsFor = (...sets: string[]): readonly string[] => parseBrokerConfig('', sets).errors;
 
 test('parses several listeners with different security protocols', () => {
-  const { settings, problems, warnings } = brokerSettingsFrom(
+  const { config, errors, warnings } = parseBrokerConfig(
     `listeners=INSIDE://:9092,CLIENTS://0.0.0.0:9094
 advertised.listeners=CLIENTS://kafka.example:443
 listener.security.protocol.map=INSIDE:PLAINTEXT,CLIENTS:SASL_PLAINTEXT
@@ -17,9 +17,9 @@ listener.name.clients.max.connections=9
 connections.max.reauth.ms=7000`,
     [],
   );
-  assert.deepEqual([problems, warnings], [[], []]);
-  const [inside, clients] = settings.listeners;
-  assert.equal(settings.peerListener, inside);
+  assert.deepEqual([errors, warnings], [[], []]);
+  const [inside, clients] = config.listeners;
+  assert.equal(config.peerListener, inside);
   assert.equal(inside?.sasl, undefined);
   assert.deepEqual(
     { ...clients, sasl: undefined },
@@ -48,26 +48,26 @@ connections.max.reauth.ms=7000`,
 });
 
 test('reports inconsistent listener configs', () => {
-  assert.deepEqual(problemsOf('listeners=A://:1,A://x:1'), [
+  assert.deepEqual(errorsFor('listeners=A://:1,A://x:1'), [
     'listeners: Each listener must have a different name',
     'listeners: Each listener must have a different port',
     'listener.security.protocol.map: No security protocol defined for listener A',
     'listener.security.protocol.map: No security protocol defined for listener A',
   ]);
   assert.match(
-    problemsOf('listeners=SASL_PLAINTEXT://:1')[0]!,
+    errorsFor('listeners=SASL_PLAINTEXT://:1')[0]!,
     /^sasl\.enabled\.mechanisms .* GSSAPI\. The supported mechanisms are PLAIN/,
   );
-  assert.match(problemsOf('advertised.listeners=PLAINTEXT://:1')[0]!, /must name a host/);
-  assert.match(problemsOf('listeners=PLAINTEXT://:1', 'inter.broker.listener.name=B')[0]!, /no listener B/);
+  assert.match(errorsFor('advertised.listeners=PLAINTEXT://:1')[0]!, /must name a host/);
+  assert.match(errorsFor('listeners=PLAINTEXT://:1', 'inter.broker.listener.name=B')[0]!, /no listener B/);
 });
 
 test('rejects a malformed JAAS config without quoting it', () => {
-  const problems = problemsOf(
+  const errors = errorsFor(
     'listeners=SASL_PLAINTEXT://:1',
     'sasl.enabled.mechanisms=PLAIN',
     'sasl.jaas.config=PlainLoginModule required user_a="planted" oops',
   );
-  assert.equal(problems.length, 1);
-  assert.doesNotMatch(problems[0]!, /planted/);
+  assert.equal(errors.length, 1);
+  assert.doesNotMatch(errors[0]!, /planted/);
 });

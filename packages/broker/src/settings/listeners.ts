@@ -5,14 +5,14 @@
 //     listener.security.protocol.map   CLIENTS:SASL_SSL,INSIDE:PLAINTEXT   a protocol name maps to itself
 //     listener.name.clients.…          overrides a config for one listener
 import { parseListener, type ListenerAddress, type NamedAddress } from './listener-address.ts';
-import { saslSettings, type SaslSettings } from './sasl-settings.ts';
-import type { SettingValues } from './setting-values.ts';
-import { tlsSettings, type TlsSettings } from './tls-settings.ts';
+import { parseSaslConfig, type SaslConfig } from './sasl-settings.ts';
+import type { ConfigValues } from './setting-values.ts';
+import { parseTlsConfig, type TlsConfig } from './tls-settings.ts';
 
 const PROTOCOLS = ['PLAINTEXT', 'SSL', 'SASL_PLAINTEXT', 'SASL_SSL'] as const;
 export type SecurityProtocol = (typeof PROTOCOLS)[number];
 
-export interface ListenerSettings {
+export interface ListenerConfig {
   /** In upper case. */
   readonly name: string;
   readonly protocol: SecurityProtocol;
@@ -21,40 +21,40 @@ export interface ListenerSettings {
   /** The address that clients connect to. Undefined means the bind address. */
   readonly advertised: ListenerAddress | undefined;
   /** Undefined if the listener does not use SASL. */
-  readonly sasl: SaslSettings | undefined;
+  readonly sasl: SaslConfig | undefined;
   /** Undefined if the listener does not use TLS. */
-  readonly tls: TlsSettings | undefined;
+  readonly tls: TlsConfig | undefined;
   /** The listener's limit, which applies in addition to the broker-wide one. Undefined if it has none. */
   readonly maxConnections: number | undefined;
   /** The listener's limit on new connections per second. Undefined if it has none. */
   readonly connectionCreationRate: number | undefined;
 }
 
-const NOT_SET: NamedAddress = { name: 'PLAINTEXT', host: '', port: 0 };
+const DEFAULT_LISTENER: NamedAddress = { name: 'PLAINTEXT', host: '', port: 0 };
 
 /** Parses the listeners. The result is never empty. */
-export function listenersOf(values: SettingValues): readonly ListenerSettings[] {
+export function parseListeners(values: ConfigValues): readonly ListenerConfig[] {
   const controllers = new Set(values.list('controller.listener.names').map((name) => name.toUpperCase()));
-  const named = (setting: string): readonly NamedAddress[] =>
-    addresses(setting, values).filter(({ name }) => !controllers.has(name));
-  const set = named('listeners');
+  const named = (key: string): readonly NamedAddress[] =>
+    parseAddresses(key, values).filter(({ name }) => !controllers.has(name));
+  const configured = named('listeners');
   const advertised = new Map(named('advertised.listeners').map((address) => [address.name, address]));
   // If `listeners` is not set, there is one listener, named after the first advertised listener.
-  const listeners = set.length > 0 ? set : [{ ...NOT_SET, name: [...advertised.keys()][0] ?? NOT_SET.name }];
-  checkTogether(listeners, advertised, values);
+  const listeners = configured.length > 0 ? configured : [{ ...DEFAULT_LISTENER, name: [...advertised.keys()][0] ?? DEFAULT_LISTENER.name }];
+  validateListeners(listeners, advertised, values);
   return listeners.map(({ name, host, port }) => {
-    const protocol = protocolOf(name, values);
-    const to = advertised.get(name);
-    const own = values.ofListener(name);
-    const limit = (setting: string): number | undefined =>
-      own.isSetForListener(setting) ? own.number(setting) : undefined;
+    const protocol = resolveProtocol(name, values);
+    const advertisedAddress = advertised.get(name);
+    const listenerValues = values.forListener(name);
+    const limit = (key: string): number | undefined =>
+      listenerValues.isSetForListener(key) ? listenerValues.number(key) : undefined;
     return {
       name,
       protocol,
-      address: set.length > 0 ? { host, port } : undefined,
-      advertised: to && { host: to.host, port: to.port },
-      sasl: protocol.startsWith('SASL_') ? saslSettings(name, values) : undefined,
-      tls: protocol.endsWith('SSL') ? tlsSettings(name, protocol === 'SASL_SSL', values) : undefined,
+      address: configured.length > 0 ? { host, port } : undefined,
+      advertised: advertisedAddress && { host: advertisedAddress.host, port: advertisedAddress.port },
+      sasl: protocol.startsWith('SASL_') ? parseSaslConfig(name, values) : undefined,
+      tls: protocol.endsWith('SSL') ? parseTlsConfig(name, protocol === 'SASL_SSL', values) : undefined,
       maxConnections: limit('max.connections'),
       connectionCreationRate: limit('max.connection.creation.rate'),
     };
@@ -65,10 +65,10 @@ export function listenersOf(values: SettingValues): readonly ListenerSettings[] 
  * Selects the inter-broker listener. It is the one that `inter.broker.listener.name` names, else the first
  * with the inter-broker protocol (PLAINTEXT by default), else the first listener.
  */
-export function peerListenerOf(
-  listeners: readonly ListenerSettings[],
-  values: SettingValues,
-): ListenerSettings {
+export function selectInterBrokerListener(
+  listeners: readonly ListenerConfig[],
+  values: ConfigValues,
+): ListenerConfig {
   const name = values.text('inter.broker.listener.name')?.toUpperCase();
   const protocol = values.isSet('security.inter.broker.protocol')
     ? (values.text('security.inter.broker.protocol') as string)
@@ -81,27 +81,27 @@ export function peerListenerOf(
   return (
     named ??
     listeners.find((listener) => listener.protocol === protocol) ??
-    (listeners[0] as ListenerSettings)
+    (listeners[0] as ListenerConfig)
   );
 }
 
-function addresses(setting: string, values: SettingValues): readonly NamedAddress[] {
-  return values.isSet(setting)
-    ? values.list(setting).flatMap((text) => {
+function parseAddresses(key: string, values: ConfigValues): readonly NamedAddress[] {
+  return values.isSet(key)
+    ? values.list(key).flatMap((text) => {
         const address = parseListener(text);
         values.require(
           address !== undefined,
-          `Invalid value ${text} for configuration ${setting}: a listener has the form PLAINTEXT://host:port`,
+          `Invalid value ${text} for configuration ${key}: a listener has the form PLAINTEXT://host:port`,
         );
         return address ?? [];
       })
     : [];
 }
 
-function checkTogether(
+function validateListeners(
   listeners: readonly NamedAddress[],
   advertised: ReadonlyMap<string, NamedAddress>,
-  values: SettingValues,
+  values: ConfigValues,
 ): void {
   const names = listeners.map(({ name }) => name);
   const ports = listeners.map(({ port }) => port).filter((port) => port !== 0);
@@ -119,7 +119,7 @@ function checkTogether(
   }
 }
 
-function protocolOf(name: string, values: SettingValues): SecurityProtocol {
+function resolveProtocol(name: string, values: ConfigValues): SecurityProtocol {
   const pairs = (values.text('listener.security.protocol.map') ?? '').split(',');
   const mapped = new Map(
     pairs.map((pair) =>
@@ -130,7 +130,7 @@ function protocolOf(name: string, values: SettingValues): SecurityProtocol {
     ) as [string, string][],
   );
   const protocol = mapped.get(name) ?? name;
-  const known = PROTOCOLS.find((each) => each === protocol);
+  const known = PROTOCOLS.find((item) => item === protocol);
   values.require(
     known !== undefined,
     mapped.has(name)

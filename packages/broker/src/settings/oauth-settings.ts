@@ -1,7 +1,7 @@
 // The OAUTHBEARER configs of a listener: the source of the signing keys, and the claims that a JWT must have.
-import type { SettingValues } from './setting-values.ts';
+import type { ConfigValues } from './setting-values.ts';
 
-export interface OauthSettings {
+export interface OauthConfig {
   /** The JWKS endpoint, as an https, http or file URL. */
   readonly keysUrl: string;
   readonly refreshMs: number;
@@ -14,13 +14,13 @@ export interface OauthSettings {
   readonly userClaim: string;
 }
 
-const PLACE = /^(?:https?|file):\/\//;
+const JWKS_URL = /^(?:https?|file):\/\//;
 
-export function oauthSettings(listener: string, general: SettingValues): OauthSettings {
-  const values = general.ofMechanism(listener, 'OAUTHBEARER');
+export function parseOauthConfig(listener: string, brokerValues: ConfigValues): OauthConfig {
+  const values = brokerValues.forMechanism(listener, 'OAUTHBEARER');
   const keysUrl = values.text('sasl.oauthbearer.jwks.endpoint.url') ?? '';
   values.require(
-    PLACE.test(keysUrl),
+    JWKS_URL.test(keysUrl),
     `sasl.oauthbearer.jwks.endpoint.url of the listener ${listener}: OAUTHBEARER requires the URL ` + 'of the JWKS, as https://... or file://...',
   );
   const expectedIssuer = values.text('sasl.oauthbearer.expected.issuer') || undefined;

@@ -8,6 +8,6 @@ export interface Outcome {
 
 export const SUCCESS: Outcome = { errorCode: ErrorCode.NONE, errorMessage: null };
 
-export function refusal(errorCode: ErrorCode, errorMessage: string | null): Outcome {
+export function errorOutcome(errorCode: ErrorCode, errorMessage: string | null): Outcome {
   return { errorCode, errorMessage };
 }

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { applyChanges, emptyImage } from '../image/apply-change.ts';
-import { brokerSettingsFrom } from './broker-settings.ts';
-import { topicConfigOf, type TopicConfig } from './topic-config.ts';
+import { parseBrokerConfig } from './broker-settings.ts';
+import { getTopicConfig, type TopicConfig } from './topic-config.ts';
 
 const HARMFUL = { 'cleanup.policy': 'delete', 'retention.ms': '1', 'max.message.bytes': '1' };
 
 const PARTITION = { leader: 0, leaderEpoch: 0, replicas: [0], isr: [0] };
 
-const configOf = (topic: string): TopicConfig => {
+const resolveWithHarmfulOverrides = (topic: string): TopicConfig => {
   const image = applyChanges(emptyImage(), [
     {
       kind: 'topic-created',
@@ -19,28 +19,28 @@ const configOf = (topic: string): TopicConfig => {
       configs: HARMFUL,
     },
   ]);
-  return topicConfigOf(image, brokerSettingsFrom('', []).settings, topic);
+  return getTopicConfig(image, parseBrokerConfig('', []).config, topic);
 };
 
 describe('the configs of internal topics', () => {
   for (const topic of ['__consumer_offsets', '__transaction_state'])
     it(`keep ${topic} compacted and its batch limit usable, despite overrides`, () => {
-      const { log, maxMessageBytes } = configOf(topic);
+      const { log, maxMessageBytes } = resolveWithHarmfulOverrides(topic);
       assert.deepEqual([log.deletes, log.compacts, maxMessageBytes], [false, true, 1_048_588]);
     });
 
   it('never compact __share_group_state, whose records depend on earlier ones', () => {
-    const { log } = configOf('__share_group_state');
+    const { log } = resolveWithHarmfulOverrides('__share_group_state');
     assert.deepEqual([log.deletes, log.compacts], [false, false]);
   });
 
   it('do not restrict other topics, and allow a larger batch limit', () => {
-    const { log, maxMessageBytes } = configOf('t');
+    const { log, maxMessageBytes } = resolveWithHarmfulOverrides('t');
     assert.deepEqual([log.deletes, log.compacts, maxMessageBytes], [true, false, 1]);
     const image = applyChanges(emptyImage(), [
       { kind: 'configs-changed', resource: 'broker', name: '', configs: { 'message.max.bytes': '5000000' } },
     ]);
-    const { settings } = brokerSettingsFrom('', []);
-    assert.equal(topicConfigOf(image, settings, '__consumer_offsets').maxMessageBytes, 5_000_000);
+    const { config } = parseBrokerConfig('', []);
+    assert.equal(getTopicConfig(image, config, '__consumer_offsets').maxMessageBytes, 5_000_000);
   });
 });

@@ -4,17 +4,17 @@
 import type { TopicConfig } from './topic-config.ts';
 
 /** Kafka's default for `message.max.bytes`. The coordinators are tested with batches of this size. */
-const LEAST_BATCH_BYTES = 1_048_588;
+const MIN_BATCH_BYTES = 1_048_588;
 
 /**
  * @param compacts false for a topic whose records depend on earlier ones. Its coordinator deletes obsolete
  *   records.
  */
-export function ownTopicConfig(config: TopicConfig, compacts: boolean): TopicConfig {
+export function internalTopicConfig(config: TopicConfig, compacts: boolean): TopicConfig {
   return {
     ...config,
     log: { ...config.log, deletes: false, compacts },
     cleanupPolicy: new Set([compacts ? 'compact' : 'delete']),
-    maxMessageBytes: Math.max(config.maxMessageBytes, LEAST_BATCH_BYTES),
+    maxMessageBytes: Math.max(config.maxMessageBytes, MIN_BATCH_BYTES),
   };
 }

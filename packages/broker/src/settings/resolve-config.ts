@@ -5,26 +5,26 @@
 // Invariants: a stored value that does not parse is skipped, and is never an error. It was valid for the
 // version that accepted it.
 import type { MetadataImage } from '../image/image.ts';
-import type { BrokerSettings } from './broker-settings.ts';
+import type { BrokerConfig } from './broker-settings.ts';
 import { ConfigSource, type BrokerConfigLayer } from './config-source.ts';
-import { definitionOf } from './setting-values.ts';
-import { parseSetting, type ParsedSetting } from './setting-value.ts';
-import type { SettingDefinition } from './setting.ts';
+import { findBrokerDefinition } from './setting-values.ts';
+import { parseConfigValue, type ParsedConfigValue } from './setting-value.ts';
+import type { ConfigDefinition } from './setting.ts';
 import type { Synonym } from './topic-synonyms.ts';
 
-export interface ResolvedConfig extends ParsedSetting {
+export interface ResolvedConfig extends ParsedConfigValue {
   readonly source: ConfigSource;
 }
 
 /** Returns the broker config layers, in order of precedence. */
 export function brokerLayers(
   image: MetadataImage,
-  settings: BrokerSettings,
-  brokerId: number = settings.nodeId,
+  config: BrokerConfig,
+  brokerId: number = config.nodeId,
 ): readonly BrokerConfigLayer[] {
   const dynamic = (resourceName: string): ReadonlyMap<string, string> => {
     const configs = image.brokerConfigs.get(resourceName);
-    return configs === undefined ? new Map() : settings.placeholders.resolve(configs).configs;
+    return configs === undefined ? new Map() : config.placeholders.resolve(configs).configs;
   };
   return [
     {
@@ -32,7 +32,7 @@ export function brokerLayers(
       configs: dynamic(String(brokerId)),
     },
     { source: ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG, configs: dynamic('') },
-    { source: ConfigSource.STATIC_BROKER_CONFIG, configs: settings.given },
+    { source: ConfigSource.STATIC_BROKER_CONFIG, configs: config.originals },
   ];
 }
 
@@ -41,14 +41,14 @@ export function brokerLayers(
  * default. Returns undefined if it has no value.
  */
 export function resolveConfig(
-  definition: SettingDefinition,
-  own: { readonly configs: ReadonlyMap<string, string> | undefined; readonly source: ConfigSource },
+  definition: ConfigDefinition,
+  overrides: { readonly configs: ReadonlyMap<string, string> | undefined; readonly source: ConfigSource },
   synonyms: readonly Synonym[],
   layers: readonly BrokerConfigLayer[],
 ): ResolvedConfig | undefined {
-  const set = parse(definition, own.configs?.get(definition.name));
-  if (set !== undefined) {
-    return { ...set, source: own.source };
+  const overridden = parse(definition, overrides.configs?.get(definition.name));
+  if (overridden !== undefined) {
+    return { ...overridden, source: overrides.source };
   }
   for (const { source, configs } of layers) {
     for (const synonym of synonyms) {
@@ -62,16 +62,16 @@ export function resolveConfig(
   return byDefault === undefined ? undefined : { ...byDefault, source: ConfigSource.DEFAULT_CONFIG };
 }
 
-function parse(definition: SettingDefinition, text: string | undefined): ParsedSetting | undefined {
+function parse(definition: ConfigDefinition, text: string | undefined): ParsedConfigValue | undefined {
   if (text === undefined) {
     return undefined;
   }
-  const parsed = parseSetting(definition, text);
-  return 'problem' in parsed ? undefined : parsed;
+  const parsed = parseConfigValue(definition, text);
+  return 'error' in parsed ? undefined : parsed;
 }
 
-function parseSynonym({ name, factor }: Synonym, text: string | undefined): ParsedSetting | undefined {
-  const definition = definitionOf(name);
+function parseSynonym({ name, factor }: Synonym, text: string | undefined): ParsedConfigValue | undefined {
+  const definition = findBrokerDefinition(name);
   const parsed = definition === undefined ? undefined : parse(definition, text);
   if (parsed === undefined || factor === 1) {
     return parsed;

@@ -1,30 +1,30 @@
 // The SASL configs of a listener: the enabled mechanisms, and the configs of each.
 import { JaasError, parseJaasOptions } from './jaas-config.ts';
-import { oauthSettings, type OauthSettings } from './oauth-settings.ts';
-import type { SettingValues } from './setting-values.ts';
+import { parseOauthConfig, type OauthConfig } from './oauth-settings.ts';
+import type { ConfigValues } from './setting-values.ts';
 
 export const SASL_MECHANISMS = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'OAUTHBEARER'] as const;
 export type SaslMechanism = (typeof SASL_MECHANISMS)[number];
 
-export interface MechanismSettings {
+export interface MechanismConfig {
   readonly name: SaslMechanism;
   /** The session lifetime in ms, within which the client must reauthenticate (KIP-368). 0 means unlimited. */
   readonly maxReauthMs: number;
 }
 
-export interface SaslSettings {
-  readonly mechanisms: readonly MechanismSettings[];
+export interface SaslConfig {
+  readonly mechanisms: readonly MechanismConfig[];
   /**
    * The PLAIN users and passwords from `sasl.jaas.config`. If undefined, PLAIN checks the stored SCRAM
    * credentials.
    */
   readonly plainUsers: ReadonlyMap<string, string> | undefined;
   /** Undefined if OAUTHBEARER is not enabled. */
-  readonly oauth: OauthSettings | undefined;
+  readonly oauth: OauthConfig | undefined;
 }
 
-export function saslSettings(listener: string, values: SettingValues): SaslSettings {
-  const names = values.ofListener(listener).list('sasl.enabled.mechanisms');
+export function parseSaslConfig(listener: string, values: ConfigValues): SaslConfig {
+  const names = values.forListener(listener).list('sasl.enabled.mechanisms');
   const known = SASL_MECHANISMS.filter((mechanism) => names.includes(mechanism));
   values.require(
     known.length === names.length && known.length > 0,
@@ -33,16 +33,16 @@ export function saslSettings(listener: string, values: SettingValues): SaslSetti
   return {
     mechanisms: known.map((name) => ({
       name,
-      maxReauthMs: values.ofMechanism(listener, name).number('connections.max.reauth.ms'),
+      maxReauthMs: values.forMechanism(listener, name).number('connections.max.reauth.ms'),
     })),
-    plainUsers: known.includes('PLAIN') ? plainUsers(values.ofMechanism(listener, 'PLAIN')) : undefined,
-    oauth: known.includes('OAUTHBEARER') ? oauthSettings(listener, values) : undefined,
+    plainUsers: known.includes('PLAIN') ? plainUsers(values.forMechanism(listener, 'PLAIN')) : undefined,
+    oauth: known.includes('OAUTHBEARER') ? parseOauthConfig(listener, values) : undefined,
   };
 }
 
-const USER = 'user_';
+const USER_PREFIX = 'user_';
 
-function plainUsers(values: SettingValues): ReadonlyMap<string, string> | undefined {
+function plainUsers(values: ConfigValues): ReadonlyMap<string, string> | undefined {
   const text = values.text('sasl.jaas.config');
   if (text === null) return undefined;
   let options: ReadonlyMap<string, string>;
@@ -56,8 +56,8 @@ function plainUsers(values: SettingValues): ReadonlyMap<string, string> | undefi
     );
     return new Map();
   }
-  const users = [...options].filter(([name]) => name.startsWith(USER));
+  const users = [...options].filter(([name]) => name.startsWith(USER_PREFIX));
   return users.length === 0
     ? undefined
-    : new Map(users.map(([name, password]) => [name.slice(USER.length), password]));
+    : new Map(users.map(([name, password]) => [name.slice(USER_PREFIX.length), password]));
 }

@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { BROKER_SETTINGS, GROUP_SETTINGS, TOPIC_SETTINGS } from './all-settings.ts';
-import { parseSetting } from './setting-value.ts';
-import type { SettingDefinition } from './setting.ts';
+import { BROKER_CONFIG_DEFS, GROUP_CONFIG_DEFS, TOPIC_CONFIG_DEFS } from './all-settings.ts';
+import { parseConfigValue } from './setting-value.ts';
+import type { ConfigDefinition } from './setting.ts';
 
-const definition = (name: string): SettingDefinition =>
-  (TOPIC_SETTINGS.get(name) ?? BROKER_SETTINGS.get(name) ?? GROUP_SETTINGS.get(name)) as SettingDefinition;
-const all = [...BROKER_SETTINGS.values(), ...TOPIC_SETTINGS.values(), ...GROUP_SETTINGS.values()];
+const definition = (name: string): ConfigDefinition =>
+  (TOPIC_CONFIG_DEFS.get(name) ?? BROKER_CONFIG_DEFS.get(name) ?? GROUP_CONFIG_DEFS.get(name)) as ConfigDefinition;
+const all = [...BROKER_CONFIG_DEFS.values(), ...TOPIC_CONFIG_DEFS.values(), ...GROUP_CONFIG_DEFS.values()];
 
 describe('parsing a config value', () => {
   const accepted: readonly [string, string, unknown, string][] = [
@@ -33,12 +33,12 @@ describe('parsing a config value', () => {
     ['group.consumer.migration.policy', 'Upgrade', 'Upgrade', 'Upgrade'],
     ['share.auto.offset.reset', 'by_duration:PT1H', 'by_duration:PT1H', 'by_duration:PT1H'],
   ];
-  for (const [name, text, value, shown] of accepted) {
+  for (const [name, text, value, formatted] of accepted) {
     it(`${name}=${text}`, () =>
-      assert.deepEqual(parseSetting(definition(name), text), { value, text: shown }));
+      assert.deepEqual(parseConfigValue(definition(name), text), { value, text: formatted }));
   }
 
-  const refused: readonly [string, string, string][] = [
+  const rejected: readonly [string, string, string][] = [
     ['retention.ms', 'abc', 'Invalid value abc for configuration retention.ms: Not a number of type LONG'],
     ['retention.ms', '-2', 'Invalid value -2 for configuration retention.ms: Value must be at least -1'],
     [
@@ -109,16 +109,16 @@ describe('parsing a config value', () => {
       "Invalid value foo for configuration share.auto.offset.reset: Invalid value `foo` for configuration share.auto.offset.reset. The value must be either 'earliest', 'latest' or of the format 'by_duration:<PnDTnHnMn.nS>'.",
     ],
   ];
-  for (const [name, text, problem] of refused) {
+  for (const [name, text, error] of rejected) {
     it(`rejects ${name}=${text}`, () =>
-      assert.deepEqual(parseSetting(definition(name), text), { problem }));
+      assert.deepEqual(parseConfigValue(definition(name), text), { error }));
   }
 
   it('round-trips the default of every config', () => {
-    for (const setting of all.filter((each) => each.default !== null)) {
-      const parsed = parseSetting(setting, setting.default as string);
+    for (const configDefinition of all.filter((candidate) => candidate.default !== null)) {
+      const parsed = parseConfigValue(configDefinition, configDefinition.default as string);
       assert.ok('text' in parsed, JSON.stringify(parsed));
-      assert.equal(parsed.text, setting.default, setting.name);
+      assert.equal(parsed.text, configDefinition.default, configDefinition.name);
     }
   });
 
@@ -127,10 +127,10 @@ describe('parsing a config value', () => {
       fc.property(
         fc.constantFrom(...all),
         fc.oneof(fc.string(), fc.integer().map(String), fc.double().map(String), fc.bigInt().map(String)),
-        (setting, text) => {
-          const parsed = parseSetting(setting, text);
+        (configDefinition, text) => {
+          const parsed = parseConfigValue(configDefinition, text);
           if ('text' in parsed) {
-            assert.deepEqual(parseSetting(setting, parsed.text), parsed);
+            assert.deepEqual(parseConfigValue(configDefinition, parsed.text), parsed);
           }
         },
       ),
@@ -140,18 +140,18 @@ describe('parsing a config value', () => {
 
 describe('the config definitions', () => {
   it('cover all of Kafka\'s configs', () => {
-    const isKafkas = ({ name }: SettingDefinition): boolean => !name.startsWith('moldau.');
-    assert.equal([...TOPIC_SETTINGS.values()].filter(isKafkas).length, 38);
-    assert.equal([...GROUP_SETTINGS.values()].filter(isKafkas).length, 27);
+    const isKafkas = ({ name }: ConfigDefinition): boolean => !name.startsWith('moldau.');
+    assert.equal([...TOPIC_CONFIG_DEFS.values()].filter(isKafkas).length, 38);
+    assert.equal([...GROUP_CONFIG_DEFS.values()].filter(isKafkas).length, 27);
     // Kafka's table of broker configs lacks the two configs of its authorizer.
-    assert.equal([...BROKER_SETTINGS.values()].filter(isKafkas).length, 379 + 2);
+    assert.equal([...BROKER_CONFIG_DEFS.values()].filter(isKafkas).length, 379 + 2);
   });
 
   it('document every supported config', () => {
-    for (const setting of [...BROKER_SETTINGS.values(), ...TOPIC_SETTINGS.values()].filter(
-      ({ honoured }) => honoured,
+    for (const configDefinition of [...BROKER_CONFIG_DEFS.values(), ...TOPIC_CONFIG_DEFS.values()].filter(
+      ({ supported }) => supported,
     )) {
-      assert.ok(setting.documentation.endsWith('.'), setting.name);
+      assert.ok(configDefinition.documentation.endsWith('.'), configDefinition.name);
     }
   });
 });

@@ -4,11 +4,11 @@
 // - Parsing never throws. Any text gives a value or an error.
 // - The formatted text of a value parses to the same value.
 import assert from 'node:assert/strict';
-import { checkOf } from './valid-values.ts';
-import type { SettingDefinition, SettingType, SettingValue } from './setting.ts';
+import { getValidator } from './valid-values.ts';
+import type { ConfigDefinition, ConfigType, ConfigValue } from './setting.ts';
 
-export interface ParsedSetting {
-  readonly value: SettingValue;
+export interface ParsedConfigValue {
+  readonly value: ConfigValue;
   /**
    * The value as Kafka formats it: trimmed, with lower-case booleans, no leading zeros and no duplicate list
    * items.
@@ -17,39 +17,39 @@ export interface ParsedSetting {
 }
 
 /** Returns the parsed value, or the complete error message. */
-export function parseSetting(
-  definition: SettingDefinition,
+export function parseConfigValue(
+  definition: ConfigDefinition,
   text: string,
-): ParsedSetting | { readonly problem: string } {
+): ParsedConfigValue | { readonly error: string } {
   const { name, type } = definition;
   const trimmed = trim(text);
   const parsed = parseType(type, trimmed);
-  if ('problem' in parsed) {
-    return { problem: invalid(name, text, parsed.problem) };
+  if ('error' in parsed) {
+    return { error: invalid(name, text, parsed.error) };
   }
   if (type === 'LIST' && (parsed.value as string[]).includes('')) {
-    return { problem: `Configuration '${name}' values must not be empty.` };
+    return { error: `Configuration '${name}' values must not be empty.` };
   }
   if (definition.valid !== undefined) {
-    const wrong = checkOf(definition.valid)(parsed.value, name);
-    if (wrong !== undefined) {
-      return { problem: invalid(name, wrong.shown ?? parsed.text, wrong.problem) };
+    const violation = getValidator(definition.valid)(parsed.value, name);
+    if (violation !== undefined) {
+      return { error: invalid(name, violation.displayValue ?? parsed.text, violation.error) };
     }
   }
   return parsed;
 }
 
-function invalid(name: string, shown: string, problem: string): string {
-  return `Invalid value ${shown} for configuration ${name}: ${problem}`;
+function invalid(name: string, displayValue: string, error: string): string {
+  return `Invalid value ${displayValue} for configuration ${name}: ${error}`;
 }
 
-function parseType(type: SettingType, trimmed: string): ParsedSetting | { readonly problem: string } {
+function parseType(type: ConfigType, trimmed: string): ParsedConfigValue | { readonly error: string } {
   switch (type) {
     case 'BOOLEAN': {
       const lower = trimmed.toLowerCase();
       return lower === 'true' || lower === 'false'
         ? { value: lower === 'true', text: lower }
-        : { problem: 'Expected value to be either true or false' };
+        : { error: 'Expected value to be either true or false' };
     }
     case 'SHORT':
       return parseInteger(trimmed, 16n) ?? notANumber(type);
@@ -74,11 +74,11 @@ function parseType(type: SettingType, trimmed: string): ParsedSetting | { readon
   }
 }
 
-function notANumber(type: SettingType): { readonly problem: string } {
-  return { problem: `Not a number of type ${type}` };
+function notANumber(type: ConfigType): { readonly error: string } {
+  return { error: `Not a number of type ${type}` };
 }
 
-function parseInteger(text: string, bits: bigint): ParsedSetting | undefined {
+function parseInteger(text: string, bits: bigint): ParsedConfigValue | undefined {
   if (!/^[+-]?\d{1,40}$/.test(text)) {
     return undefined;
   }

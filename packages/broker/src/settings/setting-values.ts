@@ -5,66 +5,66 @@
 //     sasl.enabled.mechanisms                           all listeners
 //     listener.name.clients.sasl.enabled.mechanisms     overrides it for the listener CLIENTS
 //     listener.name.clients.plain.sasl.jaas.config      applies to the PLAIN mechanism of that listener
-import { BROKER_SETTINGS } from './all-settings.ts';
-import { parseSetting } from './setting-value.ts';
-import type { SettingDefinition, SettingValue } from './setting.ts';
+import { BROKER_CONFIG_DEFS } from './all-settings.ts';
+import { parseConfigValue } from './setting-value.ts';
+import type { ConfigDefinition, ConfigValue } from './setting.ts';
 
-const OF_LISTENER = /^listener\.name\.[^.]+\.(.+)$/;
-const OF_MECHANISM = /^(?:plain|scram-sha-256|scram-sha-512|oauthbearer|gssapi)\.(.+)$/;
+const LISTENER_PREFIXED = /^listener\.name\.[^.]+\.(.+)$/;
+const MECHANISM_PREFIXED = /^(?:plain|scram-sha-256|scram-sha-512|oauthbearer|gssapi)\.(.+)$/;
 /** The configs that accept a listener prefix. */
-const BY_LISTENER =
+const PER_LISTENER_CONFIGS =
   /^(?:ssl\.|sasl\.|(?:connections\.max\.reauth\.ms|max\.connections|max\.connection\.creation\.rate)$)/;
 
 /**
  * Returns the config that a listener-prefixed name overrides, or undefined if the name has no valid prefix.
  */
 export function unprefixedName(name: string): string | undefined {
-  const ofListener = OF_LISTENER.exec(name)?.[1];
-  if (ofListener === undefined) return undefined;
-  const general = OF_MECHANISM.exec(ofListener)?.[1] ?? ofListener;
-  return BY_LISTENER.test(general) ? general : undefined;
+  const suffix = LISTENER_PREFIXED.exec(name)?.[1];
+  if (suffix === undefined) return undefined;
+  const baseName = MECHANISM_PREFIXED.exec(suffix)?.[1] ?? suffix;
+  return PER_LISTENER_CONFIGS.test(baseName) ? baseName : undefined;
 }
 
 /** Returns the definition of a broker config, which may have a listener prefix. */
-export function definitionOf(name: string): SettingDefinition | undefined {
-  const general = unprefixedName(name);
-  if (general === undefined) return BROKER_SETTINGS.get(name);
-  const definition = BROKER_SETTINGS.get(general);
+export function findBrokerDefinition(name: string): ConfigDefinition | undefined {
+  const baseName = unprefixedName(name);
+  if (baseName === undefined) return BROKER_CONFIG_DEFS.get(name);
+  const definition = BROKER_CONFIG_DEFS.get(baseName);
   return definition === undefined ? undefined : { ...definition, name };
 }
 
-export class SettingValues {
-  readonly #values: ReadonlyMap<string, SettingValue>;
-  readonly #problems: string[];
+export class ConfigValues {
+  readonly #values: ReadonlyMap<string, ConfigValue>;
+  readonly #errors: string[];
   readonly #prefixes: readonly string[];
 
   /** @param prefixes tried in order before the unprefixed name */
   constructor(
-    values: ReadonlyMap<string, SettingValue>,
-    problems: string[],
+    values: ReadonlyMap<string, ConfigValue>,
+    errors: string[],
     prefixes: readonly string[] = [],
   ) {
     this.#values = values;
-    this.#problems = problems;
+    this.#errors = errors;
     this.#prefixes = prefixes;
   }
 
   /** Returns a view with the overrides of one listener. */
-  ofListener(listener: string): SettingValues {
-    return new SettingValues(this.#values, this.#problems, [`listener.name.${listener.toLowerCase()}.`]);
+  forListener(listener: string): ConfigValues {
+    return new ConfigValues(this.#values, this.#errors, [`listener.name.${listener.toLowerCase()}.`]);
   }
 
   /** Returns a view with the overrides of one SASL mechanism of a listener. */
-  ofMechanism(listener: string, mechanism: string): SettingValues {
-    const ofListener = `listener.name.${listener.toLowerCase()}.`;
-    return new SettingValues(this.#values, this.#problems, [
-      `${ofListener}${mechanism.toLowerCase()}.`,
-      ofListener,
+  forMechanism(listener: string, mechanism: string): ConfigValues {
+    const listenerPrefix = `listener.name.${listener.toLowerCase()}.`;
+    return new ConfigValues(this.#values, this.#errors, [
+      `${listenerPrefix}${mechanism.toLowerCase()}.`,
+      listenerPrefix,
     ]);
   }
 
   isSet(name: string): boolean {
-    return this.#set(name) !== undefined;
+    return this.#configured(name) !== undefined;
   }
 
   /** Returns true if the config is set with this view's listener prefix. */
@@ -88,11 +88,11 @@ export class SettingValues {
     return (this.#value(name) ?? []) as readonly string[];
   }
 
-  require(condition: boolean, problem: string): void {
-    if (!condition) this.#problems.push(problem);
+  require(condition: boolean, error: string): void {
+    if (!condition) this.#errors.push(error);
   }
 
-  #set(name: string): SettingValue | undefined {
+  #configured(name: string): ConfigValue | undefined {
     for (const prefix of this.#prefixes) {
       const value = this.#values.get(prefix + name);
       if (value !== undefined) return value;
@@ -100,12 +100,12 @@ export class SettingValues {
     return this.#values.get(name);
   }
 
-  #value(name: string): SettingValue | null {
-    const definition = BROKER_SETTINGS.get(name);
+  #value(name: string): ConfigValue | null {
+    const definition = BROKER_CONFIG_DEFS.get(name);
     if (definition === undefined) throw new TypeError(`unknown config ${name}`);
-    const set = this.#set(name);
-    if (set !== undefined || definition.default === null) return set ?? null;
-    const parsed = parseSetting(definition, definition.default);
-    return 'problem' in parsed ? null : parsed.value;
+    const configured = this.#configured(name);
+    if (configured !== undefined || definition.default === null) return configured ?? null;
+    const parsed = parseConfigValue(definition, definition.default);
+    return 'error' in parsed ? null : parsed.value;
   }
 }

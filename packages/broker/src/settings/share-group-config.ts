@@ -1,7 +1,7 @@
 // The typed config of one share group (KIP-932). It falls back to the broker's `group.share.*` configs.
 import type { MetadataImage } from '../image/image.ts';
-import type { BrokerSettings } from './broker-settings.ts';
-import { GroupConfigs, type GroupValue } from './group-configs.ts';
+import type { BrokerConfig } from './broker-settings.ts';
+import { GroupConfigs, type GroupConfigLookup } from './group-configs.ts';
 
 export interface ShareGroupConfig {
   readonly sessionTimeoutMs: number;
@@ -20,7 +20,7 @@ export interface ShareGroupConfig {
   readonly copiesToDeadLetters: boolean;
 }
 
-function shareGroupConfig(value: GroupValue): ShareGroupConfig {
+function shareGroupConfig(value: GroupConfigLookup): ShareGroupConfig {
   const number = (name: string): number => value(name) as number;
   return {
     sessionTimeoutMs: number('share.session.timeout.ms'),
@@ -40,7 +40,7 @@ function shareGroupConfig(value: GroupValue): ShareGroupConfig {
 /** The current configs of all share groups. */
 export class ShareGroupConfigs extends GroupConfigs<ShareGroupConfig> {
   /** @param image returns the current metadata image */
-  constructor(image: () => MetadataImage, settings: BrokerSettings, brokerId: number) {
-    super(image, settings, brokerId, shareGroupConfig);
+  constructor(image: () => MetadataImage, config: BrokerConfig, brokerId: number) {
+    super(image, config, brokerId, shareGroupConfig);
   }
 }

@@ -1,7 +1,7 @@
 // The broker-wide share group configs (KIP-932), which a group cannot override.
-import type { SettingValues } from './setting-values.ts';
+import type { ConfigValues } from './setting-values.ts';
 
-export interface ShareSettings {
+export interface ShareBrokerConfig {
   /** `group.share.max.share.sessions` */
   readonly maxSessions: number;
   /** `group.share.max.size`: the maximum number of members per group. */
@@ -18,7 +18,7 @@ export interface ShareSettings {
   readonly createsDeadLetterTopics: boolean;
 }
 
-export const shareSettings = (values: SettingValues): ShareSettings => ({
+export const shareBrokerConfig = (values: ConfigValues): ShareBrokerConfig => ({
   maxSessions: values.number('group.share.max.share.sessions'),
   maxGroupSize: values.number('group.share.max.size'),
   updatesPerSnapshot: values.number('share.coordinator.snapshot.update.records.per.snapshot'),

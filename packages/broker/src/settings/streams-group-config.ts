@@ -1,7 +1,7 @@
 // The typed configs of streams groups (KIP-1071): broker-wide values, and per-group values that fall back to
 // the broker's `group.streams.*` configs.
-import type { GroupValue } from './group-configs.ts';
-import type { SettingValues } from './setting-values.ts';
+import type { GroupConfigLookup } from './group-configs.ts';
+import type { ConfigValues } from './setting-values.ts';
 
 /** The only task assignor. Kafka's custom assignors are Java classes. */
 export const STICKY_ASSIGNOR = 'sticky';
@@ -17,7 +17,7 @@ export interface StreamsBrokerConfig {
   readonly storesDescriptions: boolean;
 }
 
-export function streamsBrokerConfig(values: SettingValues): StreamsBrokerConfig {
+export function streamsBrokerConfig(values: ConfigValues): StreamsBrokerConfig {
   const assignors = values.list('group.streams.assignors');
   values.require(
     assignors.length > 0 &&
@@ -52,7 +52,7 @@ export interface StreamsGroupConfig {
   readonly acceptableRecoveryLag: number;
 }
 
-export const streamsGroupConfig = (value: GroupValue): StreamsGroupConfig => ({
+export const streamsGroupConfig = (value: GroupConfigLookup): StreamsGroupConfig => ({
   sessionTimeoutMs: value('streams.session.timeout.ms') as number,
   heartbeatIntervalMs: value('streams.heartbeat.interval.ms') as number,
   assignmentIntervalMs: value('streams.assignment.interval.ms') as number,

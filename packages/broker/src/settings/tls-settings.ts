@@ -6,25 +6,25 @@
 //     PKCS12, JKS               ssl.keystore.location, ssl.keystore.password
 //     ssl.truststore.type=PEM   ssl.truststore.location or ssl.truststore.certificates. Default: the system's
 //                               CAs
-import type { SettingValues } from './setting-values.ts';
+import type { ConfigValues } from './setting-values.ts';
 
-export interface StoreSettings {
+export interface KeyStoreConfig {
   /** The store type, as configured. */
   readonly type: string;
   readonly location: string | undefined;
   readonly password: string | undefined;
 }
 
-export interface TlsSettings {
+export interface TlsConfig {
   readonly clientAuth: 'none' | 'requested' | 'required';
-  readonly keys: StoreSettings & {
+  readonly keys: KeyStoreConfig & {
     /** The inline certificate chain, in PEM format. */
     readonly chain: string | undefined;
     readonly key: string | undefined;
     /** The password of the key, if it is encrypted. */
     readonly keyPassword: string | undefined;
   };
-  readonly trusted: StoreSettings & { readonly certificates: string | undefined };
+  readonly trusted: KeyStoreConfig & { readonly certificates: string | undefined };
   readonly protocols: readonly string[];
   /** An empty list selects the platform's defaults. */
   readonly cipherSuites: readonly string[];
@@ -41,10 +41,10 @@ const OBSOLETE_PROTOCOLS: readonly string[] = ['SSLv2Hello', 'SSLv3', 'TLSv1', '
  * @param usesSasl as in Kafka, a SASL_SSL listener requests client certificates only if `ssl.client.auth` is
  *   set with its prefix
  */
-export function tlsSettings(listener: string, asksForLogin: boolean, general: SettingValues): TlsSettings {
-  const values = general.ofListener(listener);
+export function parseTlsConfig(listener: string, usesSasl: boolean, brokerValues: ConfigValues): TlsConfig {
+  const values = brokerValues.forListener(listener);
   const text = (name: string): string | undefined => values.text(name) ?? undefined;
-  const store = (name: string): StoreSettings => ({
+  const store = (name: string): KeyStoreConfig => ({
     type: values.text(`ssl.${name}.type`) as string,
     location: text(`ssl.${name}.location`),
     password: text(`ssl.${name}.password`),
@@ -66,9 +66,9 @@ export function tlsSettings(listener: string, asksForLogin: boolean, general: Se
     `ssl.enabled.protocols of the listener ${listener} is ${listed.join(',') || 'empty'}. The ` + `supported protocols are ${PROTOCOLS.join(', ')}.`,
   );
   const clientAuth =
-    asksForLogin && !values.isSetForListener('ssl.client.auth') ? 'none' : text('ssl.client.auth');
+    usesSasl && !values.isSetForListener('ssl.client.auth') ? 'none' : text('ssl.client.auth');
   return {
-    clientAuth: clientAuth as TlsSettings['clientAuth'],
+    clientAuth: clientAuth as TlsConfig['clientAuth'],
     keys,
     trusted: { ...store('truststore'), certificates: text('ssl.truststore.certificates') },
     protocols,

@@ -1,7 +1,7 @@
 // The configs of delegation tokens (KIP-48).
-import type { SettingValues } from './setting-values.ts';
+import type { ConfigValues } from './setting-values.ts';
 
-export interface TokenSettings {
+export interface DelegationTokenConfig {
   /** `delegation.token.secret.key`. Undefined disables delegation tokens. */
   readonly secretKey: string | undefined;
   /** The maximum lifetime of a token, regardless of renewals. */
@@ -10,7 +10,7 @@ export interface TokenSettings {
   readonly expiryMs: number;
 }
 
-export const tokenSettings = (values: SettingValues): TokenSettings => ({
+export const delegationTokenConfig = (values: ConfigValues): DelegationTokenConfig => ({
   secretKey: values.text('delegation.token.secret.key') ?? undefined,
   maxLifetimeMs: values.number('delegation.token.max.lifetime.ms'),
   expiryMs: values.number('delegation.token.expiry.time.ms'),

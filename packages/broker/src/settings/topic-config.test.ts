@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { applyChanges, emptyImage } from '../image/apply-change.ts';
 import type { MetadataChange } from '../image/change.ts';
-import { brokerSettingsFrom } from './broker-settings.ts';
-import { topicConfigOf, topicConfigsOf } from './topic-config.ts';
+import { parseBrokerConfig } from './broker-settings.ts';
+import { getTopicConfig, createTopicConfigLookup } from './topic-config.ts';
 
 const created: MetadataChange = {
   kind: 'topic-created',
@@ -21,7 +21,7 @@ const set = (
 
 describe('the topic config', () => {
   it('prefers topic, per-broker, cluster-wide, static and default values, in that order', () => {
-    const { settings } = brokerSettingsFrom('log.retention.hours=1', []);
+    const { config } = parseBrokerConfig('log.retention.hours=1', []);
     const steps: readonly [MetadataChange | undefined, number][] = [
       [undefined, 3_600_000],
       [set('broker', '', { 'log.retention.ms': '4' }), 4],
@@ -29,10 +29,10 @@ describe('the topic config', () => {
       [set('topic', 't', { 'retention.ms': '2' }), 2],
     ];
     let image = applyChanges(emptyImage(), [created]);
-    assert.equal(topicConfigOf(image, brokerSettingsFrom('', []).settings, 't').log.retentionMs, 604_800_000);
+    assert.equal(getTopicConfig(image, parseBrokerConfig('', []).config, 't').log.retentionMs, 604_800_000);
     for (const [change, expected] of steps) {
       image = applyChanges(image, change === undefined ? [] : [change]);
-      assert.equal(topicConfigOf(image, settings, 't').log.retentionMs, expected);
+      assert.equal(getTopicConfig(image, config, 't').log.retentionMs, expected);
     }
   });
 
@@ -43,19 +43,19 @@ describe('the topic config', () => {
       ...others,
       set('topic', 'own', { 'retention.ms': '2' }),
     ]);
-    const configOf = topicConfigsOf(image, brokerSettingsFrom('', []).settings);
-    assert.equal(configOf('t'), configOf('u'));
-    assert.equal(configOf('own').log.retentionMs, 2);
-    assert.equal(configOf('__consumer_offsets').log.compacts, true);
+    const lookup = createTopicConfigLookup(image, parseBrokerConfig('', []).config);
+    assert.equal(lookup('t'), lookup('u'));
+    assert.equal(lookup('own').log.retentionMs, 2);
+    assert.equal(lookup('__consumer_offsets').log.compacts, true);
   });
 
   it('prefers ms to minutes, and minutes to hours', () => {
-    const of = (file: string): number =>
-      topicConfigOf(emptyImage(), brokerSettingsFrom(file, []).settings, 't').log.retentionMs;
-    assert.equal(of('log.retention.hours=1\nlog.retention.minutes=1\nlog.retention.ms=7'), 7);
-    assert.equal(of('log.retention.hours=1\nlog.retention.minutes=1'), 60_000);
-    assert.equal(of('log.retention.hours=-1'), -1);
-    assert.equal(of('log.retention.ms=-5'), -1);
+    const resolve = (file: string): number =>
+      getTopicConfig(emptyImage(), parseBrokerConfig(file, []).config, 't').log.retentionMs;
+    assert.equal(resolve('log.retention.hours=1\nlog.retention.minutes=1\nlog.retention.ms=7'), 7);
+    assert.equal(resolve('log.retention.hours=1\nlog.retention.minutes=1'), 60_000);
+    assert.equal(resolve('log.retention.hours=-1'), -1);
+    assert.equal(resolve('log.retention.ms=-5'), -1);
   });
 
   it('skips a stored value that does not parse', () => {
@@ -63,7 +63,7 @@ describe('the topic config', () => {
       created,
       set('topic', 't', { 'retention.ms': 'rubbish', 'segment.bytes': '2097152' }),
     ]);
-    const { log } = topicConfigOf(image, brokerSettingsFrom('', []).settings, 't');
+    const { log } = getTopicConfig(image, parseBrokerConfig('', []).config, 't');
     assert.deepEqual([log.retentionMs, log.segmentBytes], [604_800_000, 2_097_152]);
   });
 
@@ -72,20 +72,20 @@ describe('the topic config', () => {
       created,
       set('topic', 't', { 'internal.segment.bytes': '1000' }),
     ]);
-    assert.equal(topicConfigOf(image, brokerSettingsFrom('', []).settings, 't').log.segmentBytes, 1000);
+    assert.equal(getTopicConfig(image, parseBrokerConfig('', []).config, 't').log.segmentBytes, 1000);
   });
 
   it('supports compact, delete, both or neither', () => {
-    const of = (policy: string): [boolean, boolean] => {
-      const { log } = topicConfigOf(
+    const resolve = (policy: string): [boolean, boolean] => {
+      const { log } = getTopicConfig(
         emptyImage(),
-        brokerSettingsFrom(`log.cleanup.policy=${policy}`, []).settings,
+        parseBrokerConfig(`log.cleanup.policy=${policy}`, []).config,
         't',
       );
       return [log.compacts, log.deletes];
     };
     assert.deepEqual(
-      [of('compact'), of('delete'), of('compact,delete'), of('')],
+      [resolve('compact'), resolve('delete'), resolve('compact,delete'), resolve('')],
       [
         [true, false],
         [false, true],

@@ -2,12 +2,12 @@
 import type { LogConfig } from '../log/partition-log.ts';
 import type { ConfigOverrides, MetadataImage } from '../image/image.ts';
 import { INTERNAL_TOPICS, SHARE_STATE_TOPIC } from './internal-topics.ts';
-import { TOPIC_SETTINGS } from './all-settings.ts';
-import type { BrokerSettings } from './broker-settings.ts';
+import { TOPIC_CONFIG_DEFS } from './all-settings.ts';
+import type { BrokerConfig } from './broker-settings.ts';
 import { ConfigSource, type BrokerConfigLayer } from './config-source.ts';
-import { ownTopicConfig } from './own-topic-config.ts';
+import { internalTopicConfig } from './own-topic-config.ts';
 import { brokerLayers, resolveConfig, type ResolvedConfig } from './resolve-config.ts';
-import type { SettingDefinition, SettingValue } from './setting.ts';
+import type { ConfigDefinition, ConfigValue } from './setting.ts';
 import { TOPIC_SYNONYMS } from './topic-synonyms.ts';
 
 export interface TopicConfig {
@@ -28,7 +28,7 @@ export interface TopicConfig {
   readonly compressionZstdLevel: number;
   readonly cleanupPolicy: ReadonlySet<'delete' | 'compact'>;
   readonly uncleanLeaderElectionEnable: boolean;
-  readonly takesDeadLetters: boolean;
+  readonly acceptsDeadLetters: boolean;
 }
 
 /**
@@ -36,38 +36,38 @@ export interface TopicConfig {
  *
  * @param brokerId the broker whose dynamic configs apply. Default: the first broker of the process.
  */
-export function topicConfigOf(
+export function getTopicConfig(
   image: MetadataImage,
-  settings: BrokerSettings,
+  brokerConfig: BrokerConfig,
   topic: string,
   brokerId?: number,
 ): TopicConfig {
-  const config = topicConfigFrom(image.topicConfigs.get(topic), brokerLayers(image, settings, brokerId));
-  return INTERNAL_TOPICS.has(topic) ? ownTopicConfig(config, topic !== SHARE_STATE_TOPIC) : config;
+  const config = buildTopicConfig(image.topicConfigs.get(topic), brokerLayers(image, brokerConfig, brokerId));
+  return INTERNAL_TOPICS.has(topic) ? internalTopicConfig(config, topic !== SHARE_STATE_TOPIC) : config;
 }
 
 /**
  * Returns a cached version of `getTopicConfig` for many topics. Topics with equal overrides share one result.
  */
-export function topicConfigsOf(
+export function createTopicConfigLookup(
   image: MetadataImage,
-  settings: BrokerSettings,
+  brokerConfig: BrokerConfig,
 ): (topic: string) => TopicConfig {
-  const known = new Map<string, TopicConfig>();
+  const cache = new Map<string, TopicConfig>();
   return (topic) => {
-    if (INTERNAL_TOPICS.has(topic)) return topicConfigOf(image, settings, topic);
-    const own = JSON.stringify([...(image.topicConfigs.get(topic) ?? [])]);
-    const config = known.get(own) ?? topicConfigOf(image, settings, topic);
-    known.set(own, config);
+    if (INTERNAL_TOPICS.has(topic)) return getTopicConfig(image, brokerConfig, topic);
+    const key = JSON.stringify([...(image.topicConfigs.get(topic) ?? [])]);
+    const config = cache.get(key) ?? getTopicConfig(image, brokerConfig, topic);
+    cache.set(key, config);
     return config;
   };
 }
 
-export function topicConfigFrom(
+export function buildTopicConfig(
   overrides: ConfigOverrides | undefined,
   layers: readonly BrokerConfigLayer[],
 ): TopicConfig {
-  const value = (name: string): SettingValue => topicSetting(name, overrides, layers);
+  const value = (name: string): ConfigValue => getTopicConfigValue(name, overrides, layers);
   const number = (name: string): number => value(name) as number;
   const policy = new Set(value('cleanup.policy') as readonly ('delete' | 'compact')[]);
   return {
@@ -100,27 +100,27 @@ export function topicConfigFrom(
     compressionZstdLevel: number('compression.zstd.level'),
     cleanupPolicy: policy,
     uncleanLeaderElectionEnable: value('unclean.leader.election.enable') as boolean,
-    takesDeadLetters: value('errors.deadletterqueue.group.enable') as boolean,
+    acceptsDeadLetters: value('errors.deadletterqueue.group.enable') as boolean,
   };
 }
 
 /** Resolves a single topic config, which is cheaper than resolving all of them. */
-export function topicSetting(
+export function getTopicConfigValue(
   name: string,
   overrides: ConfigOverrides | undefined,
   layers: readonly BrokerConfigLayer[],
-): SettingValue {
-  const definition = TOPIC_SETTINGS.get(name) as SettingDefinition;
+): ConfigValue {
+  const definition = TOPIC_CONFIG_DEFS.get(name) as ConfigDefinition;
   return (resolveTopicConfig(definition, overrides, layers) as ResolvedConfig).value;
 }
 
 export function resolveTopicConfig(
-  definition: SettingDefinition,
+  definition: ConfigDefinition,
   overrides: ConfigOverrides | undefined,
   layers: readonly BrokerConfigLayer[],
 ): ResolvedConfig | undefined {
-  const own = { configs: overrides, source: ConfigSource.DYNAMIC_TOPIC_CONFIG };
-  return resolveConfig(definition, own, TOPIC_SYNONYMS.get(definition.name) ?? [], layers);
+  const topicOverrides = { configs: overrides, source: ConfigSource.DYNAMIC_TOPIC_CONFIG };
+  return resolveConfig(definition, topicOverrides, TOPIC_SYNONYMS.get(definition.name) ?? [], layers);
 }
 
 /**
@@ -130,12 +130,12 @@ export function resolveTopicConfig(
 function segmentBytes(
   overrides: ConfigOverrides | undefined,
   layers: readonly BrokerConfigLayer[],
-  usual: number,
+  fallback: number,
 ): number {
   const internal = resolveTopicConfig(
-    TOPIC_SETTINGS.get('internal.segment.bytes') as SettingDefinition,
+    TOPIC_CONFIG_DEFS.get('internal.segment.bytes') as ConfigDefinition,
     overrides,
     layers,
   );
-  return internal === undefined ? usual : (internal.value as number);
+  return internal === undefined ? fallback : (internal.value as number);
 }

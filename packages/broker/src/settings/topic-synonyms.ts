@@ -10,23 +10,23 @@ export interface Synonym {
 const HOUR_MS = 3_600_000;
 const MINUTE_MS = 60_000;
 
-const OTHERS: Readonly<Record<string, readonly Synonym[]>> = {
-  'segment.ms': [same('log.roll.ms'), { name: 'log.roll.hours', factor: HOUR_MS }],
-  'segment.jitter.ms': [same('log.roll.jitter.ms'), { name: 'log.roll.jitter.hours', factor: HOUR_MS }],
-  'segment.index.bytes': [same('log.index.size.max.bytes')],
-  'flush.messages': [same('log.flush.interval.messages')],
-  'flush.ms': [same('log.flush.interval.ms'), same('log.flush.scheduler.interval.ms')],
+const IRREGULAR_SYNONYMS: Readonly<Record<string, readonly Synonym[]>> = {
+  'segment.ms': [sameUnit('log.roll.ms'), { name: 'log.roll.hours', factor: HOUR_MS }],
+  'segment.jitter.ms': [sameUnit('log.roll.jitter.ms'), { name: 'log.roll.jitter.hours', factor: HOUR_MS }],
+  'segment.index.bytes': [sameUnit('log.index.size.max.bytes')],
+  'flush.messages': [sameUnit('log.flush.interval.messages')],
+  'flush.ms': [sameUnit('log.flush.interval.ms'), sameUnit('log.flush.scheduler.interval.ms')],
   'retention.ms': [
-    same('log.retention.ms'),
+    sameUnit('log.retention.ms'),
     { name: 'log.retention.minutes', factor: MINUTE_MS },
     { name: 'log.retention.hours', factor: HOUR_MS },
   ],
-  'max.message.bytes': [same('message.max.bytes')],
-  'file.delete.delay.ms': [same('log.segment.delete.delay.ms')],
-  'min.cleanable.dirty.ratio': [same('log.cleaner.min.cleanable.ratio')],
+  'max.message.bytes': [sameUnit('message.max.bytes')],
+  'file.delete.delay.ms': [sameUnit('log.segment.delete.delay.ms')],
+  'min.cleanable.dirty.ratio': [sameUnit('log.cleaner.min.cleanable.ratio')],
 };
 
-const WITH_LOG = [
+const LOG_PREFIXED = [
   'segment.bytes',
   'retention.bytes',
   'index.interval.bytes',
@@ -40,8 +40,8 @@ const WITH_LOG = [
   'remote.copy.lag.ms',
   'remote.copy.lag.bytes',
 ];
-const WITH_LOG_CLEANER = ['delete.retention.ms', 'min.compaction.lag.ms', 'max.compaction.lag.ms'];
-const UNCHANGED = [
+const LOG_CLEANER_PREFIXED = ['delete.retention.ms', 'min.compaction.lag.ms', 'max.compaction.lag.ms'];
+const SAME_NAME = [
   'unclean.leader.election.enable',
   'min.insync.replicas',
   'max.decompressed.message.bytes',
@@ -53,13 +53,13 @@ const UNCHANGED = [
 
 /** Keyed by the name of the topic config. */
 export const TOPIC_SYNONYMS: ReadonlyMap<string, readonly Synonym[]> = new Map([
-  ...Object.entries(OTHERS),
-  ...WITH_LOG.map((name): [string, readonly Synonym[]] => [name, [same(`log.${name}`)]]),
-  ...WITH_LOG_CLEANER.map((name): [string, readonly Synonym[]] => [name, [same(`log.cleaner.${name}`)]]),
-  ...UNCHANGED.map((name): [string, readonly Synonym[]] => [name, [same(name)]]),
+  ...Object.entries(IRREGULAR_SYNONYMS),
+  ...LOG_PREFIXED.map((name): [string, readonly Synonym[]] => [name, [sameUnit(`log.${name}`)]]),
+  ...LOG_CLEANER_PREFIXED.map((name): [string, readonly Synonym[]] => [name, [sameUnit(`log.cleaner.${name}`)]]),
+  ...SAME_NAME.map((name): [string, readonly Synonym[]] => [name, [sameUnit(name)]]),
 ]);
 
-function same(name: string): Synonym {
+function sameUnit(name: string): Synonym {
   return { name, factor: 1 };
 }
 

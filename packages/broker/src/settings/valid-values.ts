@@ -11,32 +11,32 @@
 //     [latest, earliest, by_duration:PnDTnHnMn.nS]            the offset reset policy of a share group
 // The messages are Kafka's, because tools and tests match on them.
 import assert from 'node:assert/strict';
-import type { SettingValue } from './setting.ts';
+import type { ConfigValue } from './setting.ts';
 
 /**
  * Returns the text that follows "Invalid value X for configuration Y: ", or undefined if the value is valid.
  */
-export type Check = (
-  value: SettingValue,
+export type Validator = (
+  value: ConfigValue,
   name: string,
-) => { readonly shown?: string; readonly problem: string } | undefined;
+) => { readonly displayValue?: string; readonly error: string } | undefined;
 
-const checks = new Map<string, Check>();
+const validators = new Map<string, Validator>();
 
 /** Returns the validator for a notation. */
-export function checkOf(notation: string): Check {
-  let check = checks.get(notation);
-  if (check === undefined) {
-    check = parseNotation(notation);
-    checks.set(notation, check);
+export function getValidator(notation: string): Validator {
+  let validator = validators.get(notation);
+  if (validator === undefined) {
+    validator = parseNotation(notation);
+    validators.set(notation, validator);
   }
-  return check;
+  return validator;
 }
 
 const RANGE = /^\[(-?[\d.]+),\.\.\.(?:,(-?[\d.]+))?\]( or -1)?$/;
 const CHOICE = /^(\(case insensitive\) )?\[([^[\]:]+)\]$/;
 
-function parseNotation(notation: string): Check {
+function parseNotation(notation: string): Validator {
   const range = RANGE.exec(notation);
   if (range !== null) {
     return range[3] === undefined
@@ -48,7 +48,7 @@ function parseNotation(notation: string): Check {
     return oneOf((choice[2] as string).split(', '), choice[1] !== undefined);
   }
   if (notation === 'non-empty string') {
-    return (value) => (value === '' ? { problem: 'String must be non-empty' } : undefined);
+    return (value) => (value === '' ? { error: 'String must be non-empty' } : undefined);
   }
   if (notation.startsWith('[partitionId]')) {
     return throttledReplicas(notation);
@@ -64,57 +64,57 @@ function parseNotation(notation: string): Check {
   return () => undefined;
 }
 
-function inRange(min: string, max: string | undefined): Check {
-  const [least, most] = [Number(min), max === undefined ? Number.POSITIVE_INFINITY : Number(max)];
+function inRange(min: string, max: string | undefined): Validator {
+  const [lowest, highest] = [Number(min), max === undefined ? Number.POSITIVE_INFINITY : Number(max)];
   return (value) => {
     const number = value as number;
-    if (number < least) {
-      return { problem: `Value must be at least ${min}` };
+    if (number < lowest) {
+      return { error: `Value must be at least ${min}` };
     }
-    return number > most ? { problem: `Value must be no more than ${max}` } : undefined;
+    return number > highest ? { error: `Value must be no more than ${max}` } : undefined;
   };
 }
 
-function inRangeOrMinusOne(min: string, max: string): Check {
+function inRangeOrMinusOne(min: string, max: string): Validator {
   const within = inRange(min, max);
   return (value, name) =>
     value !== -1 && within(value, name) !== undefined
-      ? { problem: `Value must be between ${min} and ${max} or equal to -1` }
+      ? { error: `Value must be between ${min} and ${max} or equal to -1` }
       : undefined;
 }
 
-function oneOf(choices: readonly string[], ignoreCase: boolean): Check {
+function oneOf(choices: readonly string[], ignoreCase: boolean): Validator {
   const fold = (text: string): string => (ignoreCase ? text.toUpperCase() : text);
   const allowed = new Set(choices.map(fold));
-  const problem = `String must be one of${ignoreCase ? ' (case insensitive)' : ''}: ${choices.join(', ')}`;
+  const error = `String must be one of${ignoreCase ? ' (case insensitive)' : ''}: ${choices.join(', ')}`;
   return (value) => {
     const items = Array.isArray(value) ? (value as string[]) : [value as string];
-    const wrong = items.find((item) => !allowed.has(fold(item)));
-    return wrong === undefined ? undefined : { shown: wrong, problem };
+    const invalidItem = items.find((item) => !allowed.has(fold(item)));
+    return invalidItem === undefined ? undefined : { displayValue: invalidItem, error };
   };
 }
 
-function throttledReplicas(notation: string): Check {
+function throttledReplicas(notation: string): Validator {
   return (value, name) => {
     const items = value as string[];
     if (items.length === 0 || items.join(',') === '*' || items.every((item) => /^\d+:\d+$/.test(item))) {
       return undefined;
     }
     return {
-      shown: `[${items.join(', ')}]`,
-      problem: `${name} must be the literal '*' or a list of replicas in the following format: ${notation}`,
+      displayValue: `[${items.join(', ')}]`,
+      error: `${name} must be the literal '*' or a list of replicas in the following format: ${notation}`,
     };
   };
 }
 
 const DURATION = /^by_duration:\+?P(?!$)(\d+D)?(T(?=\d)(\d+H)?(\d+M)?(\d+(\.\d{1,9})?S)?)?$/i;
 
-function shareOffsetReset(value: SettingValue, name: string): ReturnType<Check> {
+function shareOffsetReset(value: ConfigValue, name: string): ReturnType<Validator> {
   const text = value as string;
   if (text === 'latest' || text === 'earliest' || DURATION.test(text)) {
     return undefined;
   }
   return {
-    problem: `Invalid value \`${text}\` for configuration ${name}. The value must be either 'earliest', 'latest' or of the format 'by_duration:<PnDTnHnMn.nS>'.`,
+    error: `Invalid value \`${text}\` for configuration ${name}. The value must be either 'earliest', 'latest' or of the format 'by_duration:<PnDTnHnMn.nS>'.`,
   };
 }

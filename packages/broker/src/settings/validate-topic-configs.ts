@@ -1,8 +1,8 @@
 import type { ConfigOverrides } from '../image/image.ts';
-import { TOPIC_SETTINGS } from './all-settings.ts';
+import { TOPIC_CONFIG_DEFS } from './all-settings.ts';
 import type { BrokerConfigLayer } from './config-source.ts';
-import { parseSetting } from './setting-value.ts';
-import { topicSetting } from './topic-config.ts';
+import { parseConfigValue } from './setting-value.ts';
+import { getTopicConfigValue } from './topic-config.ts';
 
 /**
  * Validates a topic's configs, individually and in combination, and returns all errors with Kafka's messages.
@@ -10,34 +10,34 @@ import { topicSetting } from './topic-config.ts';
  *
  * @param layers the broker configs, which provide the values that the topic does not override
  */
-export function topicConfigProblems(
+export function validateTopicConfigs(
   configs: ConfigOverrides,
   layers: readonly BrokerConfigLayer[],
 ): string[] {
-  const problems: string[] = [];
+  const errors: string[] = [];
   for (const [name, text] of configs) {
-    const definition = TOPIC_SETTINGS.get(name);
+    const definition = TOPIC_CONFIG_DEFS.get(name);
     if (definition === undefined) {
-      problems.push(`Unknown topic config name: ${name}`);
+      errors.push(`Unknown topic config name: ${name}`);
       continue;
     }
-    const parsed = parseSetting(definition, text);
-    if ('problem' in parsed) {
-      problems.push(parsed.problem);
+    const parsed = parseConfigValue(definition, text);
+    if ('error' in parsed) {
+      errors.push(parsed.error);
     } else if (name === 'remote.storage.enable' && parsed.value === true) {
-      problems.push(
+      errors.push(
         'Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage.',
       );
     }
   }
-  if (problems.length === 0) {
-    const minCompactionLagMs = topicSetting('min.compaction.lag.ms', configs, layers) as number;
-    const maxCompactionLagMs = topicSetting('max.compaction.lag.ms', configs, layers) as number;
+  if (errors.length === 0) {
+    const minCompactionLagMs = getTopicConfigValue('min.compaction.lag.ms', configs, layers) as number;
+    const maxCompactionLagMs = getTopicConfigValue('max.compaction.lag.ms', configs, layers) as number;
     if (minCompactionLagMs > maxCompactionLagMs) {
-      problems.push(
+      errors.push(
         `conflict topic config setting min.compaction.lag.ms (${minCompactionLagMs}) > max.compaction.lag.ms (${maxCompactionLagMs})`,
       );
     }
   }
-  return problems;
+  return errors;
 }

@@ -1,38 +1,38 @@
-import { StoredState, type StoredBatch } from '../coordinator/share/stored-batches.ts';
+import { StoredDeliveryState, type StateBatch } from '../coordinator/share/stored-batches.ts';
 import {
   AcknowledgeType,
   type AcknowledgedBatch,
   type DeliveryLimits,
-  type GivenUp,
+  type ArchivedRange,
   type OffsetRange,
   type StateChange,
 } from './delivery.ts';
 import type { Span } from './spans.ts';
 
 /** Collects the state changes of acknowledgements and coalesces them into state batches for one write. */
-export class Changes implements StateChange {
-  readonly stored: StoredBatch[] = [];
-  readonly givenUp: GivenUp[] = [];
-  readonly #write: number;
+export class StateChangeBuilder implements StateChange {
+  readonly stored: StateBatch[] = [];
+  readonly archived: ArchivedRange[] = [];
+  readonly #writeId: number;
   readonly #limits: DeliveryLimits;
 
-  constructor(write: number, limits: DeliveryLimits) {
-    this.#write = write;
+  constructor(writeId: number, limits: DeliveryLimits) {
+    this.#writeId = writeId;
     this.#limits = limits;
   }
 
   /** Records the acknowledgement and returns the span with its pending change. */
-  of(span: Span, type: number, deliveryCount: number): Span {
+  acknowledge(span: Span, type: number, deliveryCount: number): Span {
     const { firstOffset, lastOffset } = span;
     const isExhausted = type === AcknowledgeType.RELEASE && deliveryCount >= this.#limits.deliveryCountLimit;
     if (isExhausted || type === AcknowledgeType.REJECT)
-      this.givenUp.push({
+      this.archived.push({
         firstOffset,
         lastOffset,
         deliveryCount,
         reason: isExhausted ? 'exhausted' : 'rejected',
       });
-    const deliveryState = isExhausted ? StoredState.ARCHIVED : storedStateOf(type);
+    const deliveryState = isExhausted ? StoredDeliveryState.ARCHIVED : toDeliveryState(type);
     const last = this.stored.at(-1);
     if (
       last?.lastOffset === firstOffset - 1 &&
@@ -41,18 +41,18 @@ export class Changes implements StateChange {
     )
       this.stored[this.stored.length - 1] = { ...last, lastOffset };
     else this.stored.push({ firstOffset, lastOffset, deliveryState, deliveryCount });
-    const to = deliveryState === StoredState.AVAILABLE ? 'available' : 'done';
-    return { ...span, change: { write: this.#write, to, deliveryCount } };
+    const to = deliveryState === StoredDeliveryState.AVAILABLE ? 'available' : 'done';
+    return { ...span, change: { writeId: this.#writeId, to, deliveryCount } };
   }
 }
 
-function storedStateOf(type: number): StoredState {
-  if (type === AcknowledgeType.ACCEPT) return StoredState.ACKNOWLEDGED;
-  return type === AcknowledgeType.RELEASE ? StoredState.AVAILABLE : StoredState.ARCHIVED;
+function toDeliveryState(type: number): StoredDeliveryState {
+  if (type === AcknowledgeType.ACCEPT) return StoredDeliveryState.ACKNOWLEDGED;
+  return type === AcknowledgeType.RELEASE ? StoredDeliveryState.AVAILABLE : StoredDeliveryState.ARCHIVED;
 }
 
 /** Splits an acknowledgement batch into runs of offsets with the same type. */
-export function runsOf({
+export function splitIntoRuns({
   firstOffset,
   lastOffset,
   acknowledgeTypes,

@@ -22,34 +22,34 @@ import { RecordCursor } from '@moldau/protocol/records/record-reader.ts';
 import { BatchBuilder, type RecordHeader } from '@moldau/protocol/records/record-writer.ts';
 import type { Clock } from '@moldau/runtime';
 import type { SharePartitionId } from '../coordinator/share/share-records.ts';
-import type { Decompression } from '../fairness/decompression.ts';
+import type { Decompressor } from '../fairness/decompression.ts';
 import { LogError } from '../log/partition-log.ts';
 import type { Partition } from '../partition/partition.ts';
-import type { GivenUp } from './delivery.ts';
+import type { ArchivedRange } from './delivery.ts';
 
 export interface DeadLetterTopic {
   readonly name: string;
   readonly partitions: number;
   /** Whether dead letters include the original key, value and headers. */
-  readonly copies: boolean;
+  readonly copiesRecords: boolean;
 }
 
-export interface DeadLettersOptions {
+export interface DeadLetterWriterOptions {
   readonly clock: Clock;
-  readonly decompression: Decompression;
+  readonly decompression: Decompressor;
   /**
    * Returns the group's dead-letter topic, undefined if it has none, or a string that explains why the topic
    * is unusable.
    */
-  topicOf(groupId: string, sourceTopic: string): Promise<DeadLetterTopic | string | undefined>;
+  findTopic(groupId: string, sourceTopic: string): Promise<DeadLetterTopic | string | undefined>;
   produce(topic: string, partition: number, records: Uint8Array): Promise<ErrorCode>;
-  readonly onLost: (id: SharePartitionId, givenUp: readonly GivenUp[], reason: string) => void;
+  readonly onLost: (id: SharePartitionId, archived: readonly ArchivedRange[], reason: string) => void;
 }
 
 /** Approximate size of a produced batch and of one log read. */
 const BATCH_BYTES = 512 * 1024;
-const ATTEMPTS = 5;
-const FIRST_PAUSE_MS = 100;
+const MAX_ATTEMPTS = 5;
+const INITIAL_BACKOFF_MS = 100;
 
 /** These texts match Kafka's. */
 const REASONS = {
@@ -57,33 +57,33 @@ const REASONS = {
   exhausted: 'Offset delivery count exceeded the threshold.',
 } as const;
 
-export class DeadLetters {
-  readonly #options: DeadLettersOptions;
+export class DeadLetterWriter {
+  readonly #options: DeadLetterWriterOptions;
 
-  constructor(options: DeadLettersOptions) {
+  constructor(options: DeadLetterWriterOptions) {
     this.#options = options;
   }
 
   /** Resolves when the dead letters are written or their loss has been reported. */
-  async write(id: SharePartitionId, source: Partition, givenUp: readonly GivenUp[]): Promise<void> {
-    const topic = await this.#options.topicOf(id.groupId, source.id.topic);
+  async write(id: SharePartitionId, source: Partition, archived: readonly ArchivedRange[]): Promise<void> {
+    const topic = await this.#options.findTopic(id.groupId, source.id.topic);
     if (topic === undefined) return;
-    const problem = typeof topic === 'string' ? topic : await this.#writeTo(topic, id, source, givenUp);
-    if (problem !== undefined) this.#options.onLost(id, givenUp, problem);
+    const failure = typeof topic === 'string' ? topic : await this.#writeTo(topic, id, source, archived);
+    if (failure !== undefined) this.#options.onLost(id, archived, failure);
   }
 
   async #writeTo(
     topic: DeadLetterTopic,
     { groupId, partition }: SharePartitionId,
     source: Partition,
-    givenUp: readonly GivenUp[],
+    archived: readonly ArchivedRange[],
   ): Promise<string | undefined> {
-    for (const range of givenUp) {
-      const headers = contextOf(groupId, source, range);
+    for (const range of archived) {
+      const headers = contextHeaders(groupId, source, range);
       for (let next = range.firstOffset; next <= range.lastOffset;) {
-        const letters = new Letters(this.#options.clock.now(), headers);
-        next = topic.copies ? await this.#copy(letters, source, range, next) : letters.name(range, next);
-        const error = await this.#produce(topic.name, partition % topic.partitions, letters);
+        const batch = new DeadLetterBatch(this.#options.clock.now(), headers);
+        next = topic.copiesRecords ? await this.#copy(batch, source, range, next) : batch.addWithoutContent(range, next);
+        const error = await this.#produce(topic.name, partition % topic.partitions, batch);
         if (error !== ErrorCode.NONE) return `failed to produce to dead-letter topic ${topic.name}: ${errorName(error)}`;
       }
     }
@@ -94,15 +94,15 @@ export class DeadLetters {
    * Adds dead letters that contain the original records, starting at `from`. Returns the next offset to
    * process.
    */
-  async #copy(letters: Letters, source: Partition, range: GivenUp, from: number): Promise<number> {
+  async #copy(batch: DeadLetterBatch, source: Partition, range: ArchivedRange, from: number): Promise<number> {
     const limits = { maxBytes: BATCH_BYTES, atLeastOneBatch: true, upToOffset: range.lastOffset + 1 };
     let next = from;
     try {
       const slice = await source.read(from, limits);
       try {
         for (const buffer of slice.buffers) {
-          for (let at = 0; at < buffer.length && !letters.isFull; at += batchSizeInBytes(buffer, at))
-            next = await this.#copyBatch(letters, range, next, buffer, at);
+          for (let position = 0; position < buffer.length && !batch.isFull; position += batchSizeInBytes(buffer, position))
+            next = await this.#copyBatch(batch, range, next, buffer, position);
         }
         // An empty read means that the records have been deleted.
         return slice.byteLength === 0 ? range.lastOffset + 1 : next;
@@ -113,43 +113,43 @@ export class DeadLetters {
       const isUnreadable =
         error instanceof LogError || error instanceof RecordError || error instanceof CompressionError;
       if (!isUnreadable) throw error;
-      return letters.name(range, next);
+      return batch.addWithoutContent(range, next);
     }
   }
 
   async #copyBatch(
-    letters: Letters,
-    range: GivenUp,
+    batch: DeadLetterBatch,
+    range: ArchivedRange,
     from: number,
     buffer: Uint8Array,
-    at: number,
+    position: number,
   ): Promise<number> {
-    const end = batchNextOffset(buffer, at);
-    if (batchIsControl(buffer, at)) return end;
-    const bytes = buffer.subarray(at + RECORD_BATCH_OVERHEAD, at + batchSizeInBytes(buffer, at));
-    const compressed = { codec: batchCodecId(buffer, at), bytes };
-    return this.#options.decompression.lookInto(compressed, this, (records) => {
-      const cursor = new RecordCursor(buffer, at, records, 0, records.length);
+    const end = batchNextOffset(buffer, position);
+    if (batchIsControl(buffer, position)) return end;
+    const bytes = buffer.subarray(position + RECORD_BATCH_OVERHEAD, position + batchSizeInBytes(buffer, position));
+    const compressed = { codec: batchCodecId(buffer, position), bytes };
+    return this.#options.decompression.withDecompressed(compressed, this, (records) => {
+      const cursor = new RecordCursor(buffer, position, records, 0, records.length);
       while (cursor.next()) {
         if (cursor.offset < from || cursor.offset > range.lastOffset) continue;
-        if (letters.isFull) return cursor.offset;
+        if (batch.isFull) return cursor.offset;
         // The added context headers must not push the dead letter over the limit on headers.
         const headers = cursor.headerCount > MAX_RECORD_HEADERS - 16 ? [] : cursor.headers;
-        letters.add(cursor.offset, { key: cursor.key, value: cursor.value, headers });
+        batch.add(cursor.offset, { key: cursor.key, value: cursor.value, headers });
       }
       return end;
     });
   }
 
-  async #produce(topic: string, partition: number, letters: Letters): Promise<ErrorCode> {
-    const records = letters.build();
+  async #produce(topic: string, partition: number, batch: DeadLetterBatch): Promise<ErrorCode> {
+    const records = batch.build();
     if (records === undefined) return ErrorCode.NONE;
     let error = await this.#options.produce(topic, partition, records);
-    for (let attempt = 1; attempt < ATTEMPTS && error !== ErrorCode.NONE; attempt++) {
+    for (let attempt = 1; attempt < MAX_ATTEMPTS && error !== ErrorCode.NONE; attempt++) {
       await new Promise<void>((resolve) =>
-        this.#options.clock.setTimer(FIRST_PAUSE_MS * 2 ** (attempt - 1), resolve),
+        this.#options.clock.setTimer(INITIAL_BACKOFF_MS * 2 ** (attempt - 1), resolve),
       );
-      error = await this.#options.produce(topic, partition, letters.build() as Uint8Array);
+      error = await this.#options.produce(topic, partition, batch.build() as Uint8Array);
     }
     return error;
   }
@@ -164,7 +164,7 @@ const header = (name: string, value: string | number): RecordHeader => ({
 });
 
 /** Builds the headers shared by all dead letters of the range. */
-const contextOf = (groupId: string, { id }: Partition, range: GivenUp): readonly RecordHeader[] => [
+const contextHeaders = (groupId: string, { id }: Partition, range: ArchivedRange): readonly RecordHeader[] => [
   header('topic', id.topic),
   header('partition', id.partition),
   header('group', groupId),
@@ -173,7 +173,7 @@ const contextOf = (groupId: string, { id }: Partition, range: GivenUp): readonly
 ];
 
 /** Builds one batch of dead letters. */
-class Letters {
+class DeadLetterBatch {
   readonly #timestamp: number;
   readonly #context: readonly RecordHeader[];
   readonly #builder = new BatchBuilder();
@@ -191,12 +191,12 @@ class Letters {
   add(offset: number, { key, value, headers }: Content): void {
     const context = [...this.#context, header('offset', offset)];
     // If the record is itself a dead letter, replace its old context headers.
-    const own = headers.filter((one) => !context.some((ours) => ours.key === one.key));
-    this.#builder.append(this.#timestamp, key, value, [...own, ...context]);
+    const original = headers.filter((existing) => !context.some((added) => added.key === existing.key));
+    this.#builder.append(this.#timestamp, key, value, [...original, ...context]);
   }
 
   /** Adds dead letters without the original content. Returns the next offset to process. */
-  name({ lastOffset }: GivenUp, from: number): number {
+  addWithoutContent({ lastOffset }: ArchivedRange, from: number): number {
     let offset = from;
     for (; offset <= lastOffset && !this.isFull; offset++) this.add(offset, NO_CONTENT);
     return offset;

@@ -1,6 +1,6 @@
 // Types for acquiring and acknowledging the records of a share partition.
 import type { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import type { StoredBatch } from '../coordinator/share/stored-batches.ts';
+import type { StateBatch } from '../coordinator/share/stored-batches.ts';
 
 /** The values used on the wire. */
 export const AcknowledgeType = { GAP: 0, ACCEPT: 1, RELEASE: 2, REJECT: 3, RENEW: 4 } as const;
@@ -24,7 +24,7 @@ export interface AcquiredRange extends OffsetRange {
 /** The offset range of a batch in the log. */
 export interface ReadBatch extends OffsetRange {
   /** False for a batch of an aborted transaction. As in Kafka, markers are delivered and acknowledged as gaps. */
-  readonly delivered: boolean;
+  readonly deliverable: boolean;
 }
 
 export interface Acquisition {
@@ -51,18 +51,18 @@ export interface DeliveryLimits {
 }
 
 /** Records that were archived without being accepted. */
-export interface GivenUp extends AcquiredRange {
+export interface ArchivedRange extends AcquiredRange {
   /** `exhausted` means that the delivery count limit was reached. */
   readonly reason: 'rejected' | 'exhausted';
 }
 
 /** A state change that must be persisted. */
 export interface StateChange {
-  readonly stored: readonly StoredBatch[];
-  readonly givenUp: readonly GivenUp[];
+  readonly stored: readonly StateBatch[];
+  readonly archived: readonly ArchivedRange[];
 }
 
-export interface Refusal {
+export interface AcknowledgeError {
   readonly error: ErrorCode;
   readonly message: string;
 }

@@ -19,32 +19,32 @@
 //   final.
 // - There are at most 2n + 1 spans for n records in flight.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { StoredState, type StoredBatch } from '../coordinator/share/stored-batches.ts';
-import { Changes, runsOf } from './changes.ts';
+import { StoredDeliveryState, type StateBatch } from '../coordinator/share/stored-batches.ts';
+import { StateChangeBuilder, splitIntoRuns } from './changes.ts';
 import {
   AcknowledgeType,
   type AcknowledgedBatch,
   type AcquiredRange,
   type Acquisition,
   type DeliveryLimits,
-  type GivenUp,
+  type ArchivedRange,
   type OffsetRange,
-  type Refusal,
+  type AcknowledgeError,
   type StateChange,
 } from './delivery.ts';
-import { available, DONE, isAvailable, lengthOf, Spans, type Span } from './spans.ts';
+import { available, DONE, isAvailable, rangeLength, SpanList, type Span } from './spans.ts';
 
-export class RecordsInFlight {
-  readonly #spans = new Spans();
+export class InFlightRecords {
+  readonly #spans = new SpanList();
   #start: number;
 
   /** @param stored sorted by offset. Offsets between the batches become available with delivery count 0. */
-  constructor(startOffset: number, stored: readonly StoredBatch[] = []) {
+  constructor(startOffset: number, stored: readonly StateBatch[] = []) {
     this.#start = startOffset;
     for (const { firstOffset, lastOffset, deliveryState, deliveryCount } of stored) {
       if (lastOffset < this.endOffset) continue;
-      this.#begin(firstOffset - 1);
-      const state = deliveryState === StoredState.AVAILABLE ? available(deliveryCount) : DONE;
+      this.#extendTo(firstOffset - 1);
+      const state = deliveryState === StoredDeliveryState.AVAILABLE ? available(deliveryCount) : DONE;
       const firstDeliverySize = lastOffset - firstOffset + 1;
       this.#spans.add({ firstDeliverySize, ...state, firstOffset: this.endOffset, lastOffset });
     }
@@ -99,7 +99,7 @@ export class RecordsInFlight {
     const acquired = this.#acquire(acquisition, limits);
     for (const range of acquired) {
       if (range.deliveryCount > 1) continue;
-      this.#spans.update(range, (span) => ({ ...span, firstDeliverySize: lengthOf(range) }));
+      this.#spans.update(range, (span) => ({ ...span, firstDeliverySize: rangeLength(range) }));
     }
     this.#dropDone();
     return acquired;
@@ -109,37 +109,37 @@ export class RecordsInFlight {
     const { fromOffset, batches, maxRecords } = acquisition;
     const acquired: AcquiredRange[] = [];
     let { strict } = acquisition;
-    let left = maxRecords;
+    let remaining = maxRecords;
     let readTo = fromOffset;
     /** The delivery count of the records, if this delivery is throttled. */
     let throttledAt: number | undefined;
-    for (const { firstOffset, lastOffset, delivered } of batches) {
-      if (left <= 0) break;
+    for (const { firstOffset, lastOffset, deliverable } of batches) {
+      if (remaining <= 0) break;
       // Offsets that compaction has removed would otherwise block the start offset forever.
       this.#skip(readTo, firstOffset - 1);
       readTo = lastOffset + 1;
-      if (!delivered) {
+      if (!deliverable) {
         this.#skip(firstOffset, lastOffset);
         continue;
       }
       if (throttledAt === undefined && lastOffset >= this.endOffset && this.inFlight < limits.maxRecordLocks)
-        this.#begin(strict ? Math.min(lastOffset, this.#lastWithin(firstOffset, left)) : lastOffset);
+        this.#extendTo(strict ? Math.min(lastOffset, this.#lastWithin(firstOffset, remaining)) : lastOffset);
       for (const span of this.#spans.within(firstOffset, lastOffset).filter(isAvailable)) {
         const throttled = throttledSize(span, limits.deliveryCountLimit);
         if (throttled !== undefined && acquired.length === 0) {
           throttledAt = span.deliveryCount;
-          left = strict ? Math.min(left, throttled) : throttled;
+          remaining = strict ? Math.min(remaining, throttled) : throttled;
           strict = true;
         }
         // A throttled delivery contains only records with the same delivery count.
         if (throttledAt !== (throttled === undefined ? undefined : span.deliveryCount)) return acquired;
-        const size = strict ? Math.min(lengthOf(span), left) : lengthOf(span);
+        const size = strict ? Math.min(rangeLength(span), remaining) : rangeLength(span);
         const range = { firstOffset: span.firstOffset, lastOffset: span.firstOffset + size - 1 };
         this.#lock(range, acquisition);
         const batchSize = strict ? Infinity : acquisition.batchSize;
         appendRange(acquired, { ...range, deliveryCount: span.deliveryCount + 1 }, batchSize);
-        left -= size;
-        if (left <= 0) return acquired;
+        remaining -= size;
+        if (remaining <= 0) return acquired;
       }
       // The in-flight limit prevented acquiring the rest of this batch.
       if (lastOffset >= this.endOffset) break;
@@ -155,19 +155,19 @@ export class RecordsInFlight {
   acknowledge(
     memberId: string,
     batches: readonly AcknowledgedBatch[],
-    { write, renewedUntilMs }: { readonly write: number; readonly renewedUntilMs: number },
+    { writeId, renewedUntilMs }: { readonly writeId: number; readonly renewedUntilMs: number },
     limits: DeliveryLimits,
-  ): StateChange | Refusal {
+  ): StateChange | AcknowledgeError {
     for (const batch of batches) {
-      const refusal = this.#problemOf(memberId, batch);
-      if (refusal !== undefined) return refusal;
+      const error = this.#validateAcknowledgement(memberId, batch);
+      if (error !== undefined) return error;
     }
-    const changes = new Changes(write, limits);
-    for (const run of batches.flatMap(runsOf)) {
+    const changes = new StateChangeBuilder(writeId, limits);
+    for (const run of batches.flatMap(splitIntoRuns)) {
       this.#spans.update(run, (span) =>
         run.type === AcknowledgeType.RENEW
           ? { ...span, lockedUntilMs: renewedUntilMs }
-          : changes.of(span, run.type, span.deliveryCount),
+          : changes.acknowledge(span, run.type, span.deliveryCount),
       );
     }
     return changes;
@@ -177,20 +177,20 @@ export class RecordsInFlight {
    * Releases a departed member's records. The delivery is counted, because a record may have crashed the
    * member.
    */
-  release(memberId: string, write: number, limits: DeliveryLimits): StateChange {
-    const changes = new Changes(write, limits);
+  release(memberId: string, writeId: number, limits: DeliveryLimits): StateChange {
+    const changes = new StateChangeBuilder(writeId, limits);
     for (const span of this.#spans.all()) {
       if (span.memberId !== memberId || span.change !== undefined) continue;
-      this.#spans.update(span, (part) => changes.of(part, AcknowledgeType.RELEASE, part.deliveryCount));
+      this.#spans.update(span, (part) => changes.acknowledge(part, AcknowledgeType.RELEASE, part.deliveryCount));
     }
     return changes;
   }
 
   /** Applies the write's pending changes if it succeeded, and drops them otherwise. */
-  settled(write: number, isStored: boolean): void {
+  completeWrite(writeId: number, isStored: boolean): void {
     for (const span of this.#spans.all()) {
       const { change } = span;
-      if (change?.write !== write) continue;
+      if (change?.writeId !== writeId) continue;
       const state = change.to === 'done' ? DONE : available(change.deliveryCount);
       this.#spans.update(span, (part) => ({ ...part, ...(isStored ? state : { change: undefined }) }));
     }
@@ -202,23 +202,23 @@ export class RecordsInFlight {
    * preserve the delivery counts.
    */
   expire(nowMs: number, { deliveryCountLimit }: DeliveryLimits): StateChange {
-    const stored: StoredBatch[] = [];
-    const givenUp: GivenUp[] = [];
+    const stored: StateBatch[] = [];
+    const archived: ArchivedRange[] = [];
     for (const span of this.#spans.all()) {
       const { firstOffset, lastOffset, deliveryCount, state, change, lockedUntilMs } = span;
       if (state !== 'acquired' || change !== undefined || lockedUntilMs > nowMs) continue;
       const isExhausted = deliveryCount >= deliveryCountLimit;
-      if (isExhausted) givenUp.push({ firstOffset, lastOffset, deliveryCount, reason: 'exhausted' });
-      const deliveryState = isExhausted ? StoredState.ARCHIVED : StoredState.AVAILABLE;
+      if (isExhausted) archived.push({ firstOffset, lastOffset, deliveryCount, reason: 'exhausted' });
+      const deliveryState = isExhausted ? StoredDeliveryState.ARCHIVED : StoredDeliveryState.AVAILABLE;
       stored.push({ firstOffset, lastOffset, deliveryState, deliveryCount });
       this.#spans.update(span, (part) => ({ ...part, ...(isExhausted ? DONE : available(deliveryCount)) }));
     }
     this.#dropDone();
-    return { stored, givenUp };
+    return { stored, archived };
   }
 
   /** Advances the start offset to the log start offset, even past acquired records. */
-  deletedBefore(offset: number): void {
+  advanceLogStartOffset(offset: number): void {
     if (offset <= this.#start) return;
     this.#spans.removeBefore(offset);
     this.#start = offset;
@@ -237,7 +237,7 @@ export class RecordsInFlight {
   }
 
   /** Returns an error if the member may not acknowledge these records. */
-  #problemOf(memberId: string, { firstOffset, lastOffset }: AcknowledgedBatch): Refusal | undefined {
+  #validateAcknowledgement(memberId: string, { firstOffset, lastOffset }: AcknowledgedBatch): AcknowledgeError | undefined {
     // The records were completed or deleted while the member was processing them.
     if (lastOffset < this.#start) return undefined;
     if (lastOffset >= this.endOffset)
@@ -246,10 +246,10 @@ export class RecordsInFlight {
         message: `Batch record not found. No record at or after offset ${this.endOffset} has been delivered.`,
       };
     for (const span of this.#spans.within(firstOffset, lastOffset)) {
-      const at = `The record at offset ${span.firstOffset} is`;
-      if (span.state !== 'acquired') return invalidState(`${at} not acquired.`);
-      if (span.memberId !== memberId) return invalidState(`${at} acquired by another member.`);
-      if (span.change !== undefined) return invalidState(`${at} already acknowledged.`);
+      const prefix = `The record at offset ${span.firstOffset} is`;
+      if (span.state !== 'acquired') return invalidState(`${prefix} not acquired.`);
+      if (span.memberId !== memberId) return invalidState(`${prefix} acquired by another member.`);
+      if (span.change !== undefined) return invalidState(`${prefix} already acknowledged.`);
     }
     return undefined;
   }
@@ -266,12 +266,12 @@ export class RecordsInFlight {
 
   /** Returns the last offset needed to cover `records` available or new records, starting at `offset`. */
   #lastWithin(offset: number, records: number): number {
-    const begun = this.#spans.within(offset, Infinity).filter(isAvailable);
-    return this.endOffset + records - 1 - begun.reduce((sum, span) => sum + lengthOf(span), 0);
+    const tracked = this.#spans.within(offset, Infinity).filter(isAvailable);
+    return this.endOffset + records - 1 - tracked.reduce((sum, span) => sum + rangeLength(span), 0);
   }
 
   /** Starts tracking new records, up to `lastOffset`, as available. */
-  #begin(lastOffset: number): void {
+  #extendTo(lastOffset: number): void {
     const firstOffset = this.endOffset;
     if (lastOffset >= firstOffset)
       this.#spans.add({ ...available(0), firstDeliverySize: 0, firstOffset, lastOffset });
@@ -283,7 +283,7 @@ export class RecordsInFlight {
    */
   #skip(firstOffset: number, lastOffset: number): void {
     if (lastOffset < firstOffset) return;
-    this.#begin(lastOffset);
+    this.#extendTo(lastOffset);
     this.#spans.update({ firstOffset, lastOffset }, (span) =>
       isAvailable(span) ? { ...span, ...DONE } : span,
     );
@@ -316,9 +316,9 @@ function appendRange(acquired: AcquiredRange[], range: AcquiredRange, batchSize:
   const extendsLast =
     last?.deliveryCount === range.deliveryCount &&
     last.lastOffset + 1 === range.firstOffset &&
-    lengthOf(last) < batchSize;
+    rangeLength(last) < batchSize;
   if (extendsLast) acquired[acquired.length - 1] = { ...last, lastOffset: range.lastOffset };
   else acquired.push(range);
 }
 
-const invalidState = (message: string): Refusal => ({ error: ErrorCode.INVALID_RECORD_STATE, message });
+const invalidState = (message: string): AcknowledgeError => ({ error: ErrorCode.INVALID_RECORD_STATE, message });

@@ -18,23 +18,23 @@ import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { Clock } from '@moldau/runtime';
 import { EarliestTimer } from '../coordinator/earliest-timer.ts';
 import type { SharePartitionId } from '../coordinator/share/share-records.ts';
-import type { StoredBatch } from '../coordinator/share/stored-batches.ts';
+import type { StateBatch } from '../coordinator/share/stored-batches.ts';
 import type { Partition } from '../partition/partition.ts';
 import type { PartitionWaiter } from '../partition/partition-observer.ts';
 import type { ShareGroupConfig } from '../settings/share-group-config.ts';
-import type { DeadLetters } from './dead-letters.ts';
+import type { DeadLetterWriter } from './dead-letters.ts';
 import {
   AcknowledgeType,
   type AcknowledgedBatch,
   type AcquiredRange,
   type Acquisition,
   type DeliveryLimits,
-  type GivenUp,
+  type ArchivedRange,
   type OffsetRange,
-  type Refusal,
+  type AcknowledgeError,
   type StateChange,
 } from './delivery.ts';
-import { RecordsInFlight } from './records-in-flight.ts';
+import { InFlightRecords } from './records-in-flight.ts';
 import type { ShareStateStore, StateRead } from './share-state-store.ts';
 
 export interface SharePartitionOptions {
@@ -45,19 +45,19 @@ export interface SharePartitionOptions {
   readonly store: ShareStateStore;
   /** Returns the group's current config. */
   config(): ShareGroupConfig;
-  readonly deadLetters: Pick<DeadLetters, 'write'>;
+  readonly deadLetters: Pick<DeadLetterWriter, 'write'>;
   /** Called when records reach the delivery count limit without being accepted. */
   readonly onExhausted: (id: SharePartitionId, ranges: readonly OffsetRange[]) => void;
 }
 
-interface Write {
-  readonly stored: StoredBatch[];
-  readonly givenUp: GivenUp[];
+interface PendingWrite {
+  readonly stored: StateBatch[];
+  readonly archived: ArchivedRange[];
   readonly done: ((error: ErrorCode) => void)[];
 }
 
 /** Write errors that mean that this instance is fenced or its state was deleted. */
-const OVER: ReadonlySet<ErrorCode> = new Set([
+const FATAL_WRITE_ERRORS: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.FENCED_LEADER_EPOCH,
   ErrorCode.FENCED_STATE_EPOCH,
   ErrorCode.INVALID_REQUEST,
@@ -69,23 +69,23 @@ export class SharePartition implements PartitionWaiter {
   readonly leaderEpoch: number;
   readonly #options: SharePartitionOptions;
   readonly #stateEpoch: number;
-  readonly #state: RecordsInFlight;
+  readonly #state: InFlightRecords;
   readonly #waiters = new Set<PartitionWaiter>();
   readonly #expiry: EarliestTimer;
   /** The ID of the next write. */
-  #nextWrite = 1;
+  #nextWriteId = 1;
   #pending = emptyWrite();
   #writing = false;
   /** Resolves when all queued writes have completed. */
   #writes: Promise<void> = Promise.resolve();
-  #over = false;
+  #closed = false;
 
   constructor(options: SharePartitionOptions, { stateEpoch, startOffset, stateBatches }: StateRead) {
     this.#options = options;
     this.partition = options.partition;
     this.leaderEpoch = options.leaderEpoch;
     this.#stateEpoch = stateEpoch;
-    this.#state = new RecordsInFlight(startOffset, stateBatches);
+    this.#state = new InFlightRecords(startOffset, stateBatches);
     this.#expiry = new EarliestTimer(options.clock, () => this.#expire());
     this.partition.addWaiter(this);
   }
@@ -94,12 +94,12 @@ export class SharePartition implements PartitionWaiter {
    * True after a leader change, an offset reset or the end of the group's last session. The state must be
    * reloaded.
    */
-  get over(): boolean {
-    return this.#over || this.partition.closed;
+  get closed(): boolean {
+    return this.#closed || this.partition.closed;
   }
 
   /** For tests and debugging. */
-  get state(): RecordsInFlight {
+  get state(): InFlightRecords {
     return this.#state;
   }
 
@@ -109,16 +109,16 @@ export class SharePartition implements PartitionWaiter {
   }
 
   /** Only records before this offset can be delivered. */
-  get deliveredTo(): number {
+  get fetchLimitOffset(): number {
     return this.readsCommitted ? this.partition.lastStableOffset : this.partition.highWatermark;
   }
 
   /** The offset to fetch from, or undefined if no record can be delivered now. */
   get nextOffset(): number | undefined {
-    if (this.over) return undefined;
-    this.#state.deletedBefore(this.partition.logStartOffset);
+    if (this.closed) return undefined;
+    this.#state.advanceLogStartOffset(this.partition.logStartOffset);
     const next = this.#state.nextOffset(this.#limits);
-    return next === undefined || next >= this.deliveredTo ? undefined : next;
+    return next === undefined || next >= this.fetchLimitOffset ? undefined : next;
   }
 
   get #limits(): DeliveryLimits {
@@ -130,7 +130,7 @@ export class SharePartition implements PartitionWaiter {
   }
 
   acquire(acquisition: Omit<Acquisition, 'lockedUntilMs'>): readonly AcquiredRange[] {
-    if (this.over) return [];
+    if (this.closed) return [];
     const lockedUntilMs = this.#lockedUntilMs;
     const acquired = this.#state.acquire({ ...acquisition, lockedUntilMs }, this.#limits);
     if (acquired.length > 0) this.#expiry.setTo(lockedUntilMs);
@@ -138,8 +138,8 @@ export class SharePartition implements PartitionWaiter {
   }
 
   /** Resolves with undefined once the acknowledgement is persisted, or with an error. */
-  async acknowledge(memberId: string, batches: readonly AcknowledgedBatch[]): Promise<Refusal | undefined> {
-    if (this.over)
+  async acknowledge(memberId: string, batches: readonly AcknowledgedBatch[]): Promise<AcknowledgeError | undefined> {
+    if (this.closed)
       return { error: ErrorCode.NOT_LEADER_OR_FOLLOWER, message: 'This broker is not the leader of the share partition.' };
     const renews = batches.some(({ acknowledgeTypes }) => acknowledgeTypes.includes(AcknowledgeType.RENEW));
     if (renews && !this.#options.config().renewsLocks)
@@ -147,22 +147,22 @@ export class SharePartition implements PartitionWaiter {
         error: ErrorCode.INVALID_RECORD_STATE,
         message: 'Renewing acquisition locks is not enabled for the group.',
       };
-    const by = { write: this.#nextWrite, renewedUntilMs: this.#lockedUntilMs };
-    const change = this.#state.acknowledge(memberId, batches, by, this.#limits);
+    const options = { writeId: this.#nextWriteId, renewedUntilMs: this.#lockedUntilMs };
+    const change = this.#state.acknowledge(memberId, batches, options, this.#limits);
     if ('error' in change) return change;
     const error = await this.#store(change);
     return error === ErrorCode.NONE
       ? undefined
-      : { error: toldError(error), message: 'Failed to persist the acknowledgement with the share coordinator.' };
+      : { error: toMemberError(error), message: 'Failed to persist the acknowledgement with the share coordinator.' };
   }
 
   /** Releases the records of a member that has left. */
   async release(memberId: string): Promise<void> {
-    if (!this.over) await this.#store(this.#state.release(memberId, this.#nextWrite, this.#limits));
+    if (!this.closed) await this.#store(this.#state.release(memberId, this.#nextWriteId, this.#limits));
   }
 
   /** Resolves when all queued writes have succeeded or failed, so that the stored state can be reloaded. */
-  settled(): Promise<void> {
+  flushed(): Promise<void> {
     return this.#writes;
   }
 
@@ -171,7 +171,7 @@ export class SharePartition implements PartitionWaiter {
    * meanwhile.
    */
   async storeStart(): Promise<ErrorCode> {
-    return this.#store({ stored: [], givenUp: [] }, true);
+    return this.#store({ stored: [], archived: [] }, true);
   }
 
   addWaiter(waiter: PartitionWaiter): void {
@@ -184,7 +184,7 @@ export class SharePartition implements PartitionWaiter {
 
   /** Wakes one waiting fetch if records are available, or all of them if the partition is closed. */
   wake(): void {
-    if (this.over) {
+    if (this.closed) {
       for (const waiter of this.#waiters) waiter.wake();
       return;
     }
@@ -197,26 +197,26 @@ export class SharePartition implements PartitionWaiter {
   }
 
   close(): void {
-    this.#over = true;
+    this.#closed = true;
     this.#expiry.cancel();
     this.partition.removeWaiter(this);
     this.wake();
   }
 
   #expire(): void {
-    if (this.over) return;
+    if (this.closed) return;
     void this.#store(this.#state.expire(this.#options.clock.monotonic(), this.#limits));
     this.#expiry.setTo(this.#state.nextExpiryMs);
     this.wake();
   }
 
-  #store({ stored, givenUp }: StateChange, always = false): Promise<ErrorCode> {
-    const exhausted = givenUp.filter(({ reason }) => reason === 'exhausted');
+  #store({ stored, archived }: StateChange, always = false): Promise<ErrorCode> {
+    const exhausted = archived.filter(({ reason }) => reason === 'exhausted');
     if (exhausted.length > 0) this.#options.onExhausted(this.#options.id, exhausted);
     if (stored.length === 0 && !always) return Promise.resolve(ErrorCode.NONE);
     const pending = this.#pending;
     for (const batch of stored) pending.stored.push(batch);
-    for (const range of givenUp) pending.givenUp.push(range);
+    for (const range of archived) pending.archived.push(range);
     return new Promise((resolve) => {
       pending.done.push(resolve);
       if (!this.#writing) this.#writes = this.#write();
@@ -227,8 +227,8 @@ export class SharePartition implements PartitionWaiter {
     this.#writing = true;
     const { id, store, deadLetters } = this.#options;
     while (this.#pending.done.length > 0) {
-      const { stored, givenUp, done } = this.#pending;
-      const write = this.#nextWrite++;
+      const { stored, archived, done } = this.#pending;
+      const writeId = this.#nextWriteId++;
       this.#pending = emptyWrite();
       // Capture the state before awaiting. Records archived meanwhile belong to the next write, after their
       // own dead letters.
@@ -241,10 +241,10 @@ export class SharePartition implements PartitionWaiter {
         deliveryCompleteCount: stored.length === 0 ? -1 : this.#state.doneCount,
         stateBatches: stored,
       };
-      if (givenUp.length > 0) await deadLetters.write(id, this.partition, givenUp);
+      if (archived.length > 0) await deadLetters.write(id, this.partition, archived);
       const error = await store.write(id, state);
-      this.#state.settled(write, error === ErrorCode.NONE);
-      if (OVER.has(error)) this.close();
+      this.#state.completeWrite(writeId, error === ErrorCode.NONE);
+      if (FATAL_WRITE_ERRORS.has(error)) this.close();
       for (const resolve of done) resolve(error);
       if (error !== ErrorCode.NONE) this.#expiry.setTo(this.#state.nextExpiryMs);
       this.wake();
@@ -253,9 +253,9 @@ export class SharePartition implements PartitionWaiter {
   }
 }
 
-const emptyWrite = (): Write => ({ stored: [], givenUp: [], done: [] });
+const emptyWrite = (): PendingWrite => ({ stored: [], archived: [], done: [] });
 
 /** Translates a share coordinator error to the error that the member receives. */
-export function toldError(error: ErrorCode): ErrorCode {
+export function toMemberError(error: ErrorCode): ErrorCode {
   return error === ErrorCode.FENCED_LEADER_EPOCH ? ErrorCode.NOT_LEADER_OR_FOLLOWER : error;
 }

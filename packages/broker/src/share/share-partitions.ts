@@ -6,35 +6,35 @@
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { Clock } from '@moldau/runtime';
 import { shareKey, type SharePartitionId } from '../coordinator/share/share-records.ts';
-import type { Decompression } from '../fairness/decompression.ts';
-import type { Turns } from '../fairness/turns.ts';
+import type { Decompressor } from '../fairness/decompression.ts';
+import type { CooperativeScheduler } from '../fairness/turns.ts';
 import { EARLIEST_TIMESTAMP, findOffset, LATEST_TIMESTAMP } from '../partition/find-offset.ts';
 import type { Partition } from '../partition/partition.ts';
 import type { ShareGroupConfig } from '../settings/share-group-config.ts';
-import { durationMs } from './iso-duration.ts';
-import { SharePartition, toldError, type SharePartitionOptions } from './share-partition.ts';
+import { parseIsoDurationMs } from './iso-duration.ts';
+import { SharePartition, toMemberError, type SharePartitionOptions } from './share-partition.ts';
 import type { ShareStateStore } from './share-state-store.ts';
 
-export interface SharePartitionsOptions {
+export interface SharePartitionManagerOptions {
   readonly clock: Clock;
   readonly store: ShareStateStore;
-  readonly configOf: (groupId: string) => ShareGroupConfig;
+  readonly getConfig: (groupId: string) => ShareGroupConfig;
   readonly deadLetters: SharePartitionOptions['deadLetters'];
   readonly onExhausted: SharePartitionOptions['onExhausted'];
-  readonly turns: Turns;
-  readonly decompression: Decompression;
+  readonly scheduler: CooperativeScheduler;
+  readonly decompression: Decompressor;
 }
 
 /** A partition that this broker leads, and its leader epoch. */
-export interface LedShare {
+export interface LeaderPartition {
   readonly partition: Partition;
   readonly leaderEpoch: number;
 }
 
 const BY_DURATION = 'by_duration:';
 
-export class SharePartitions {
-  readonly #options: SharePartitionsOptions;
+export class SharePartitionManager {
+  readonly #options: SharePartitionManagerOptions;
   readonly #open = new Map<string, SharePartition>();
   readonly #opening = new Map<string, Promise<SharePartition | ErrorCode>>();
   /** Closed partitions that still have writes in flight. */
@@ -42,7 +42,7 @@ export class SharePartitions {
   readonly #groups = new Map<string, Set<string>>();
   #closed = false;
 
-  constructor(options: SharePartitionsOptions) {
+  constructor(options: SharePartitionManagerOptions) {
     this.#options = options;
   }
 
@@ -53,20 +53,20 @@ export class SharePartitions {
   /** Returns the share partition if it is open. */
   find(id: SharePartitionId): SharePartition | undefined {
     const found = this.#open.get(shareKey(id));
-    return found?.over === true ? undefined : found;
+    return found?.closed === true ? undefined : found;
   }
 
   /** Returns the share partition, loading it if necessary. Resolves with an error code if loading fails. */
-  get(id: SharePartitionId, led: LedShare): SharePartition | Promise<SharePartition | ErrorCode> {
+  get(id: SharePartitionId, leader: LeaderPartition): SharePartition | Promise<SharePartition | ErrorCode> {
     const key = shareKey(id);
     const open = this.#open.get(key);
     if (open !== undefined) {
-      if (!open.over && open.partition === led.partition && open.leaderEpoch === led.leaderEpoch) return open;
+      if (!open.closed && open.partition === leader.partition && open.leaderEpoch === leader.leaderEpoch) return open;
       this.#drop(id.groupId, key);
     }
     let opening = this.#opening.get(key);
     if (opening === undefined) {
-      opening = this.#load(id, led).finally(() => this.#opening.delete(key));
+      opening = this.#load(id, leader).finally(() => this.#opening.delete(key));
       this.#opening.set(key, opening);
     }
     return opening;
@@ -86,7 +86,7 @@ export class SharePartitions {
     const open = this.#open.get(key);
     if (open !== undefined) {
       open.close();
-      const closing = open.settled().then(() => {
+      const closing = open.flushed().then(() => {
         if (this.#closing.get(key) === closing) this.#closing.delete(key);
       });
       this.#closing.set(key, closing);
@@ -99,17 +99,17 @@ export class SharePartitions {
 
   async #load(
     id: SharePartitionId,
-    { partition, leaderEpoch }: LedShare,
+    { partition, leaderEpoch }: LeaderPartition,
   ): Promise<SharePartition | ErrorCode> {
-    const { clock, store, configOf, deadLetters, onExhausted } = this.#options;
+    const { clock, store, getConfig, deadLetters, onExhausted } = this.#options;
     // Wait for the previous instance's in-flight writes.
     await this.#closing.get(shareKey(id));
     const state = await store.read(id, leaderEpoch);
-    if (state.errorCode !== ErrorCode.NONE) return toldError(state.errorCode);
+    if (state.errorCode !== ErrorCode.NONE) return toMemberError(state.errorCode);
     const isNew = state.startOffset < 0;
-    const startOffset = isNew ? await this.#startOf(partition, configOf(id.groupId)) : state.startOffset;
+    const startOffset = isNew ? await this.#resolveStartOffset(partition, getConfig(id.groupId)) : state.startOffset;
     if (this.#closed) return ErrorCode.NOT_LEADER_OR_FOLLOWER;
-    const config = (): ShareGroupConfig => configOf(id.groupId);
+    const config = (): ShareGroupConfig => getConfig(id.groupId);
     const opened = new SharePartition(
       { id, partition, leaderEpoch, clock, store, config, deadLetters, onExhausted },
       { ...state, startOffset },
@@ -118,7 +118,7 @@ export class SharePartitions {
       const error = await opened.storeStart();
       if (error !== ErrorCode.NONE) {
         opened.close();
-        return toldError(error);
+        return toMemberError(error);
       }
     }
     const key = shareKey(id);
@@ -129,13 +129,13 @@ export class SharePartitions {
   }
 
   /** Resolves `share.auto.offset.reset` for a group that has no start offset yet. */
-  async #startOf(
+  async #resolveStartOffset(
     partition: Partition,
     { autoOffsetReset, readCommitted }: ShareGroupConfig,
   ): Promise<number> {
     const { clock } = this.#options;
     const timestamp = autoOffsetReset.startsWith(BY_DURATION)
-      ? Math.max(0, clock.now() - durationMs(autoOffsetReset.slice(BY_DURATION.length)))
+      ? Math.max(0, clock.now() - parseIsoDurationMs(autoOffsetReset.slice(BY_DURATION.length)))
       : autoOffsetReset === 'earliest'
         ? EARLIEST_TIMESTAMP
         : LATEST_TIMESTAMP;

@@ -9,7 +9,7 @@
 // - There are at most `maxSessions` sessions with `maxPartitions` partitions in total. At either limit, the
 //   client that holds the most loses a session (fairness/fair-pool.ts).
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { FairPool, holderOf, type HolderPath, type PoolClient } from '../fairness/fair-pool.ts';
+import { FairPool, toHolderPath, type HolderPath, type PoolClient } from '../fairness/fair-pool.ts';
 
 export const FINAL_EPOCH = -1;
 export const INITIAL_EPOCH = 0;
@@ -44,7 +44,7 @@ export class ShareSession {
   released: Promise<void> | undefined;
   /** The client that the session is charged to. */
   holder: HolderPath = [];
-  forgetConnection: () => void = () => {};
+  unsubscribeFromClose: () => void = () => {};
 
   constructor(groupId: string, memberId: string) {
     this.groupId = groupId;
@@ -52,19 +52,19 @@ export class ShareSession {
   }
 
   has(partition: SessionPartition): boolean {
-    return this.partitions.has(keyOf(partition));
+    return this.partitions.has(partitionKey(partition));
   }
 
   /** Moves the partition to the end of the fetch order. */
   rotate(partition: SessionPartition): void {
-    const key = keyOf(partition);
+    const key = partitionKey(partition);
     if (this.partitions.delete(key)) this.partitions.set(key, partition);
   }
 }
 
-const keyOf = ({ topicId, partition }: SessionPartition): string => `${topicId}:${partition}`;
+const partitionKey = ({ topicId, partition }: SessionPartition): string => `${topicId}:${partition}`;
 
-export class ShareSessions {
+export class ShareSessionCache {
   readonly #limits: ShareSessionLimits;
   /** By group, then by member. */
   readonly #sessions = new Map<string, Map<string, ShareSession>>();
@@ -91,7 +91,7 @@ export class ShareSessions {
   create(groupId: string, memberId: string, connection: SessionConnection): ShareSession | ErrorCode {
     const before = this.#sessions.get(groupId)?.get(memberId);
     if (before !== undefined) this.#remove(before);
-    const holder = holderOf(connection);
+    const holder = toHolderPath(connection);
     if (this.size >= this.#limits.maxSessions && !this.#evict(this.#slots.victimFor(holder)))
       return ErrorCode.SHARE_SESSION_LIMIT_REACHED;
     const session = new ShareSession(groupId, memberId);
@@ -99,12 +99,12 @@ export class ShareSessions {
     this.#sessions.set(groupId, members.set(memberId, session));
     session.holder = holder;
     this.#slots.set(session, holder);
-    session.forgetConnection = connection.onClosed(() => this.end(session));
+    session.unsubscribeFromClose = connection.onClosed(() => this.end(session));
     return session;
   }
 
   /** Returns the session for a follow-up request and advances its epoch. FINAL_EPOCH is always accepted. */
-  take(groupId: string, memberId: string, epoch: number): ShareSession | ErrorCode {
+  advance(groupId: string, memberId: string, epoch: number): ShareSession | ErrorCode {
     const session = this.#sessions.get(groupId)?.get(memberId);
     if (session === undefined) return ErrorCode.SHARE_SESSION_NOT_FOUND;
     if (epoch === FINAL_EPOCH) return session;
@@ -115,17 +115,17 @@ export class ShareSessions {
 
   /** Adds a partition to the session. Returns false if the total partition limit has been reached. */
   add(session: ShareSession, partition: SessionPartition): boolean {
-    const key = keyOf(partition);
+    const key = partitionKey(partition);
     // An ended session no longer counts towards the limit.
     if (session.ended || session.partitions.has(key)) return true;
-    if (this.#partitions.weight >= this.#limits.maxPartitions && !this.#makeRoomFor(session)) return false;
+    if (this.#partitions.weight >= this.#limits.maxPartitions && !this.#evictFor(session)) return false;
     session.partitions.set(key, partition);
     this.#countPartitions(session);
     return true;
   }
 
-  forget(session: ShareSession, partition: SessionPartition): void {
-    if (session.partitions.delete(keyOf(partition)) && !session.ended) this.#countPartitions(session);
+  removePartition(session: ShareSession, partition: SessionPartition): void {
+    if (session.partitions.delete(partitionKey(partition)) && !session.ended) this.#countPartitions(session);
   }
 
   /** Ends the session, which releases the member's records. */
@@ -136,8 +136,8 @@ export class ShareSessions {
   }
 
   /** Evicting removes a whole session to gain one partition, so the victim must be much larger. */
-  #makeRoomFor(session: ShareSession): boolean {
-    const exceeds = (other: number, own: number): boolean => other > 2 * (own + 1);
+  #evictFor(session: ShareSession): boolean {
+    const exceeds = (other: number, current: number): boolean => other > 2 * (current + 1);
     return this.#evict(this.#partitions.victimFor([...session.holder, session], exceeds));
   }
 
@@ -153,7 +153,7 @@ export class ShareSessions {
   #remove(session: ShareSession): void {
     const { groupId, memberId } = session;
     session.ended = true;
-    session.forgetConnection();
+    session.unsubscribeFromClose();
     const members = this.#sessions.get(groupId);
     members?.delete(memberId);
     if (members?.size === 0) this.#sessions.delete(groupId);

@@ -26,9 +26,9 @@ import {
 } from '@moldau/protocol/generated/write-share-group-state.ts';
 import { uuidFromString } from '@moldau/protocol/uuid.ts';
 import type { Clock } from '@moldau/runtime';
-import type { ShareBeginning, ShareStates, ShareSummary } from '../coordinator/group/share/share-states.ts';
+import type { InitializeStateRequest, Persister, ShareStateSummary } from '../coordinator/group/share/share-states.ts';
 import { shareKey, type SharePartitionId } from '../coordinator/share/share-records.ts';
-import type { StoredBatch } from '../coordinator/share/stored-batches.ts';
+import type { StateBatch } from '../coordinator/share/stored-batches.ts';
 import { PeerError, type PeerApi, type Peers } from '../peers/peers.ts';
 
 export interface StateToStore {
@@ -36,7 +36,7 @@ export interface StateToStore {
   readonly stateEpoch: number;
   readonly startOffset: number;
   readonly deliveryCompleteCount: number;
-  readonly stateBatches: readonly StoredBatch[];
+  readonly stateBatches: readonly StateBatch[];
 }
 
 export interface StateRead {
@@ -44,7 +44,7 @@ export interface StateRead {
   readonly stateEpoch: number;
   /** -1 if not yet determined. */
   readonly startOffset: number;
-  readonly stateBatches: readonly StoredBatch[];
+  readonly stateBatches: readonly StateBatch[];
 }
 
 /** The methods never reject. A timeout is returned as an error code. */
@@ -53,39 +53,39 @@ export interface ShareStateStore {
   write(id: SharePartitionId, state: StateToStore): Promise<ErrorCode>;
 }
 
-export interface PeerStateStoreOptions {
+export interface RemoteShareStateStoreOptions {
   readonly clock: Clock;
   /** Returns the ID of the broker that coordinates the key, or undefined if there currently is none. */
-  coordinatorOf(key: string): Promise<number | undefined>;
-  readonly peers: Pick<Peers, 'ask'>;
+  findCoordinator(key: string): Promise<number | undefined>;
+  readonly peers: Pick<Peers, 'send'>;
 }
 
 /** The shape that all five APIs share: per-partition requests and results. */
-type StateApi<Asked, Answer> = PeerApi<
-  { groupId: string; topics: { topicId: Uint8Array; partitions: ({ partition: number } & Asked)[] }[] },
-  { results: { topicId: Uint8Array; partitions: ({ errorCode: number } & Answer)[] }[] }
+type StateApi<Fields, Result> = PeerApi<
+  { groupId: string; topics: { topicId: Uint8Array; partitions: ({ partition: number } & Fields)[] }[] },
+  { results: { topicId: Uint8Array; partitions: ({ errorCode: number } & Result)[] }[] }
 >;
 
 const INITIALIZE = { request: initializeShareGroupStateRequest, response: initializeShareGroupStateResponse };
 const READ = { request: readShareGroupStateRequest, response: readShareGroupStateResponse };
 const WRITE = { request: writeShareGroupStateRequest, response: writeShareGroupStateResponse };
 const DELETE = { request: deleteShareGroupStateRequest, response: deleteShareGroupStateResponse };
-const SUMMARIZE = {
+const READ_SUMMARY = {
   request: readShareGroupStateSummaryRequest,
   response: readShareGroupStateSummaryResponse,
 };
 
 /** Retry policy while the coordinator is moving or loading. The backoff doubles with each attempt. */
-const ATTEMPTS = 7;
-const FIRST_PAUSE_MS = 50;
+const MAX_ATTEMPTS = 7;
+const INITIAL_BACKOFF_MS = 50;
 
-const PASSING: ReadonlySet<number> = new Set([
+const RETRIABLE_ERRORS: ReadonlySet<number> = new Set([
   ErrorCode.NOT_COORDINATOR,
   ErrorCode.COORDINATOR_NOT_AVAILABLE,
   ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
 ]);
 
-const UNKNOWN: StateRead & ShareSummary = {
+const UNAVAILABLE_RESULT: StateRead & ShareStateSummary = {
   errorCode: ErrorCode.COORDINATOR_NOT_AVAILABLE,
   stateEpoch: 0,
   startOffset: -1,
@@ -94,68 +94,68 @@ const UNKNOWN: StateRead & ShareSummary = {
   stateBatches: [],
 };
 
-export class PeerStateStore implements ShareStateStore, Omit<ShareStates, 'getEndOffset'> {
-  readonly #options: PeerStateStoreOptions;
+export class RemoteShareStateStore implements ShareStateStore, Omit<Persister, 'getEndOffset'> {
+  readonly #options: RemoteShareStateStoreOptions;
 
-  constructor(options: PeerStateStoreOptions) {
+  constructor(options: RemoteShareStateStoreOptions) {
     this.#options = options;
   }
 
   async read(id: SharePartitionId, leaderEpoch: number): Promise<StateRead> {
-    return (await this.#ask(READ, id, { leaderEpoch })) ?? UNKNOWN;
+    return (await this.#send(READ, id, { leaderEpoch })) ?? UNAVAILABLE_RESULT;
   }
 
   async write(id: SharePartitionId, { stateBatches, ...state }: StateToStore): Promise<ErrorCode> {
-    return this.#outcome(WRITE, id, { ...state, stateBatches: [...stateBatches] });
+    return this.#sendForErrorCode(WRITE, id, { ...state, stateBatches: [...stateBatches] });
   }
 
-  begin({ stateEpoch, startOffset, ...id }: ShareBeginning): Promise<ErrorCode> {
-    return this.#outcome(INITIALIZE, id, { stateEpoch, startOffset });
+  initializeState({ stateEpoch, startOffset, ...id }: InitializeStateRequest): Promise<ErrorCode> {
+    return this.#sendForErrorCode(INITIALIZE, id, { stateEpoch, startOffset });
   }
 
-  forget(id: SharePartitionId): Promise<ErrorCode> {
-    return this.#outcome(DELETE, id, {});
+  deleteState(id: SharePartitionId): Promise<ErrorCode> {
+    return this.#sendForErrorCode(DELETE, id, {});
   }
 
-  async summarize(id: SharePartitionId): Promise<ShareSummary> {
-    return (await this.#ask(SUMMARIZE, id, { leaderEpoch: -1 })) ?? UNKNOWN;
+  async readSummary(id: SharePartitionId): Promise<ShareStateSummary> {
+    return (await this.#send(READ_SUMMARY, id, { leaderEpoch: -1 })) ?? UNAVAILABLE_RESULT;
   }
 
-  async #outcome<Asked>(
-    api: StateApi<Asked, object>,
+  async #sendForErrorCode<Fields>(
+    api: StateApi<Fields, object>,
     id: SharePartitionId,
-    asked: Asked,
+    fields: Fields,
   ): Promise<ErrorCode> {
-    return (await this.#ask(api, id, asked))?.errorCode ?? UNKNOWN.errorCode;
+    return (await this.#send(api, id, fields))?.errorCode ?? UNAVAILABLE_RESULT.errorCode;
   }
 
   /** Sends the request with retries. Returns undefined if no coordinator could be reached. */
-  async #ask<Asked, Answer>(
-    api: StateApi<Asked, Answer>,
+  async #send<Fields, Result>(
+    api: StateApi<Fields, Result>,
     id: SharePartitionId,
-    asked: Asked,
-  ): Promise<(Answer & { readonly errorCode: ErrorCode }) | undefined> {
+    fields: Fields,
+  ): Promise<(Result & { readonly errorCode: ErrorCode }) | undefined> {
     const { groupId, topicId, partition } = id;
-    const topics = [{ topicId: uuidFromString(topicId), partitions: [{ partition, ...asked }] }];
-    let answer: (Answer & { readonly errorCode: ErrorCode }) | undefined;
-    for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
-      if (attempt > 0) await this.#pause(FIRST_PAUSE_MS * 2 ** (attempt - 1));
-      const brokerId = await this.#options.coordinatorOf(shareKey(id));
+    const topics = [{ topicId: uuidFromString(topicId), partitions: [{ partition, ...fields }] }];
+    let result: (Result & { readonly errorCode: ErrorCode }) | undefined;
+    for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
+      if (attempt > 0) await this.#sleep(INITIAL_BACKOFF_MS * 2 ** (attempt - 1));
+      const brokerId = await this.#options.findCoordinator(shareKey(id));
       if (brokerId === undefined) continue;
       try {
-        const { results } = await this.#options.peers.ask(brokerId, api, { groupId, topics });
-        answer = results[0]?.partitions[0] as typeof answer;
+        const { results } = await this.#options.peers.send(brokerId, api, { groupId, topics });
+        result = results[0]?.partitions[0] as typeof result;
       } catch (error) {
         if (!(error instanceof PeerError)) throw error;
-        answer = undefined;
+        result = undefined;
         if (error.code === 'CLOSED') break;
       }
-      if (answer !== undefined && !PASSING.has(answer.errorCode)) break;
+      if (result !== undefined && !RETRIABLE_ERRORS.has(result.errorCode)) break;
     }
-    return answer;
+    return result;
   }
 
-  #pause(ms: number): Promise<void> {
+  #sleep(ms: number): Promise<void> {
     return new Promise((resolve) => this.#options.clock.setTimer(ms, resolve));
   }
 }

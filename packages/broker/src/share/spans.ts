@@ -15,7 +15,7 @@ export interface Span extends OffsetRange {
 }
 
 export interface SpanChange {
-  readonly write: number;
+  readonly writeId: number;
   readonly to: 'available' | 'done';
   readonly deliveryCount: number;
 }
@@ -29,9 +29,9 @@ export const DONE = { ...IDLE, state: 'done', deliveryCount: 0, firstDeliverySiz
 export const isAvailable = ({ state, change }: Span): boolean =>
   state === 'available' && change === undefined;
 
-export const lengthOf = ({ firstOffset, lastOffset }: OffsetRange): number => lastOffset - firstOffset + 1;
+export const rangeLength = ({ firstOffset, lastOffset }: OffsetRange): number => lastOffset - firstOffset + 1;
 
-export class Spans {
+export class SpanList {
   #spans: Span[] = [];
 
   get size(): number {
@@ -58,13 +58,13 @@ export class Spans {
   /** Counts the records in matching spans. */
   count(matches: (span: Span) => boolean): number {
     let count = 0;
-    for (const span of this.#spans) if (matches(span)) count += lengthOf(span);
+    for (const span of this.#spans) if (matches(span)) count += rangeLength(span);
     return count;
   }
 
   /** Appends a span that directly follows the last one. */
   add(span: Span): void {
-    join(this.#spans, span);
+    appendMerging(this.#spans, span);
   }
 
   removeFirst(): void {
@@ -78,10 +78,10 @@ export class Spans {
   /** Returns the spans that overlap the range, trimmed to it. */
   within(firstOffset: number, lastOffset: number): Span[] {
     const found: Span[] = [];
-    for (let at = this.#indexOf(firstOffset); at < this.#spans.length; at++) {
-      const span = this.#spans[at] as Span;
+    for (let index = this.#indexOf(firstOffset); index < this.#spans.length; index++) {
+      const span = this.#spans[index] as Span;
       if (span.firstOffset > lastOffset) break;
-      found.push(cut(span, firstOffset, lastOffset));
+      found.push(trim(span, firstOffset, lastOffset));
     }
     return found;
   }
@@ -90,16 +90,16 @@ export class Spans {
   update({ firstOffset, lastOffset }: OffsetRange, change: (span: Span) => Span): void {
     const from = Math.max(0, this.#indexOf(firstOffset) - 1);
     const changed: Span[] = [];
-    let at = from;
-    for (; at < this.#spans.length; at++) {
-      const span = this.#spans[at] as Span;
+    let index = from;
+    for (; index < this.#spans.length; index++) {
+      const span = this.#spans[index] as Span;
       if (span.firstOffset > lastOffset + 1) break;
-      if (span.firstOffset < firstOffset) join(changed, cut(span, span.firstOffset, firstOffset - 1));
+      if (span.firstOffset < firstOffset) appendMerging(changed, trim(span, span.firstOffset, firstOffset - 1));
       if (span.lastOffset >= firstOffset && span.firstOffset <= lastOffset)
-        join(changed, change(cut(span, firstOffset, lastOffset)));
-      if (span.lastOffset > lastOffset) join(changed, cut(span, lastOffset + 1, span.lastOffset));
+        appendMerging(changed, change(trim(span, firstOffset, lastOffset)));
+      if (span.lastOffset > lastOffset) appendMerging(changed, trim(span, lastOffset + 1, span.lastOffset));
     }
-    this.#spans.splice(from, at - from, ...changed);
+    this.#spans.splice(from, index - from, ...changed);
   }
 
   /** Returns the index of the span that contains the offset, or of the first span after it. */
@@ -115,23 +115,23 @@ export class Spans {
   }
 }
 
-const cut = (span: Span, firstOffset: number, lastOffset: number): Span => ({
+const trim = (span: Span, firstOffset: number, lastOffset: number): Span => ({
   ...span,
   firstOffset: Math.max(span.firstOffset, firstOffset),
   lastOffset: Math.min(span.lastOffset, lastOffset),
 });
 
-function join(spans: Span[], span: Span): void {
+function appendMerging(spans: Span[], span: Span): void {
   const last = spans.at(-1);
-  const isAlike =
+  const canMerge =
     last?.state === span.state &&
     last.deliveryCount === span.deliveryCount &&
     last.firstDeliverySize === span.firstDeliverySize &&
     last.memberId === span.memberId &&
     last.lockedUntilMs === span.lockedUntilMs &&
-    last.change?.write === span.change?.write &&
+    last.change?.writeId === span.change?.writeId &&
     last.change?.to === span.change?.to &&
     last.change?.deliveryCount === span.change?.deliveryCount;
-  if (isAlike) spans[spans.length - 1] = { ...last, lastOffset: span.lastOffset };
+  if (canMerge) spans[spans.length - 1] = { ...last, lastOffset: span.lastOffset };
   else spans.push(span);
 }

@@ -6,10 +6,10 @@ import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
 import { SimulatedObjectStore } from '@moldau/runtime/simulated/simulated-object-store.ts';
 import { migrate } from '../database/migrate.ts';
 import { openPostgres } from '../database/postgres-database.ts';
-import { TEST_CONFIG, Witness, batchAt } from '../log/log-fixture.ts';
-import { openSharedLogStore } from '../log/cluster/shared-log-store.ts';
+import { TEST_CONFIG, RecordingObserver, batchAt } from '../log/log-fixture.ts';
+import { openClusterLogStore } from '../log/cluster/shared-log-store.ts';
 import { openCluster } from '../metadata/postgres/open-cluster.ts';
-import { brokerSettingsFrom } from '../settings/broker-settings.ts';
+import { parseBrokerConfig } from '../settings/broker-settings.ts';
 import { silentLogger } from '../telemetry/logger.ts';
 import { testDatabase } from '../testing/test-database.ts';
 import { clusterStatus } from './cluster-status.ts';
@@ -17,7 +17,7 @@ import { clusterStatus } from './cluster-status.ts';
 const real = await testDatabase('status');
 after(() => real.drop());
 
-const runtime = { clock: new NodeClock({ holdsProcess: true }), random: new NodeRandom() };
+const runtime = { clock: new NodeClock({ keepAlive: true }), random: new NodeRandom() };
 const topicId = 'AAAAAAAAAAAAAAAAAAAAAQ';
 
 describe('clusterStatus', { skip: real.missing }, () => {
@@ -26,32 +26,32 @@ describe('clusterStatus', { skip: real.missing }, () => {
     assert.equal(await clusterStatus(database, runtime), undefined, 'no cluster yet');
     await migrate(database);
     const onFatal = (error: Error): void => assert.fail(error);
-    const { settings } = brokerSettingsFrom('', []);
-    const common = { ...runtime, database, settings, logger: silentLogger(), onFatal };
+    const { config } = parseBrokerConfig('', []);
+    const common = { ...runtime, database, config, logger: silentLogger(), onFatal };
     const disk = new SimulatedDisk();
     const cluster = await openCluster({
       ...common,
       disk,
-      folder: '/m',
+      directory: '/m',
       leaseMs: 3000,
       brokers: 2,
       program: 'p',
     });
-    cluster.showUnopened(() => [0, 1, 2, 3, 4, 5, 6].map((index) => `u-${index}`));
+    cluster.reportUnopened(() => [0, 1, 2, 3, 4, 5, 6].map((index) => `u-${index}`));
     await cluster.join([0, 1].map((id) => ({ id, host: 'here', port: 9092 + id, rack: 'a' })));
     const partition = { leader: 1, leaderEpoch: 0, replicas: [1], isr: [1] };
     const partitions = [partition, partition, { ...partition, leader: -1 }];
     await cluster.metadata.propose(() => ({
       changes: [{ kind: 'topic-created', name: 't', id: topicId, internal: false, partitions, configs: {} }],
-      answer: undefined,
+      response: undefined,
     }));
-    const logs = await openSharedLogStore({
+    const logs = await openClusterLogStore({
       ...runtime,
       database,
       onFatal,
       objects: new SimulatedObjectStore(),
     });
-    const log = await logs.open({ topic: 't', topicId, partition: 0 }, TEST_CONFIG, new Witness(), 0);
+    const log = await logs.open({ topic: 't', topicId, partition: 0 }, TEST_CONFIG, new RecordingObserver(), 0);
     log.append([batchAt(0, { size: 1000 })]);
     await logs.close();
 

@@ -72,7 +72,7 @@ export interface StorageStatus {
   readonly countedSinceMs: number | null;
 }
 
-const IS_THERE: Statement = {
+const HAS_CLUSTER: Statement = {
   name: '',
   text: `select to_regclass('metadata_snapshot') is not null as there`,
 };
@@ -121,7 +121,7 @@ const STORAGE: Statement = {
  * @throws DatabaseError
  */
 export async function hasCluster(database: Database): Promise<boolean> {
-  const [found] = await database.query<{ there: boolean }>(IS_THERE);
+  const [found] = await database.query<{ there: boolean }>(HAS_CLUSTER);
   return found?.there === true;
 }
 
@@ -143,12 +143,12 @@ export async function clusterStatus(
   await metadata.close();
   const processes = await database.query<ProcessStatus>(PROCESSES);
   const [storage] = await database.query<StorageStatus>(STORAGE);
-  return { ...statusOf(metadata.image), processes, storage: storage!, ...(await durabilityOf(database)) };
+  return { ...summarizeImage(metadata.image), processes, storage: storage!, ...(await readDurability(database)) };
 }
 
 type Durability = Pick<ClusterStatus, 'synchronousStandby' | 'blocked'>;
 
-async function durabilityOf(database: Database): Promise<Durability> {
+async function readDurability(database: Database): Promise<Durability> {
   const [server] = await database.query<{ synchronousStandby: boolean; hasOwnership: boolean }>(DURABILITY);
   // An older schema has no ownership table.
   const [row] = server!.hasOwnership ? await database.query<{ blocked: BlockReason | null }>(BLOCKED) : [];
@@ -159,7 +159,7 @@ async function durabilityOf(database: Database): Promise<Durability> {
   };
 }
 
-function statusOf(image: MetadataImage): Omit<ClusterStatus, 'processes' | 'storage' | keyof Durability> {
+function summarizeImage(image: MetadataImage): Omit<ClusterStatus, 'processes' | 'storage' | keyof Durability> {
   const leads = new Map<number, number>();
   let partitions = 0;
   for (const topic of image.topics.values())

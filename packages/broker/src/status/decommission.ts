@@ -42,8 +42,8 @@ export async function decommission(options: DecommissionOptions): Promise<Decomm
     const isRegistered = (await database.query(IS_REGISTERED, [brokerId])).length > 0;
     const decide = (image: MetadataImage): Decision =>
       decideDecommission(image, brokerId, isRegistered, reduceReplicationFactor);
-    const { answer } = decide(metadata.image);
-    if (answer.outcome !== 'done') return answer;
+    const { response } = decide(metadata.image);
+    if (response.outcome !== 'done') return response;
     return await metadata.propose(decide, async (queries) => {
       await releaseBrokerId(queries, brokerId);
       // A process that is starting has a session before it appears in the metadata.
@@ -59,7 +59,7 @@ export async function decommission(options: DecommissionOptions): Promise<Decomm
 
 interface Decision {
   readonly changes: readonly MetadataChange[];
-  readonly answer: DecommissionResult;
+  readonly response: DecommissionResult;
 }
 
 function decideDecommission(
@@ -68,14 +68,14 @@ function decideDecommission(
   isRegistered: boolean,
   mayReduce: boolean,
 ): Decision {
-  if (image.brokers.has(brokerId)) return { changes: [], answer: { outcome: 'running' } };
+  if (image.brokers.has(brokerId)) return { changes: [], response: { outcome: 'running' } };
   const { changes } = unregisterBroker(image, brokerId);
-  if (changes.length === 0 && !isRegistered) return { changes, answer: { outcome: 'unknown' } };
+  if (changes.length === 0 && !isRegistered) return { changes, response: { outcome: 'unknown' } };
   const replacements = replaceReplicas(image, new Set([brokerId]));
   const reduced = [...applyChanges(image, replacements).topics.values()]
     .flatMap(({ partitions }) => partitions)
     .filter(({ replicas }) => replicas.includes(brokerId)).length;
   if (reduced > 0 && (!mayReduce || image.brokers.size === 0))
-    return { changes: [], answer: { outcome: 'too-few-brokers', reduced } };
-  return { changes, answer: { outcome: 'done', replaced: replacements.length, reduced } };
+    return { changes: [], response: { outcome: 'too-few-brokers', reduced } };
+  return { changes, response: { outcome: 'done', replaced: replacements.length, reduced } };
 }

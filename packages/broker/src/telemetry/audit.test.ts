@@ -1,24 +1,24 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { pino } from 'pino';
-import { Audit, MAX_COUNTED } from './audit.ts';
+import { AuditLog, MAX_TRACKED_EVENTS } from './audit.ts';
 
 const BOB = { principal: 'bob', clientHost: '/10.0.0.9' };
 
-function auditAt(clock: { nowMs: number }): { audit: Audit; lines: Record<string, unknown>[] } {
+function createAuditLog(clock: { nowMs: number }): { audit: AuditLog; lines: Record<string, unknown>[] } {
   const lines: Record<string, unknown>[] = [];
   const logger = pino(
     { base: null, timestamp: false },
     { write: (line: string) => void lines.push(JSON.parse(line) as Record<string, unknown>) },
   );
-  return { audit: new Audit(logger, { monotonic: () => clock.nowMs }), lines };
+  return { audit: new AuditLog(logger, { monotonic: () => clock.nowMs }), lines };
 }
 
 test('logs a repeated denial once a minute, with its count', () => {
   const clock = { nowMs: 0 };
-  const { audit, lines } = auditAt(clock);
-  for (let i = 0; i < 5; i += 1) audit.refused(BOB, 'write', 'topic orders');
-  audit.refused(BOB, 'read', 'topic orders');
+  const { audit, lines } = createAuditLog(clock);
+  for (let i = 0; i < 5; i += 1) audit.denied(BOB, 'write', 'topic orders');
+  audit.denied(BOB, 'read', 'topic orders');
   assert.deepEqual(
     lines.map(({ operation, times }) => [operation, times]),
     [
@@ -27,10 +27,10 @@ test('logs a repeated denial once a minute, with its count', () => {
     ],
   );
   clock.nowMs = 60_000;
-  audit.refused(BOB, 'write', 'topic orders');
+  audit.denied(BOB, 'write', 'topic orders');
   assert.deepEqual(lines[2], {
     level: 30,
-    audit: 'refused',
+    audit: 'denied',
     user: 'bob',
     from: '10.0.0.9',
     operation: 'write',
@@ -42,10 +42,10 @@ test('logs a repeated denial once a minute, with its count', () => {
 
 test('rate-limits a frequent action separately for each resource', () => {
   const clock = { nowMs: 0 };
-  const { audit, lines } = auditAt(clock);
-  for (let i = 0; i < 5; i += 1) audit.doneOften(BOB, 'group.set-offsets', ['g: a', 'g: b']);
+  const { audit, lines } = createAuditLog(clock);
+  for (let i = 0; i < 5; i += 1) audit.recordRateLimited(BOB, 'group.set-offsets', ['g: a', 'g: b']);
   clock.nowMs = 60_000;
-  audit.doneOften(BOB, 'group.set-offsets', ['g: b']);
+  audit.recordRateLimited(BOB, 'group.set-offsets', ['g: b']);
   assert.deepEqual(
     lines.map(({ audit: action, what, times }) => [action, what, times]),
     [
@@ -58,26 +58,26 @@ test('rate-limits a frequent action separately for each resource', () => {
 
 test('made-up resource names fill neither the memory nor the log', () => {
   const clock = { nowMs: 0 };
-  const { audit, lines } = auditAt(clock);
-  for (let i = 0; i < MAX_COUNTED + 500; i += 1) audit.refused(BOB, 'read', `topic ${i}`);
-  assert.equal(lines.length, MAX_COUNTED);
+  const { audit, lines } = createAuditLog(clock);
+  for (let i = 0; i < MAX_TRACKED_EVENTS + 500; i += 1) audit.denied(BOB, 'read', `topic ${i}`);
+  assert.equal(lines.length, MAX_TRACKED_EVENTS);
   clock.nowMs = 60_000;
-  audit.refused(BOB, 'read', 'topic new');
-  assert.equal(lines.length, MAX_COUNTED + 1);
+  audit.denied(BOB, 'read', 'topic new');
+  assert.equal(lines.length, MAX_TRACKED_EVENTS + 1);
   assert.equal(lines.at(-1)?.['others'], 500);
 });
 
 test('limits the entries per request and truncates long names', () => {
-  const { audit, lines } = auditAt({ nowMs: 0 });
-  audit.done(BOB, 'topic.create', ['x'.repeat(1000), ...Array<string>(149).fill('t')]);
+  const { audit, lines } = createAuditLog({ nowMs: 0 });
+  audit.record(BOB, 'topic.create', ['x'.repeat(1000), ...Array<string>(149).fill('t')]);
   assert.equal(lines.length, 101);
   assert.equal(lines[0]?.['what'], `${'x'.repeat(300)}…`);
   assert.equal(lines[100]?.['more'], 50);
 });
 
 test("a client that is denied on many resources does not hide another client's denial", () => {
-  const { audit, lines } = auditAt({ nowMs: 0 });
-  for (let i = 0; i < MAX_COUNTED + 500; i += 1) audit.refused(BOB, 'read', `topic ${i}`);
-  audit.refused({ ...BOB, principal: 'eve' }, 'write', 'topic pay');
+  const { audit, lines } = createAuditLog({ nowMs: 0 });
+  for (let i = 0; i < MAX_TRACKED_EVENTS + 500; i += 1) audit.denied(BOB, 'read', `topic ${i}`);
+  audit.denied({ ...BOB, principal: 'eve' }, 'write', 'topic pay');
   assert.equal(lines.at(-1)?.['user'], 'eve');
 });

@@ -16,10 +16,10 @@ const PERIOD_MS = 60_000;
  * The number of distinct rate-limited events that are tracked. Further events are only counted, in the
  * `others` field.
  */
-export const MAX_COUNTED = 1000;
+export const MAX_TRACKED_EVENTS = 1000;
 /** Limits on the entries per request and on the length of a name. */
-const MAX_NAMED = 100;
-const MAX_NAME = 300;
+const MAX_ENTRIES_PER_REQUEST = 100;
+const MAX_NAME_LENGTH = 300;
 
 /** The client that performed an action. */
 export interface Actor {
@@ -27,14 +27,14 @@ export interface Actor {
   readonly clientHost: string;
 }
 
-export class Audit {
+export class AuditLog {
   readonly #logger: Logger;
   readonly #clock: Pick<Clock, 'monotonic'>;
   /** Occurrences of each event since it was last logged. */
-  readonly #counted = new Map<string, { readonly sinceMs: number; times: number }>();
+  readonly #tracked = new Map<string, { readonly sinceMs: number; times: number }>();
   /** Keeps a client that is denied on many resources from hiding the denials of other clients. */
   readonly #pool = new FairPool<string>();
-  #uncounted = 0;
+  #untracked = 0;
 
   constructor(logger: Logger, clock: Pick<Clock, 'monotonic'>) {
     this.#logger = logger;
@@ -46,62 +46,62 @@ export class Audit {
    *
    * @param action for example `topic.create`
    */
-  done(actor: Actor, action: string, what: readonly string[]): void {
-    for (const name of what.slice(0, MAX_NAMED)) this.#write(actor, action, { what: shortened(name) });
-    if (what.length > MAX_NAMED) this.#write(actor, action, { more: what.length - MAX_NAMED });
+  record(actor: Actor, action: string, what: readonly string[]): void {
+    for (const name of what.slice(0, MAX_ENTRIES_PER_REQUEST)) this.#write(actor, action, { what: truncate(name) });
+    if (what.length > MAX_ENTRIES_PER_REQUEST) this.#write(actor, action, { more: what.length - MAX_ENTRIES_PER_REQUEST });
   }
 
   /** Logs that an ACL check denied `operation` on the resource `what`. Rate-limited. */
-  refused(actor: Actor, operation: string, what: string): void {
-    this.#count(actor, 'refused', { operation }, what);
+  denied(actor: Actor, operation: string, what: string): void {
+    this.#writeRateLimited(actor, 'denied', { operation }, what);
   }
 
   /** Like `record`, but rate-limited. For actions that clients may perform constantly. */
-  doneOften(actor: Actor, action: string, what: readonly string[]): void {
-    for (const name of what.slice(0, MAX_NAMED)) this.#count(actor, action, {}, name);
+  recordRateLimited(actor: Actor, action: string, what: readonly string[]): void {
+    for (const name of what.slice(0, MAX_ENTRIES_PER_REQUEST)) this.#writeRateLimited(actor, action, {}, name);
   }
 
   /** Logs a failed authentication attempt. Rate-limited. */
 authenticationFailed(actor: Actor, what: string): void {
-this.#count(actor, 'authentication.failed', {}, what);
+this.#writeRateLimited(actor, 'authentication.failed', {}, what);
 }
 
-#count(actor: Actor, action: string, fields: { readonly operation?: string }, what: string): void {
+#writeRateLimited(actor: Actor, action: string, fields: { readonly operation?: string }, what: string): void {
     const nowMs = this.#clock.monotonic();
     const key = [actor.principal, actor.clientHost, action, fields.operation, what].join('\0');
-    const before = this.#counted.get(key);
-    if (before !== undefined && nowMs - before.sinceMs < PERIOD_MS) {
-      before.times += 1;
+    const previous = this.#tracked.get(key);
+    if (previous !== undefined && nowMs - previous.sinceMs < PERIOD_MS) {
+      previous.times += 1;
       return;
     }
-    if (before === undefined && !this.#hasRoom(actor, nowMs)) {
-      this.#uncounted += 1;
+    if (previous === undefined && !this.#ensureCapacity(actor, nowMs)) {
+      this.#untracked += 1;
       return;
     }
-    this.#counted.set(key, { sinceMs: nowMs, times: 0 });
+    this.#tracked.set(key, { sinceMs: nowMs, times: 0 });
     this.#pool.set(key, [actor.principal, actor.clientHost]);
     this.#write(actor, action, {
       ...fields,
-      what: shortened(what),
-      ...(before === undefined || before.times === 0 ? {} : { times: before.times + 1 }),
-      ...(this.#uncounted === 0 ? {} : { others: this.#uncounted }),
+      what: truncate(what),
+      ...(previous === undefined || previous.times === 0 ? {} : { times: previous.times + 1 }),
+      ...(this.#untracked === 0 ? {} : { others: this.#untracked }),
     });
-    this.#uncounted = 0;
+    this.#untracked = 0;
   }
 
-  #hasRoom({ principal, clientHost }: Actor, nowMs: number): boolean {
-    if (this.#counted.size < MAX_COUNTED) return true;
-    for (const [key, { sinceMs }] of this.#counted) {
+  #ensureCapacity({ principal, clientHost }: Actor, nowMs: number): boolean {
+    if (this.#tracked.size < MAX_TRACKED_EVENTS) return true;
+    for (const [key, { sinceMs }] of this.#tracked) {
       // The map is in insertion order.
       if (nowMs - sinceMs < PERIOD_MS) break;
-      this.#counted.delete(key);
+      this.#tracked.delete(key);
       this.#pool.delete(key);
     }
-    if (this.#counted.size < MAX_COUNTED) return true;
+    if (this.#tracked.size < MAX_TRACKED_EVENTS) return true;
     const victim = this.#pool.victimFor([principal, clientHost]);
     if (victim === undefined) return false;
-    this.#uncounted += this.#counted.get(victim)?.times ?? 0;
-    this.#counted.delete(victim);
+    this.#untracked += this.#tracked.get(victim)?.times ?? 0;
+    this.#tracked.delete(victim);
     this.#pool.delete(victim);
     return true;
   }
@@ -111,4 +111,4 @@ this.#count(actor, 'authentication.failed', {}, what);
   }
 }
 
-const shortened = (name: string): string => (name.length > MAX_NAME ? `${name.slice(0, MAX_NAME)}…` : name);
+const truncate = (name: string): string => (name.length > MAX_NAME_LENGTH ? `${name.slice(0, MAX_NAME_LENGTH)}…` : name);

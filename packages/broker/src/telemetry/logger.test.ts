@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { withoutRepeatedCauses } from './logger.ts';
+import { serializeError } from './logger.ts';
 
 it('does not repeat a cause that the error message already contains', () => {
   const cause = new Error('read-only');
-  const messageOf = (error: Error): string => withoutRepeatedCauses(error).message;
-  assert.equal(messageOf(new Error('a commit failed: read-only', { cause })), 'a commit failed: read-only');
-  assert.equal(messageOf(new Error('a commit failed', { cause })), 'a commit failed: read-only');
+  const serializedMessage = (error: Error): string => serializeError(error).message;
+  assert.equal(serializedMessage(new Error('a commit failed: read-only', { cause })), 'a commit failed: read-only');
+  assert.equal(serializedMessage(new Error('a commit failed', { cause })), 'a commit failed: read-only');
 });

@@ -2,8 +2,8 @@
 import type { Clock } from '@moldau/runtime';
 import { pino, type Logger as PinoLogger, type SerializedError } from 'pino';
 import type { LogLevel } from './log-level.ts';
-import { withoutRepeats } from './repeated-lines.ts';
-import { terminalLine } from './terminal-format.ts';
+import { createRateLimitHook } from './repeated-lines.ts';
+import { formatForTerminal } from './terminal-format.ts';
 
 /**
  * Use a constant message and put variables into fields: `logger.warn({ event: 'area.what_failed', topic, err
@@ -22,7 +22,7 @@ export function createLogger(level: LogLevel, terminal: boolean, clock: Pick<Clo
   // A closed pipe or a full disk must not stop the broker.
   stderr.on('error', () => {});
   const destination = terminal
-    ? { write: (line: string): boolean => stderr.write(terminalLine(line)) }
+    ? { write: (line: string): boolean => stderr.write(formatForTerminal(line)) }
     : stderr;
   return pino(
     {
@@ -30,19 +30,19 @@ export function createLogger(level: LogLevel, terminal: boolean, clock: Pick<Clo
       base: null,
       timestamp: pino.stdTimeFunctions.isoTime,
       formatters: { level: (label) => ({ level: label }) },
-      serializers: { err: withoutRepeatedCauses },
-      hooks: { logMethod: withoutRepeats(clock) },
+      serializers: { err: serializeError },
+      hooks: { logMethod: createRateLimitHook(clock) },
     },
     destination,
   );
 }
 
 /** Serializes an error without appending its cause's message if its own message already contains it. */
-export function withoutRepeatedCauses(error: Error): SerializedError {
-  const written = pino.stdSerializers.err(error);
+export function serializeError(error: Error): SerializedError {
+  const serialized = pino.stdSerializers.err(error);
   const { cause } = error;
-  if (cause instanceof Error && error.message.includes(cause.message)) written.message = error.message;
-  return written;
+  if (cause instanceof Error && error.message.includes(cause.message)) serialized.message = error.message;
+  return serialized;
 }
 
 /** A logger that discards everything, for tests. */

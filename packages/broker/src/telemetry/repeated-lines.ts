@@ -7,7 +7,7 @@ import type { Clock } from '@moldau/runtime';
 import type { LoggerOptions } from 'pino';
 
 const PERIOD_MS = 60_000;
-const LINES_A_PERIOD = 20;
+const MAX_LINES_PER_PERIOD = 20;
 /**
  * Pino's level numbers. Lower levels are not limited because the operator enabled them, and fatal ends the
  * process.
@@ -18,27 +18,27 @@ const ERROR = 50;
 type LogMethod = NonNullable<NonNullable<LoggerOptions['hooks']>['logMethod']>;
 
 /** Returns a pino `logMethod` hook that suppresses repeated lines. */
-export function withoutRepeats(clock: Pick<Clock, 'monotonic'>): LogMethod {
-  const lines = new Map<string, number>();
-  let end = clock.monotonic() + PERIOD_MS;
+export function createRateLimitHook(clock: Pick<Clock, 'monotonic'>): LogMethod {
+  const counts = new Map<string, number>();
+  let periodEndMs = clock.monotonic() + PERIOD_MS;
   return function (args, write, level) {
-    if (clock.monotonic() >= end) {
-      for (const [line, times] of lines) {
-        if (times > LINES_A_PERIOD)
+    if (clock.monotonic() >= periodEndMs) {
+      for (const [line, times] of counts) {
+        if (times > MAX_LINES_PER_PERIOD)
           write.apply(this, [
-            { event: 'log.suppressed', line, times: times - LINES_A_PERIOD },
+            { event: 'log.suppressed', line, times: times - MAX_LINES_PER_PERIOD },
             'repeated log lines suppressed',
           ]);
       }
-      lines.clear();
-      end = clock.monotonic() + PERIOD_MS;
+      counts.clear();
+      periodEndMs = clock.monotonic() + PERIOD_MS;
     }
     if (level === WARN || level === ERROR) {
       const [first, second] = args as unknown[];
       const line = String(typeof first === 'string' ? first : second);
-      const times = (lines.get(line) ?? 0) + 1;
-      lines.set(line, times);
-      if (times > LINES_A_PERIOD) return;
+      const times = (counts.get(line) ?? 0) + 1;
+      counts.set(line, times);
+      if (times > MAX_LINES_PER_PERIOD) return;
     }
     write.apply(this, args);
   };

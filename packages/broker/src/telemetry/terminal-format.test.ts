@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { terminalLine } from './terminal-format.ts';
+import { formatForTerminal } from './terminal-format.ts';
 
 test('formats the time, level, message and fields', () => {
   const json = JSON.stringify({
@@ -12,11 +12,11 @@ test('formats the time, level, message and fields', () => {
     msg: 'connection rejected',
   });
   assert.equal(
-    terminalLine(json),
+    formatForTerminal(json),
     '03:04:05 WARN  connection rejected  remote=127.0.0.1:5123 err=broken count=3\n',
   );
 });
 
 test('returns non-JSON input unchanged', () => {
-  assert.equal(terminalLine('not json\n'), 'not json\n');
+  assert.equal(formatForTerminal('not json\n'), 'not json\n');
 });

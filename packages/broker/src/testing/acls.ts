@@ -9,7 +9,7 @@ import {
 /**
  * Returns an ACL that allows `User:alice` to read the topic `orders` from any host, with `fields` overridden.
  */
-export function aclOf(fields: Partial<AclBinding> = {}): AclBinding {
+export function testAcl(fields: Partial<AclBinding> = {}): AclBinding {
   return {
     resourceType: ResourceType.TOPIC,
     resourceName: 'orders',

@@ -6,22 +6,22 @@ import type { Disk } from '@moldau/runtime';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
 import { openLocalLogStore } from '../log/local/local-log-store.ts';
-import { TEST_CONFIG, Witness } from '../log/local/log-fixture.ts';
+import { TEST_CONFIG, RecordingObserver } from '../log/local/log-fixture.ts';
 import type { PartitionLog } from '../log/partition-log.ts';
 import { openLocalMetadataStore } from '../metadata/local/local-metadata-store.ts';
 import type { MetadataImage } from '../image/image.ts';
-import { KAFKA, contentBelow, topicIdOf } from './kafka-folder.ts';
+import { KAFKA_LOG_DIR, snapshotDirectory, testTopicId } from './kafka-folder.ts';
 import { AdoptError, type AdoptErrorCode } from '../adopt/adopt-error.ts';
 import { adopt, type AdoptOptions, type AdoptReport } from '../adopt/adopt.ts';
 
 export const DATA = '/moldau/data';
 
-export function optionsFor(disk: Disk, changes: Partial<AdoptOptions> = {}): AdoptOptions {
+export function adoptOptions(disk: Disk, overrides: Partial<AdoptOptions> = {}): AdoptOptions {
   return {
     disk,
     clock: SimulatedScheduler.fromSeed(1).clock,
     random: new SeededRandom(1),
-    from: [KAFKA],
+    from: [KAFKA_LOG_DIR],
     data: DATA,
     link: false,
     dryRun: false,
@@ -29,37 +29,37 @@ export function optionsFor(disk: Disk, changes: Partial<AdoptOptions> = {}): Ado
     withoutGroups: false,
     allowMissing: false,
     allowGaps: false,
-    ...changes,
+    ...overrides,
   };
 }
 
 /** Runs `adopt` and asserts that the source is unchanged, whether or not it succeeds. */
-export async function run(disk: Disk, changes: Partial<AdoptOptions> = {}): Promise<AdoptReport> {
-  const before = await contentBelow(disk, '/kafka');
+export async function runAdopt(disk: Disk, overrides: Partial<AdoptOptions> = {}): Promise<AdoptReport> {
+  const before = await snapshotDirectory(disk, '/kafka');
   try {
-    return await adopt(optionsFor(disk, changes));
+    return await adopt(adoptOptions(disk, overrides));
   } finally {
-    assert.deepEqual(await contentBelow(disk, '/kafka'), before, 'the source must be unchanged');
+    assert.deepEqual(await snapshotDirectory(disk, '/kafka'), before, 'the source must be unchanged');
   }
 }
 
-export async function refused(
+export async function assertAdoptRejected(
   disk: Disk,
   code: AdoptErrorCode,
   message: RegExp,
-  changes: Partial<AdoptOptions> = {},
+  overrides: Partial<AdoptOptions> = {},
 ): Promise<void> {
-  await assert.rejects(run(disk, changes), (error) => {
+  await assert.rejects(runAdopt(disk, overrides), (error) => {
     assert.ok(error instanceof AdoptError, String(error));
     assert.equal(error.code, code, error.message);
     assert.match(error.message, message);
     return true;
   });
-  if (await disk.exists(DATA)) assert.equal((await imageOf(disk)).topics.size, 0, 'nothing was adopted');
+  if (await disk.exists(DATA)) assert.equal((await readAdoptedImage(disk)).topics.size, 0, 'nothing was adopted');
 }
 
-export async function imageOf(disk: Disk): Promise<MetadataImage> {
-  const store = await openLocalMetadataStore({ disk, folder: `${DATA}/metadata` });
+export async function readAdoptedImage(disk: Disk): Promise<MetadataImage> {
+  const store = await openLocalMetadataStore({ disk, directory: `${DATA}/metadata` });
   await store.close();
   return store.image;
 }
@@ -69,33 +69,33 @@ export async function withLog<T>(
   disk: Disk,
   topic: string,
   partition: number,
-  work: (log: PartitionLog, witness: Witness) => Promise<T>,
+  work: (log: PartitionLog, observer: RecordingObserver) => Promise<T>,
 ): Promise<T> {
   const scheduler = SimulatedScheduler.fromSeed(1);
-  const opened = async (): Promise<T> => {
+  const openAndRun = async (): Promise<T> => {
     const store = await openLocalLogStore({
       disk,
       clock: scheduler.clock,
-      folder: `${DATA}/logs`,
+      directory: `${DATA}/logs`,
       onFatal: (reason) => assert.fail(reason),
     });
-    const witness = new Witness();
+    const observer = new RecordingObserver();
     try {
-      const log = await store.open({ topic, topicId: topicIdOf(topic), partition }, TEST_CONFIG, witness);
-      return await work(log, witness);
+      const log = await store.open({ topic, topicId: testTopicId(topic), partition }, TEST_CONFIG, observer);
+      return await work(log, observer);
     } finally {
       await store.close();
     }
   };
-  return scheduler.run(opened());
+  return scheduler.run(openAndRun());
 }
 
 /** Returns the offset range of each readable batch, as `base-last`. */
-export async function batchesOf(disk: Disk, topic: string, partition = 0): Promise<string[]> {
-  return withLog(disk, topic, partition, (log) => readAll(log));
+export async function readAdoptedBatches(disk: Disk, topic: string, partition = 0): Promise<string[]> {
+  return withLog(disk, topic, partition, (log) => readBatchRanges(log));
 }
 
-export async function readAll(log: PartitionLog): Promise<string[]> {
+export async function readBatchRanges(log: PartitionLog): Promise<string[]> {
   const found: string[] = [];
   for (let offset = log.startOffset; offset < log.durableEndOffset;) {
     const slice = await log.read(offset, { maxBytes: 1e6, atLeastOneBatch: true, upToOffset: Infinity });

@@ -1,10 +1,10 @@
 // Sends a request that is built from only the relevant fields. All other fields get their schema defaults.
 import type { Codec } from '@moldau/protocol';
 import type { SimulatedClient } from './simulated-client.ts';
-import { wholeMessage } from './whole-message.ts';
+import { buildMessage } from './whole-message.ts';
 
 /** Anything that can send a request. */
-export type Asker = Pick<SimulatedClient, 'request'>;
+export type RequestSender = Pick<SimulatedClient, 'request'>;
 
 /** A deeply partial message. */
 export type Fields<T> = T extends Uint8Array | string | number | boolean | null
@@ -13,8 +13,8 @@ export type Fields<T> = T extends Uint8Array | string | number | boolean | null
     ? readonly Fields<E>[]
     : { readonly [K in keyof T]?: Fields<T[K]> };
 
-export function ask<Request, Response>(
-  client: Asker,
+export function sendRequest<Request, Response>(
+  client: RequestSender,
   request: Codec<Request>,
   response: Codec<Response>,
   fields: Fields<NoInfer<Request>>,
@@ -23,7 +23,7 @@ export function ask<Request, Response>(
   return client.request(
     request,
     response,
-    wholeMessage(request.name, fields as Record<string, unknown>) as Request,
+    buildMessage(request.name, fields as Record<string, unknown>) as Request,
     version,
   );
 }

@@ -6,17 +6,17 @@ import { openBatch } from '@moldau/protocol/records/record-reader.ts';
 import { buildBatch, type BatchOptions } from '@moldau/protocol/records/record-writer.ts';
 
 /** 2026-01-01T00:00:00Z, the start of simulated time. */
-export const SOME_TIME = 1_767_225_600_000;
+export const TEST_TIMESTAMP = 1_767_225_600_000;
 
 /** Builds a batch with these values. Keys are null unless `options.keys` is given. */
-export function batchOf(
+export function testBatch(
   values: readonly string[],
   options: BatchOptions & { readonly timestamps?: readonly number[]; readonly keys?: readonly string[] } = {},
 ): Uint8Array {
   return buildBatch({
     ...options,
     records: values.map((value, i) => ({
-      timestamp: options.timestamps?.[i] ?? SOME_TIME,
+      timestamp: options.timestamps?.[i] ?? TEST_TIMESTAMP,
       key: options.keys?.[i] === undefined ? null : Buffer.from(options.keys[i]),
       value: Buffer.from(value),
     })),
@@ -24,13 +24,13 @@ export function batchOf(
 }
 
 /** Builds a batch from an idempotent producer. */
-export function sequenced(
+export function idempotentBatch(
   values: readonly string[],
   producerId: number,
   baseSequence: number,
   producerEpoch = 0,
 ): Uint8Array {
-  return batchOf(values, { producerId, producerEpoch, baseSequence });
+  return testBatch(values, { producerId, producerEpoch, baseSequence });
 }
 
 export interface ReadRecord {
@@ -40,14 +40,14 @@ export interface ReadRecord {
 }
 
 /** Concatenates the `records` field of a fetch response. */
-export function inOnePiece(records: Uint8Array | readonly Uint8Array[] | null): Uint8Array {
+export function concatRecords(records: Uint8Array | readonly Uint8Array[] | null): Uint8Array {
   if (records === null) return new Uint8Array(0);
   return records instanceof Uint8Array ? records : Buffer.concat(records);
 }
 
 /** Decodes all records of the complete batches in `records`. */
 export function recordsIn(records: Uint8Array | readonly Uint8Array[] | null): ReadRecord[] {
-  const bytes = inOnePiece(records);
+  const bytes = concatRecords(records);
   const read: ReadRecord[] = [];
   for (const at of batchPositions(bytes)) {
     assert.equal(batchCrc(bytes, at), batchComputedCrc(bytes, at), 'batch CRC');
@@ -64,6 +64,6 @@ export function recordsIn(records: Uint8Array | readonly Uint8Array[] | null): R
 
 /** The base offset of each batch in `records`. */
 export function batchOffsetsIn(records: Uint8Array | readonly Uint8Array[] | null): number[] {
-  const bytes = inOnePiece(records);
+  const bytes = concatRecords(records);
   return [...batchPositions(bytes)].map((at) => batchBaseOffset(bytes, at));
 }

@@ -1,5 +1,5 @@
 // One-line helpers for the most common requests. Each addresses one topic by name, and one partition.
-import { inOnePiece } from '@moldau/protocol/records/record-pieces.ts';
+import { concatRecords } from '@moldau/protocol/records/record-pieces.ts';
 import type { ErrorCode } from '@moldau/protocol';
 import {
   createTopicsRequest,
@@ -77,18 +77,18 @@ export async function createTopic(
     replicationFactor,
     configs: Object.entries(configs).map(([key, value]) => newCreatableTopicConfig({ name: key, value })),
   });
-  const answer = await client.request(
+  const response = await client.request(
     createTopicsRequest,
     createTopicsResponse,
     newCreateTopicsRequest({ topics: [topic], timeoutMs: 5000 }),
   );
-  return answer.topics[0]!;
+  return response.topics[0]!;
 }
 
 export async function deleteTopic(client: SimulatedClient, name: string): Promise<ErrorCode> {
   const message = newDeleteTopicsRequest({ topics: [newDeleteTopicState({ name })], timeoutMs: 5000 });
-  const answer = await client.request(deleteTopicsRequest, deleteTopicsResponse, message);
-  return answer.responses[0]!.errorCode as ErrorCode;
+  const response = await client.request(deleteTopicsRequest, deleteTopicsResponse, message);
+  return response.responses[0]!.errorCode as ErrorCode;
 }
 
 /** Returns the topic's metadata without auto-creating it. */
@@ -101,7 +101,7 @@ export async function describeTopic(client: SimulatedClient, name: string): Prom
 }
 
 /** Returns the zero-based index of the broker that leads the partition. */
-export async function leaderOf(
+export async function findLeaderIndex(
   cluster: SimulatedBrokers,
   client: SimulatedClient,
   topic: string,
@@ -115,7 +115,7 @@ export async function leaderOf(
 }
 
 /** Builds a Produce request for one partition. */
-export function produceTo(
+export function buildProduceRequest(
   topic: string,
   partition: number,
   records: Uint8Array | null,
@@ -140,15 +140,15 @@ export async function produce(
     readonly transactionalId?: string;
   } = {},
 ): Promise<PartitionProduceResponse> {
-  const message = produceTo(topic, options.partition ?? 0, records, options.acks);
+  const message = buildProduceRequest(topic, options.partition ?? 0, records, options.acks);
   message.transactionalId = options.transactionalId ?? null;
-  const answer = await client.request(
+  const response = await client.request(
     produceRequest,
     produceResponse,
     message,
     options.version ?? PRODUCE_BY_NAME,
   );
-  return answer.responses[0]!.partitionResponses[0]!;
+  return response.responses[0]!.partitionResponses[0]!;
 }
 
 export async function newProducerId(client: SimulatedClient): Promise<number> {
@@ -166,7 +166,7 @@ export interface FetchOptions extends Partial<
 }
 
 /** Builds a sessionless Fetch request for one partition. It does not wait unless `maxWaitMs` is set. */
-export function fetchOf(topic: string, fetchOffset: number, options: FetchOptions = {}): FetchRequest {
+export function buildFetchRequest(topic: string, fetchOffset: number, options: FetchOptions = {}): FetchRequest {
   const partition = newFetchPartition({
     partition: options.partition ?? 0,
     fetchOffset,
@@ -199,8 +199,8 @@ export async function fetch(
   fetchOffset: number,
   options: FetchOptions = {},
 ): Promise<PartitionData> {
-  const answer = await sendFetch(client, fetchOf(topic, fetchOffset, options));
-  return answer.responses[0]!.partitions[0]!;
+  const response = await sendFetch(client, buildFetchRequest(topic, fetchOffset, options));
+  return response.responses[0]!.partitions[0]!;
 }
 
 /** Reads all records of a partition, starting at its log start offset. */
@@ -219,7 +219,7 @@ export async function readAll(
     .partitions[0]!;
   let data = await fetch(client, topic, Math.max(0, start.offset), { partition });
   for (;;) {
-    const read = recordsIn(inOnePiece(data.records));
+    const read = recordsIn(concatRecords(data.records));
     if (read.length === 0) return records;
     records.push(...read);
     data = await fetch(client, topic, records.at(-1)!.offset + 1, { partition });

@@ -1,7 +1,7 @@
 import type { ClientIdentity } from '../telemetry/client-metrics/subscription.ts';
 
 /** Returns a client identity with only its IDs set. */
-export const clientNamed = (id: string): ClientIdentity => ({
+export const testClientIdentity = (id: string): ClientIdentity => ({
   client_instance_id: id,
   client_id: id,
   client_software_name: undefined,

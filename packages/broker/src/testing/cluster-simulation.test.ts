@@ -23,9 +23,9 @@ test('the same seed gives the same run', async () => {
 });
 
 test('detects records that are acknowledged before they are durable', async () => {
-  let noticed = 0;
+  let detected = 0;
   for (let seed = 1; seed <= 4; seed++) {
-    if ((await runClusterSimulation(seed, { wrapDisk: withoutSync })).violations.length > 0) noticed += 1;
+    if ((await runClusterSimulation(seed, { wrapDisk: withoutSync })).violations.length > 0) detected += 1;
   }
-  assert.ok(noticed >= 2, `detected in ${noticed} of 4 runs`);
+  assert.ok(detected >= 2, `detected in ${detected} of 4 runs`);
 });

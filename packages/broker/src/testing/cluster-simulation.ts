@@ -12,16 +12,16 @@
 // - created topics exist and deleted topics do not;
 // - after the faults, all producers succeed and the group stabilizes and consumes everything.
 import type { Disk } from '@moldau/runtime';
-import { createTopic, leaderOf, readAll } from './calls.ts';
+import { createTopic, findLeaderIndex, readAll } from './calls.ts';
 import { BrokerConnections } from './simulation/broker-connections.ts';
-import { embeddedEngine, type EngineFaults, type SimulatedEngine } from './simulation/engine.ts';
+import { localEngine, type EngineFaults, type SimulatedEngine } from './simulation/engine.ts';
 import { GroupHistory } from './simulation/group-history.ts';
 import { GroupMember } from './simulation/group-member.ts';
 import { IdempotentProducer } from './simulation/idempotent-producer.ts';
 import { PartitionHistory } from './simulation/partition-history.ts';
-import { SettingsChurn } from './simulation/settings-churn.ts';
+import { ConfigChurn } from './simulation/settings-churn.ts';
 import { TopicChurn } from './simulation/topic-churn.ts';
-import { between, drive, violated, type SimulatedBrokers, type World } from './simulation/world.ts';
+import { randomBetween, driveSimulation, recordViolation, type SimulatedBrokers, type ClusterRun } from './simulation/world.ts';
 import { CLIENT_HOST } from './simulated-cluster.ts';
 
 export interface ClusterSimulationOptions {
@@ -39,7 +39,7 @@ export interface ClusterSimulationResult {
   readonly rebalances: number;
   readonly churns: number;
   /** The number of quota and codec changes. */
-  readonly settingsChanges: number;
+  readonly configChanges: number;
   /** The number of injected faults, by type. */
   readonly faults: Readonly<Record<string, number>>;
   /** The simulated duration of the run. */
@@ -49,8 +49,8 @@ export interface ClusterSimulationResult {
 const MEMBERS = 3;
 const PRODUCERS = 2;
 /** The time allowed for convergence after the faults, in simulated ms. */
-const REST_LIMIT_MS = 60_000;
-export const SIMULATION_SETTINGS = ['group.min.session.timeout.ms=100', 'auto.create.topics.enable=false'];
+const CONVERGENCE_TIMEOUT_MS = 60_000;
+export const SIMULATION_CONFIG = ['group.min.session.timeout.ms=100', 'auto.create.topics.enable=false'];
 
 /** Runs one simulation. Broker bugs are reported in `violations` and do not reject the promise. */
 export async function runClusterSimulation(
@@ -58,7 +58,7 @@ export async function runClusterSimulation(
   options: ClusterSimulationOptions = {},
 ): Promise<ClusterSimulationResult> {
   const brokers = seed % 3 === 0 ? 3 : 1;
-  return runSimulation(seed, embeddedEngine({ seed, brokers, settings: SIMULATION_SETTINGS, ...options }));
+  return runSimulation(seed, localEngine({ seed, brokers, config: SIMULATION_CONFIG, ...options }));
 }
 
 /** Like `runClusterSimulation`, for any storage engine. */
@@ -73,11 +73,11 @@ class ClusterSimulation {
   readonly #brokers: number;
   readonly #engine: SimulatedEngine;
   readonly #cluster: SimulatedBrokers;
-  readonly #world: World;
+  readonly #state: ClusterRun;
   readonly #abandoned: Promise<void>;
   readonly #hosts: string[] = [CLIENT_HOST];
   #churn: TopicChurn | undefined;
-  #settings: SettingsChurn | undefined;
+  #configChurn: ConfigChurn | undefined;
   #injector: EngineFaults | undefined;
   #members: GroupMember[] = [];
 
@@ -95,19 +95,19 @@ class ClusterSimulation {
     this.#abandoned = new Promise((resolve) => {
       abandon = resolve;
     });
-    this.#world = {
+    this.#state = {
       cluster: this.#cluster,
       partitions: new Map(partitions.map((partition) => [partition.name, partition])),
       group: new GroupHistory(),
       draining: false,
-      over: false,
+      finished: false,
       violations: [],
       abandon,
     };
   }
 
   result(): ClusterSimulationResult {
-    const { partitions, group, violations } = this.#world;
+    const { partitions, group, violations } = this.#state;
     return {
       seed: this.#seed,
       violations,
@@ -119,17 +119,17 @@ class ClusterSimulation {
       commits: group.commits,
       rebalances: group.rebalances,
       churns: this.#churn?.rounds ?? 0,
-      settingsChanges: this.#settings?.changes ?? 0,
+      configChanges: this.#configChurn?.changes ?? 0,
       faults: this.#injector?.counts ?? {},
       simulatedMs: Math.round(this.#cluster.scheduler.clock.monotonic()),
     };
   }
 
   run(): Promise<void> {
-    return drive(this.#world, () => this.#everything(), this.#abandoned);
+    return driveSimulation(this.#state, () => this.#runPhases(), this.#abandoned);
   }
 
-  async #everything(): Promise<void> {
+  async #runPhases(): Promise<void> {
     const cluster = this.#cluster;
     await this.#engine.start();
     const setup = await cluster.connect();
@@ -138,28 +138,28 @@ class ClusterSimulation {
 
     const producers = Array.from(
       { length: PRODUCERS },
-      (_, i) => new IdempotentProducer(this.#world, `p${i}`, this.#connections()),
+      (_, i) => new IdempotentProducer(this.#state, `p${i}`, this.#connections()),
     );
     this.#members = Array.from(
       { length: MEMBERS },
-      (_, i) => new GroupMember(this.#world, `m${i}`, this.#connections(), this.#connections()),
+      (_, i) => new GroupMember(this.#state, `m${i}`, this.#connections(), this.#connections()),
     );
-    this.#churn = new TopicChurn(this.#world, this.#connections());
-    this.#settings = new SettingsChurn(this.#world, this.#connections(), ['one', 'two']);
-    this.#injector = this.#engine.faults(this.#world, this.#hosts);
+    this.#churn = new TopicChurn(this.#state, this.#connections());
+    this.#configChurn = new ConfigChurn(this.#state, this.#connections(), ['one', 'two']);
+    this.#injector = this.#engine.faults(this.#state, this.#hosts);
     const supervision = this.#injector.supervise();
     const reading = Promise.all(this.#members.map((member) => member.run()));
     const writing = Promise.all([
       ...producers.map((producer) => producer.run()),
       this.#churn.run(),
-      this.#settings.run(),
+      this.#configChurn.run(),
     ]);
 
-    await this.#injector.run(between(cluster.random, 500, 2500));
-    this.#world.draining = true;
-    await this.#inTime(writing, 'the producers and the administrator');
-    await this.#inTime(this.#rest(), 'the group');
-    this.#world.over = true;
+    await this.#injector.run(randomBetween(cluster.random, 500, 2500));
+    this.#state.draining = true;
+    await this.#awaitWithTimeout(writing, 'the producers and the administrator');
+    await this.#awaitWithTimeout(this.#waitForConvergence(), 'the group');
+    this.#state.finished = true;
     await Promise.all([supervision, reading]);
     await this.#readBack();
   }
@@ -171,24 +171,24 @@ class ClusterSimulation {
     return new BrokerConnections(this.#cluster, host, this.#brokers);
   }
 
-  async #inTime(work: Promise<unknown>, who: string): Promise<void> {
-    const outcome = await Promise.race([work.then(() => true), this.#cluster.sleep(REST_LIMIT_MS)]);
+  async #awaitWithTimeout(work: Promise<unknown>, actors: string): Promise<void> {
+    const outcome = await Promise.race([work.then(() => true), this.#cluster.sleep(CONVERGENCE_TIMEOUT_MS)]);
     if (outcome !== true)
-      violated(
-        this.#world,
-        `${who} did not converge within ${REST_LIMIT_MS} ms after the faults: ` + `${this.#unrest() ?? 'converged too late'}`,
+      recordViolation(
+        this.#state,
+        `${actors} did not converge within ${CONVERGENCE_TIMEOUT_MS} ms after the faults: ` + `${this.#divergenceReason() ?? 'converged too late'}`,
       );
   }
 
-  async #rest(): Promise<void> {
-    while (!this.#world.over && this.#unrest() !== undefined) await this.#cluster.sleep(100);
+  async #waitForConvergence(): Promise<void> {
+    while (!this.#state.finished && this.#divergenceReason() !== undefined) await this.#cluster.sleep(100);
   }
 
   /** Returns why the system has not converged, or undefined if it has. */
-  #unrest(): string | undefined {
-    const { group, partitions } = this.#world;
-    const unrest = group.unrest(MEMBERS, [...partitions.keys()]);
-    if (unrest !== undefined) return unrest;
+  #divergenceReason(): string | undefined {
+    const { group, partitions } = this.#state;
+    const reason = group.divergenceReason(MEMBERS, [...partitions.keys()]);
+    if (reason !== undefined) return reason;
     for (const [key, partition] of partitions) {
       const position =
         this.#members.map((member) => member.positions.get(key)).find((at) => at !== undefined) ?? -1;
@@ -206,10 +206,10 @@ class ClusterSimulation {
     const clients = await Promise.all(
       Array.from({ length: this.#brokers }, (_, broker) => cluster.connect(broker)),
     );
-    for (const partition of this.#world.partitions.values()) {
-      const leader = await leaderOf(cluster, clients[0]!, partition.topic, partition.index);
+    for (const partition of this.#state.partitions.values()) {
+      const leader = await findLeaderIndex(cluster, clients[0]!, partition.topic, partition.index);
       const records = await readAll(clients[leader]!, partition.topic, partition.index);
-      for (const problem of partition.finish(records)) violated(this.#world, problem);
+      for (const error of partition.finish(records)) recordViolation(this.#state, error);
     }
     await this.#engine.stop();
   }

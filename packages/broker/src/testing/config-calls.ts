@@ -9,7 +9,7 @@ import {
 } from '@moldau/protocol/generated/incremental-alter-configs.ts';
 import type { ErrorCode } from '@moldau/protocol';
 import { ConfigResourceType } from '../settings/config-resource.ts';
-import { ask } from './ask.ts';
+import { sendRequest } from './ask.ts';
 import type { SimulatedClient } from './simulated-client.ts';
 
 const SET = 0;
@@ -34,21 +34,21 @@ export async function setConfig(
   value: string | null,
 ): Promise<ErrorCode> {
   const configs = [{ name, value, configOperation: value === null ? DELETE : SET }];
-  const answer = await ask(client, incrementalAlterConfigsRequest, incrementalAlterConfigsResponse, {
+  const response = await sendRequest(client, incrementalAlterConfigsRequest, incrementalAlterConfigsResponse, {
     resources: [{ ...resource, configs }],
   });
-  return answer.responses[0]!.errorCode as ErrorCode;
+  return response.responses[0]!.errorCode as ErrorCode;
 }
 
 /** Returns a config's value and its `ConfigSource`. */
-export async function configOf(
+export async function getConfig(
   client: SimulatedClient,
   resource: ConfigResourceName,
   name: string,
 ): Promise<readonly [value: string | null, source: number] | undefined> {
-  const answer = await ask(client, describeConfigsRequest, describeConfigsResponse, {
+  const response = await sendRequest(client, describeConfigsRequest, describeConfigsResponse, {
     resources: [{ ...resource, configurationKeys: [name] }],
   });
-  const [config] = answer.results[0]!.configs;
+  const [config] = response.results[0]!.configs;
   return config === undefined ? undefined : [config.value, config.configSource];
 }

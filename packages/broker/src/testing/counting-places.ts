@@ -1,17 +1,17 @@
-import { Places } from '../fairness/places.ts';
+import { FairSemaphore } from '../fairness/places.ts';
 
 /** A semaphore that counts its acquisitions and releases. */
-export class CountingPlaces extends Places {
-  taken = 0;
-  left = 0;
+export class CountingSemaphore extends FairSemaphore {
+  acquired = 0;
+  released = 0;
 
-  override take(owner: object): Promise<void> | undefined {
-    this.taken += 1;
-    return super.take(owner);
+  override acquire(owner: object): Promise<void> | undefined {
+    this.acquired += 1;
+    return super.acquire(owner);
   }
 
-  override leave(): void {
-    this.left += 1;
-    super.leave();
+  override release(): void {
+    this.released += 1;
+    super.release();
   }
 }

@@ -45,7 +45,7 @@ import type { SimulatedClient } from './simulated-client.ts';
 /** The last OffsetCommit and OffsetFetch version that identifies topics by name. */
 const BY_NAME = 9;
 
-export interface Membership {
+export interface GroupMembership {
   readonly groupId: string;
   readonly memberId: string;
   readonly generationId: number;
@@ -70,14 +70,14 @@ export async function joinGroup(
     protocols: [newJoinGroupRequestProtocol({ name: 'range', metadata: new Uint8Array(4) })],
     ...init,
   });
-  const answer = await client.request(joinGroupRequest, joinGroupResponse, message);
-  if (answer.errorCode !== ErrorCode.MEMBER_ID_REQUIRED) return answer;
-  return client.request(joinGroupRequest, joinGroupResponse, { ...message, memberId: answer.memberId });
+  const response = await client.request(joinGroupRequest, joinGroupResponse, message);
+  if (response.errorCode !== ErrorCode.MEMBER_ID_REQUIRED) return response;
+  return client.request(joinGroupRequest, joinGroupResponse, { ...message, memberId: response.memberId });
 }
 
 export async function syncGroup(
   client: SimulatedClient,
-  member: Membership,
+  member: GroupMembership,
   assignments: Readonly<Record<string, string>> = {},
 ): Promise<SyncGroupResponse> {
   const message = newSyncGroupRequest({
@@ -92,7 +92,7 @@ export async function syncGroup(
 }
 
 /** Creates a stable group with one member. Calls FindCoordinator first, so that the offsets topic exists. */
-export async function joinAlone(client: SimulatedClient, groupId: string): Promise<Membership> {
+export async function joinAsOnlyMember(client: SimulatedClient, groupId: string): Promise<GroupMembership> {
   await findCoordinator(client, groupId);
   const joined = await joinGroup(client, groupId);
   const member = { groupId, memberId: joined.memberId, generationId: joined.generationId };
@@ -100,14 +100,14 @@ export async function joinAlone(client: SimulatedClient, groupId: string): Promi
   return member;
 }
 
-export async function heartbeat(client: SimulatedClient, member: Membership): Promise<ErrorCode> {
+export async function heartbeat(client: SimulatedClient, member: GroupMembership): Promise<ErrorCode> {
   return (await client.request(heartbeatRequest, heartbeatResponse, newHeartbeatRequest(member)))
     .errorCode as ErrorCode;
 }
 
 export async function commitOffset(
   client: SimulatedClient,
-  member: Membership,
+  member: GroupMembership,
   topic: string,
   partition: number,
   offset: number,
@@ -121,8 +121,8 @@ export async function commitOffset(
     generationIdOrMemberEpoch: member.generationId,
     topics: [newOffsetCommitRequestTopic({ name: topic, partitions })],
   });
-  const answer = await client.request(offsetCommitRequest, offsetCommitResponse, message, BY_NAME);
-  return answer.topics[0]!.partitions[0]!.errorCode as ErrorCode;
+  const response = await client.request(offsetCommitRequest, offsetCommitResponse, message, BY_NAME);
+  return response.topics[0]!.partitions[0]!.errorCode as ErrorCode;
 }
 
 /** Returns the committed offset (-1 if there is none) and the error code. */

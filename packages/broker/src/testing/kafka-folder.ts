@@ -10,7 +10,7 @@ import type { Disk } from '@moldau/runtime';
 
 import { offsetName } from '../log/local/partition/partition-files.ts';
 
-export const KAFKA = '/kafka/data';
+export const KAFKA_LOG_DIR = '/kafka/data';
 export const CLUSTER_ID = 'abcdefghijklmnopqrstug';
 
 export interface KafkaTopicOptions {
@@ -31,23 +31,23 @@ export function batchAt(baseOffset: number, count: number, options: Partial<Batc
   return buildBatch({ baseOffset, leaderEpoch: 0, records, ...options });
 }
 
-export function topicIdOf(name: string): string {
+export function testTopicId(name: string): string {
   return Buffer.from(name.padEnd(16, '.').slice(0, 16)).toString('base64url');
 }
 
-export class KafkaFolder {
+export class KafkaLogDirBuilder {
   readonly #disk: Disk;
   readonly path: string;
   readonly #nodeId: number;
   readonly #files = new Map<string, Uint8Array>();
   readonly #metadata: Uint8Array[] = [];
-  readonly #ends = new Map<string, number>();
+  readonly #endOffsets = new Map<string, number>();
   readonly startOffsets = new Map<string, number>();
   readonly cleanedTo = new Map<string, number>();
   /** Overrides the recovery points that are derived from the segments. */
   readonly recoveryPoints = new Map<string, number>();
 
-  constructor(disk: Disk, path: string = KAFKA, nodeId = 1) {
+  constructor(disk: Disk, path: string = KAFKA_LOG_DIR, nodeId = 1) {
     this.#disk = disk;
     this.path = path;
     this.#nodeId = nodeId;
@@ -67,15 +67,15 @@ export class KafkaFolder {
    * Adds a topic to the metadata log and creates empty partition directories: all of them, or those in
    * `localPartitions`.
    */
-  topic(name: string, options: KafkaTopicOptions = {}, folders?: readonly number[]): void {
-    const topicId = uuidFromString(topicIdOf(name));
+  topic(name: string, options: KafkaTopicOptions = {}, localPartitions?: readonly number[]): void {
+    const topicId = uuidFromString(testTopicId(name));
     const replicas = [...(options.replicas ?? [this.#nodeId])];
     this.record(writeMetadataRecord('TopicRecord', newTopicRecord({ name, topicId })));
     for (let partitionId = 0; partitionId < (options.partitions ?? 1); partitionId++) {
       const leader = replicas[0] ?? -1;
       const partition = { partitionId, topicId, replicas, isr: replicas, leader, leaderEpoch: 4 };
       this.record(writeMetadataRecord('PartitionRecord', newPartitionRecord(partition)));
-      if (folders?.includes(partitionId) ?? true) this.folder(`${name}-${partitionId}`, topicIdOf(name));
+      if (localPartitions?.includes(partitionId) ?? true) this.partitionDirectory(`${name}-${partitionId}`, testTopicId(name));
     }
     for (const [key, value] of Object.entries(options.configs ?? {})) {
       this.record(
@@ -87,7 +87,7 @@ export class KafkaFolder {
     }
   }
 
-  folder(name: string, topicId: string): void {
+  partitionDirectory(name: string, topicId: string): void {
     this.file(`${name}/partition.metadata`, `version: 0\ntopic_id: ${topicId}`);
     this.file(`${name}/leader-epoch-checkpoint`, '0\n0\n');
   }
@@ -98,7 +98,7 @@ export class KafkaFolder {
     this.file(`${stem}.log`, Buffer.concat(batches));
     this.file(`${stem}.index`, Buffer.alloc(16, 0xee));
     this.file(`${stem}.timeindex`, Buffer.alloc(24, 0xee));
-    if (endOffset !== undefined) this.#ends.set(partition, endOffset);
+    if (endOffset !== undefined) this.#endOffsets.set(partition, endOffset);
   }
 
   nextProducerId(nextProducerId: number): void {
@@ -115,7 +115,7 @@ export class KafkaFolder {
     this.file('log-start-offset-checkpoint', offsetsFile(this.startOffsets));
     this.file(
       'recovery-point-offset-checkpoint',
-      offsetsFile(new Map([...this.#ends, ...this.recoveryPoints])),
+      offsetsFile(new Map([...this.#endOffsets, ...this.recoveryPoints])),
     );
     if (this.cleanedTo.size > 0) this.file('cleaner-offset-checkpoint', offsetsFile(this.cleanedTo));
     if (this.#metadata.length > 0) {
@@ -124,12 +124,12 @@ export class KafkaFolder {
         buildBatch({ leaderEpoch: 1, records: this.#metadata.map((value) => ({ timestamp: 1, value })) }),
       );
     }
-    const folders = new Set<string>();
+    const directories = new Set<string>();
     for (const [name, content] of this.#files) {
       const path = `${this.path}/${name}`;
-      const folder = path.slice(0, path.lastIndexOf('/'));
-      await this.#disk.makeDirectory(folder);
-      folders.add(folder);
+      const directory = path.slice(0, path.lastIndexOf('/'));
+      await this.#disk.makeDirectory(directory);
+      directories.add(directory);
       const file = await this.#disk.open(path, { mode: 'create' });
       await file.truncate(0);
       if (content.length > 0) await file.write([content], 0);
@@ -137,8 +137,8 @@ export class KafkaFolder {
       await file.close();
     }
     const parts = this.path.split('/');
-    for (let i = 1; i <= parts.length; i++) folders.add(parts.slice(0, i).join('/') || '/');
-    for (const folder of folders) await this.#disk.syncDirectory(folder);
+    for (let i = 1; i <= parts.length; i++) directories.add(parts.slice(0, i).join('/') || '/');
+    for (const directory of directories) await this.#disk.syncDirectory(directory);
   }
 }
 
@@ -151,12 +151,12 @@ function offsetsFile(offsets: ReadonlyMap<string, number>): string {
 }
 
 /** Returns the hex content of every file under `path`, for comparing directory states. */
-export async function contentBelow(disk: Disk, path: string): Promise<Map<string, string>> {
+export async function snapshotDirectory(disk: Disk, path: string): Promise<Map<string, string>> {
   const found = new Map<string, string>();
   for (const { name, kind } of await disk.list(path)) {
     const child = `${path}/${name}`;
     if (kind === 'directory') {
-      for (const [key, value] of await contentBelow(disk, child)) found.set(key, value);
+      for (const [key, value] of await snapshotDirectory(disk, child)) found.set(key, value);
       found.set(`${child}/`, '');
     } else {
       const file = await disk.open(child, { mode: 'read' });

@@ -11,12 +11,12 @@ import {
   saslHandshakeResponse,
   type SaslHandshakeResponse,
 } from '@moldau/protocol/generated/sasl-handshake.ts';
-import { ask, type Asker } from './ask.ts';
+import { sendRequest, type RequestSender } from './ask.ts';
 
-export const handshake = (client: Asker, mechanism: string): Promise<SaslHandshakeResponse> =>
-  ask(client, saslHandshakeRequest, saslHandshakeResponse, { mechanism });
+export const handshake = (client: RequestSender, mechanism: string): Promise<SaslHandshakeResponse> =>
+  sendRequest(client, saslHandshakeRequest, saslHandshakeResponse, { mechanism });
 
-export const authenticate = (client: Asker, message: string): Promise<SaslAuthenticateResponse> =>
+export const authenticate = (client: RequestSender, message: string): Promise<SaslAuthenticateResponse> =>
   client.request(
     saslAuthenticateRequest,
     saslAuthenticateResponse,
@@ -28,23 +28,23 @@ export const authenticate = (client: Asker, message: string): Promise<SaslAuthen
  *
  * @param bare the client-first message without its `n,,` header
  */
-export function proofOf(
+export function computeScramProof(
   bare: string,
   password: string,
   challenge: string,
   hash: 'sha256' | 'sha512' = 'sha256',
 ): { readonly proof: string; readonly verifier: string } {
   const [, nonce = '', salt = ''] = /^r=([^,]+),s=([^,]+)/.exec(challenge) ?? [];
-  const keyed = (key: Buffer, text: string): Buffer => createHmac(hash, key).update(text).digest();
+  const hmac = (key: Buffer, text: string): Buffer => createHmac(hash, key).update(text).digest();
   const salted = pbkdf2Sync(password, Buffer.from(salt, 'base64'), 4096, hash === 'sha256' ? 32 : 64, hash);
-  const clientKey = keyed(salted, 'Client Key');
-  const unproven = `c=biws,r=${nonce}`;
-  const signed = `${bare},${challenge},${unproven}`;
-  const signature = keyed(createHash(hash).update(clientKey).digest(), signed);
+  const clientKey = hmac(salted, 'Client Key');
+  const withoutProof = `c=biws,r=${nonce}`;
+  const authMessage = `${bare},${challenge},${withoutProof}`;
+  const signature = hmac(createHash(hash).update(clientKey).digest(), authMessage);
   const proof = Buffer.from(clientKey.map((byte, i) => byte ^ (signature[i] as number))).toString('base64');
   return {
-    proof: `${unproven},p=${proof}`,
-    verifier: `v=${keyed(keyed(salted, 'Server Key'), signed).toString('base64')}`,
+    proof: `${withoutProof},p=${proof}`,
+    verifier: `v=${hmac(hmac(salted, 'Server Key'), authMessage).toString('base64')}`,
   };
 }
 
@@ -53,8 +53,8 @@ export function proofOf(
  *
  * @param extension appended after the nonce, for example `,tokenauth=true`
  */
-export async function logInByScram(
-  client: Asker,
+export async function authenticateWithScram(
+  client: RequestSender,
   user: string,
   password: string,
   extension = '',
@@ -62,5 +62,5 @@ export async function logInByScram(
   const bare = `n=${user},r=x${extension}`;
   await handshake(client, 'SCRAM-SHA-256');
   const { authBytes } = await authenticate(client, `n,,${bare}`);
-  return await authenticate(client, proofOf(bare, password, Buffer.from(authBytes).toString()).proof);
+  return await authenticate(client, computeScramProof(bare, password, Buffer.from(authBytes).toString()).proof);
 }

@@ -25,14 +25,14 @@ export const topicCreated = (name: string, partitions = 1): MetadataChange => ({
 });
 
 export const createTopic = (store: MetadataStore, name: string, partitions?: number): Promise<string> =>
-  store.propose(() => ({ changes: [topicCreated(name, partitions)], answer: name }));
+  store.propose(() => ({ changes: [topicCreated(name, partitions)], response: name }));
 
 /** Creates the topic unless it exists, as CreateTopics does. */
 export const createTopicOnce = (store: MetadataStore, name: string): Promise<string> =>
   store.propose((image) =>
     image.topics.has(name)
-      ? { changes: [], answer: 'exists' }
-      : { changes: [topicCreated(name)], answer: 'created' },
+      ? { changes: [], response: 'exists' }
+      : { changes: [topicCreated(name)], response: 'created' },
   );
 
 export const topicNames = (store: MetadataStore): string[] => [...store.image.topics.keys()];
@@ -43,22 +43,22 @@ export const topicNames = (store: MetadataStore): string[] => [...store.image.to
  */
 export function describeMetadataStore(
   name: string,
-  newPlace: () => Promise<(limits?: Limits) => Promise<MetadataStore>>,
+  createStorage: () => Promise<(limits?: Limits) => Promise<MetadataStore>>,
   options: { readonly skip?: string | false } = {},
 ): void {
   describe(name, options, () => {
     it('starts empty and recovers its changes after a restart', async () => {
-      const open = await newPlace();
+      const open = await createStorage();
       const store = await open();
       assert.equal(store.image.version, 0);
       await store.propose(() => ({
         changes: [{ kind: 'cluster-created', clusterId: 'c' }],
-        answer: undefined,
+        response: undefined,
       }));
       assert.equal(await createTopic(store, 'a', 3), 'a');
       await store.propose(() => ({
         changes: [{ kind: 'producer-ids-allocated', next: 1000 }],
-        answer: undefined,
+        response: undefined,
       }));
       const { image } = store;
       await store.close();
@@ -68,7 +68,7 @@ export function describeMetadataStore(
     });
 
     it('each proposal sees the effects of earlier ones, even in the same commit', async () => {
-      const store = await (await newPlace())();
+      const store = await (await createStorage())();
       assert.deepEqual(await Promise.all(['a', 'a', 'b'].map((name) => createTopicOnce(store, name))), [
         'created',
         'exists',
@@ -78,7 +78,7 @@ export function describeMetadataStore(
     });
 
     it('commits concurrent proposals together and notifies subscribers once', async () => {
-      const store = await (await newPlace())();
+      const store = await (await createStorage())();
       const published: [number, number][] = [];
       store.subscribe((image, previous) => published.push([previous.version, image.version]));
       await Promise.all(['a', 'b', 'c'].map((name) => createTopic(store, name)));
@@ -86,7 +86,7 @@ export function describeMetadataStore(
     });
 
     it('notifies subscribers before the proposal resolves', async () => {
-      const store = await (await newPlace())();
+      const store = await (await createStorage())();
       let seen: MetadataImage | undefined;
       const unsubscribe = store.subscribe((image) => (seen = image));
       await createTopic(store, 'a');
@@ -97,35 +97,35 @@ export function describeMetadataStore(
     });
 
     it('fails only the proposal that throws or contains an invalid change', async () => {
-      const store = await (await newPlace())();
-      const [thrown, impossible, fine] = await Promise.allSettled([
+      const store = await (await createStorage())();
+      const [thrown, invalid, valid] = await Promise.allSettled([
         store.propose(() => {
           throw new Error('no');
         }),
-        store.propose(() => ({ changes: [topicCreated('x'), topicCreated('x')], answer: 'x' })),
+        store.propose(() => ({ changes: [topicCreated('x'), topicCreated('x')], response: 'x' })),
         createTopic(store, 'a'),
       ]);
       assert.deepEqual(
-        [thrown.status, impossible.status, fine.status],
+        [thrown.status, invalid.status, valid.status],
         ['rejected', 'rejected', 'fulfilled'],
       );
       assert.deepEqual(topicNames(store), ['a']);
     });
 
     it('rejects additions when full, still accepts deletions, and recovers once there is space', async () => {
-      const open = await newPlace();
+      const open = await createStorage();
       const store = await open({ snapshotAfterBytes: 500, maxBytes: 5_000 });
       const isFull = (error: unknown): boolean => error instanceof MetadataError && error.code === 'FULL';
       await assert.rejects(createTopic(store, 'x'.repeat(5_000)), isFull);
       await assert.rejects(async () => {
         for (let index = 0; index < 100; index += 1) await createTopic(store, `topic-${index}`);
       }, isFull);
-      const kept = topicNames(store);
-      assert.ok(kept.length > 20, `${kept.length} topics`);
-      for (const name of kept)
+      const stored = topicNames(store);
+      assert.ok(stored.length > 20, `${stored.length} topics`);
+      for (const name of stored)
         await store.propose(() => ({
           changes: [{ kind: 'topic-deleted', name, id: `id-of-${name}` }],
-          answer: undefined,
+          response: undefined,
         }));
       assert.equal(await createTopic(store, 'again'), 'again');
       await store.close();
@@ -133,16 +133,16 @@ export function describeMetadataStore(
     });
 
     it('stores a proposal with more changes than a function call can take as arguments', async () => {
-      const store = await (await newPlace())();
+      const store = await (await createStorage())();
       const changes = Array.from({ length: 200_000 }, (_, index): MetadataChange => ({
         kind: 'producer-ids-allocated',
         next: index + 1,
       }));
-      assert.equal(await store.propose(() => ({ changes, answer: 'stored' })), 'stored');
+      assert.equal(await store.propose(() => ({ changes, response: 'stored' })), 'stored');
     });
 
     it('completes pending proposals on close and rejects later ones', async () => {
-      const store = await (await newPlace())();
+      const store = await (await createStorage())();
       const last = createTopic(store, 'a');
       await store.close();
       assert.equal(await last, 'a');

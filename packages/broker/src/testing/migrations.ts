@@ -5,44 +5,44 @@ import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
 import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
 import { SimulatedObjectStore } from '@moldau/runtime/simulated/simulated-object-store.ts';
 import type { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
-import { embeddedStorage } from '../embedded-storage.ts';
+import { localStorageEngine } from '../embedded-storage.ts';
 import type { MetadataImage } from '../image/image.ts';
 import type { AbortedTransaction } from '../log/aborted-transaction.ts';
 import type { PartitionId } from '../log/partition-log.ts';
 import { ClusterLogStore } from '../log/cluster/shared-log-store.ts';
 import { SimulatedSequencer } from '../log/cluster/simulated-sequencer.ts';
-import { SimulatedUpkeep } from '../log/cluster/simulated-upkeep.ts';
-import { Unreliable, databaseFaults } from '../log/cluster/unreliable.ts';
+import { SimulatedMaintenance } from '../log/cluster/simulated-upkeep.ts';
+import { FaultyConnection, databaseFaults } from '../log/cluster/unreliable.ts';
 import { openLocalMetadataStore } from '../metadata/local/local-metadata-store.ts';
-import type { Place } from '../migrate/migrate.ts';
-import { digestOf, type PartitionDigest } from '../migrate/partition-digest.ts';
+import type { MigrationEndpoint } from '../migrate/migrate.ts';
+import { computeDigest, type PartitionDigest } from '../migrate/partition-digest.ts';
 import { Partition } from '../partition/partition.ts';
-import { brokerSettingsFrom, type BrokerSettings } from '../settings/broker-settings.ts';
-import { topicConfigOf } from '../settings/topic-config.ts';
+import { parseBrokerConfig, type BrokerConfig } from '../settings/broker-settings.ts';
+import { getTopicConfig } from '../settings/topic-config.ts';
 import { silentLogger } from '../telemetry/logger.ts';
 
-export function defaultSettings(): BrokerSettings {
-  const outcome = brokerSettingsFrom('', []);
-  assert('settings' in outcome);
-  return outcome.settings;
+export function defaultConfig(): BrokerConfig {
+  const outcome = parseBrokerConfig('', []);
+  assert('config' in outcome);
+  return outcome.config;
 }
 
 /** Returns a function that opens a data directory as a broker does at startup. */
-export function folderPlace(
+export function localStorageOpener(
   scheduler: SimulatedScheduler,
   disk: Disk,
-  folder: string,
+  directory: string,
   clock: Clock = scheduler.clock,
-): () => Promise<Place> {
+): () => Promise<MigrationEndpoint> {
   return () =>
-    embeddedStorage('fsync')({
+    localStorageEngine('fsync')({
       clock,
       random: scheduler.random.fork(),
       disk,
-      folder,
+      dir: directory,
       brokers: 1,
       maxOpenFiles: 100,
-      settings: defaultSettings(),
+      config: defaultConfig(),
       logger: silentLogger(),
       onFatal: (reason) => assert.fail(reason),
     });
@@ -52,7 +52,7 @@ export function folderPlace(
  * The cluster engine's log store on a simulated sequencer and object store. The metadata is on a simulated
  * disk.
  */
-export class SimulatedCluster {
+export class SimulatedClusterStorage {
   readonly #scheduler: SimulatedScheduler;
   readonly #sequencer = new SimulatedSequencer();
   readonly #objects: SimulatedObjectStore;
@@ -70,22 +70,22 @@ export class SimulatedCluster {
   /** Kills the current process. */
   crash(): void {
     const { clock, objects, database } = this.#process;
-    for (const each of [clock, objects, database]) each.kill();
+    for (const resource of [clock, objects, database]) resource.kill();
     this.#disk.processCrash();
     this.#disk = this.#disk.restart();
     this.#process = newProcess(this.#scheduler, this.#objects);
   }
 
-  readonly open = async (): Promise<Place> => {
+  readonly open = async (): Promise<MigrationEndpoint> => {
     const { database, ...runtime } = this.#process;
-    const metadata = await openLocalMetadataStore({ disk: this.#disk, folder: '/metadata' });
+    const metadata = await openLocalMetadataStore({ disk: this.#disk, directory: '/metadata' });
     this.#fence(metadata.image);
     metadata.subscribe((image) => this.#fence(image));
     const logs = new ClusterLogStore(
       { ...runtime, onFatal: (reason) => assert.fail(reason) },
       {
-        sequencer: database.reach(this.#sequencer),
-        upkeep: database.reach(new SimulatedUpkeep(this.#sequencer)),
+        sequencer: database.wrap(this.#sequencer),
+        maintenance: database.wrap(new SimulatedMaintenance(this.#sequencer)),
       },
     );
     const close = async (): Promise<void> => {
@@ -109,51 +109,51 @@ export class SimulatedCluster {
 
 function newProcess(scheduler: SimulatedScheduler, objects: SimulatedObjectStore) {
   const random = scheduler.random.fork();
-  const database = new Unreliable({ faults: databaseFaults(), scheduler, random });
+  const database = new FaultyConnection({ faults: databaseFaults(), scheduler, random });
   return { clock: scheduler.clock.forProcess(), random, objects: objects.forProcess(), database };
 }
 
 /** The recovered state of one partition. */
-export interface FoundLog {
+export interface LogSummary {
   readonly digest: PartitionDigest;
   readonly aborted: readonly AbortedTransaction[];
-  readonly stable: number;
+  readonly lastStableOffset: number;
   /** Producer ID, epoch, last sequence and the first offset of any open transaction. */
   readonly producers: readonly string[];
 }
 
-export interface FoundContent {
-  readonly logs: Readonly<Record<string, FoundLog>>;
+export interface StorageSummary {
+  readonly logs: Readonly<Record<string, LogSummary>>;
   /** All metadata except broker assignments. */
   readonly metadata: unknown;
 }
 
 /** Opens the storage and reads its contents. */
-export async function contentOf(open: () => Promise<Place>): Promise<FoundContent> {
-  const place = await open();
+export async function summarizeStorage(open: () => Promise<MigrationEndpoint>): Promise<StorageSummary> {
+  const storage = await open();
   try {
-    const { image } = place.metadata;
-    const logs: Record<string, FoundLog> = {};
+    const { image } = storage.metadata;
+    const logs: Record<string, LogSummary> = {};
     for (const { name, id, partitions } of image.topics.values())
       for (const index of partitions.keys())
-        logs[`${name}-${index}`] = await foundLog(place, { topic: name, topicId: id, partition: index });
-    return { logs, metadata: metadataOf(image) };
+        logs[`${name}-${index}`] = await summarizeLog(storage, { topic: name, topicId: id, partition: index });
+    return { logs, metadata: comparableMetadata(image) };
   } finally {
-    await place.close();
+    await storage.close();
   }
 }
 
-async function foundLog({ logs, metadata }: Place, id: PartitionId): Promise<FoundLog> {
+async function summarizeLog({ logs, metadata }: MigrationEndpoint, id: PartitionId): Promise<LogSummary> {
   const { image } = metadata;
-  const config = topicConfigOf(image, defaultSettings(), id.topic);
+  const config = getTopicConfig(image, defaultConfig(), id.topic);
   const partition = new Partition(id, config, new SimulatedClock());
   const { leaderEpoch } = image.topics.get(id.topic)!.partitions[id.partition]!;
   const log = await logs.open(id, config.log, partition.observer, leaderEpoch);
   partition.observer.attach(log);
   return {
-    digest: await digestOf(log),
+    digest: await computeDigest(log),
     aborted: await log.abortedTransactions(log.startOffset, log.endOffset),
-    stable: partition.lastStableOffset,
+    lastStableOffset: partition.lastStableOffset,
     producers: Array.from(
       partition.producers.entries(),
       ([producerId, { epoch, batches, transactionFirstOffset }]) =>
@@ -162,13 +162,13 @@ async function foundLog({ logs, metadata }: Place, id: PartitionId): Promise<Fou
   };
 }
 
-function metadataOf(image: MetadataImage): unknown {
+function comparableMetadata(image: MetadataImage): unknown {
   const { clusterId, topics, topicConfigs, brokerConfigs, groupConfigs, clientMetricsConfigs } = image;
   const { features, clientQuotas, acls, scramCredentials, delegationTokens, nextProducerId } = image;
-  const named = Array.from(topics.values(), ({ name, id, internal, partitions }) => {
+  const topicSummaries = Array.from(topics.values(), ({ name, id, internal, partitions }) => {
     return { name, id, internal, epochs: partitions.map(({ leaderEpoch }) => leaderEpoch) };
   });
   const configs = { topicConfigs, brokerConfigs, groupConfigs, clientMetricsConfigs };
   const users = { acls, scramCredentials, delegationTokens };
-  return { clusterId, named, ...configs, features, clientQuotas, ...users, nextProducerId };
+  return { clusterId, topicSummaries, ...configs, features, clientQuotas, ...users, nextProducerId };
 }

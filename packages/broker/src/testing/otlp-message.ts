@@ -30,10 +30,10 @@ export interface MetricToPush {
 
 /** MetricsData with one resource and one scope. */
 export function metricsData(...metrics: readonly MetricToPush[]): Uint8Array {
-  return message([1, message([2, message(...metrics.map((metric): Field => [2, metricOf(metric)]))])]);
+  return message([1, message([2, message(...metrics.map((metric): Field => [2, encodeMetric(metric)]))])]);
 }
 
-function metricOf({ name, kind, value, attributes = {} }: MetricToPush): Uint8Array {
+function encodeMetric({ name, kind, value, attributes = {} }: MetricToPush): Uint8Array {
   const point = message(
     [3, { double: 0 }], // The timestamp: eight bytes that the decoder skips.
     ...Object.entries(attributes).map(([key, item]): Field => [

@@ -31,7 +31,7 @@ import { describeTopic } from './calls.ts';
 import type { SimulatedClient } from './simulated-client.ts';
 
 /** Parses acknowledgement batches of the form `firstOffset lastOffset type type ...`. */
-export function said(...batches: readonly string[]): AcknowledgementBatch[] {
+export function parseAcks(...batches: readonly string[]): AcknowledgementBatch[] {
   return batches.map((batch) => {
     const [firstOffset = 0, lastOffset = 0, ...acknowledgeTypes] = batch.split(' ').map(Number);
     return { firstOffset, lastOffset, acknowledgeTypes };
@@ -54,7 +54,7 @@ export class ShareMember {
   }
 
   /** @param number determines the member ID */
-  static async of(
+  static async create(
     client: SimulatedClient,
     topic: string,
     number = 1,
@@ -66,7 +66,7 @@ export class ShareMember {
   }
 
   /** Initializes the share partition's state, as the group coordinator does when the group subscribes. */
-  async begin(startOffset = 0, stateEpoch = 1): Promise<number> {
+  async initializeState(startOffset = 0, stateEpoch = 1): Promise<number> {
     const partitions = [{ partition: 0, stateEpoch, startOffset }];
     const message = { groupId: this.groupId, topics: [{ topicId: this.topicId, partitions }] };
     const key = `${this.groupId}:${uuidToString(this.topicId)}:0`;
@@ -86,11 +86,11 @@ export class ShareMember {
 
   async fetch(
     acknowledgementBatches: AcknowledgementBatch[] = [],
-    how: Partial<ShareFetchRequest> = {},
+    overrides: Partial<ShareFetchRequest> = {},
   ): Promise<ShareFetchResponse> {
     const { groupId, memberId, topicId } = this;
-    const named = this.epoch === 0 || acknowledgementBatches.length > 0;
-    const topics = named ? [{ topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches }] }] : [];
+    const includesPartition = this.epoch === 0 || acknowledgementBatches.length > 0;
+    const topics = includesPartition ? [{ topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches }] }] : [];
     const shareSessionEpoch = this.epoch++;
     const defaults = { maxWaitMs: 0, minBytes: 1, maxRecords: 500, batchSize: 500 };
     const message = newShareFetchRequest({
@@ -99,17 +99,17 @@ export class ShareMember {
       memberId,
       shareSessionEpoch,
       topics,
-      ...how,
+      ...overrides,
     });
     return this.client.request(shareFetchRequest, shareFetchResponse, message);
   }
 
   /** Fetches, and returns the acquired records as `value xDELIVERY_COUNT`, or the error. */
-  async take(
+  async fetchSummary(
     acknowledgementBatches: AcknowledgementBatch[] = [],
-    how: Partial<ShareFetchRequest> = {},
+    overrides: Partial<ShareFetchRequest> = {},
   ): Promise<string> {
-    return recordsOf(await this.fetch(acknowledgementBatches, how));
+    return summarizeShareFetch(await this.fetch(acknowledgementBatches, overrides));
   }
 
   async acknowledge(
@@ -126,12 +126,12 @@ export class ShareMember {
   }
 }
 
-export function recordsOf({ errorCode, responses }: ShareFetchResponse): string {
+export function summarizeShareFetch({ errorCode, responses }: ShareFetchResponse): string {
   if (errorCode !== 0) return `error ${errorCode}`;
   const [data] = responses[0]?.partitions ?? [];
   if (data === undefined) return '';
   if (data.errorCode !== 0) return `error ${data.errorCode}`;
-  const countOf = (offset: number): number | undefined =>
+  const deliveryCountAt = (offset: number): number | undefined =>
     data.acquiredRecords.find(({ firstOffset, lastOffset }) => firstOffset <= offset && offset <= lastOffset)
       ?.deliveryCount;
   const bytes = Buffer.concat(data.records === null ? [] : [data.records].flat());
@@ -142,6 +142,6 @@ export function recordsOf({ errorCode, responses }: ShareFetchResponse): string 
   );
   return recordsIn(bytes)
     .filter(({ offset }) => !markers.has(offset))
-    .flatMap(({ offset, value }) => (countOf(offset) === undefined ? [] : [`${value} x${countOf(offset)}`]))
+    .flatMap(({ offset, value }) => (deliveryCountAt(offset) === undefined ? [] : [`${value} x${deliveryCountAt(offset)}`]))
     .join(', ');
 }

@@ -11,11 +11,11 @@ for (const seed of [1, 2, 3])
   });
 
 test('detects acknowledgements that are confirmed before they are durable', async () => {
-  const noticed: string[] = [];
+  const detected: string[] = [];
   for (let seed = 1; seed <= 10; seed++) {
     // Sometimes the broker detects the corruption itself and fails to restart.
     const run = runShareSimulation(seed, { wrapDisk: withoutSync });
-    noticed.push(...(await run.catch(() => ({ violations: [] }))).violations);
+    detected.push(...(await run.catch(() => ({ violations: [] }))).violations);
   }
-  assert.match(noticed.join('\n'), /was delivered after it was completed/);
+  assert.match(detected.join('\n'), /was delivered after it was completed/);
 });

@@ -6,10 +6,10 @@
 // - every record is eventually delivered and completed.
 import { ErrorCode } from '@moldau/protocol';
 import type { ShareFetchResponse } from '@moldau/protocol/generated/share-fetch.ts';
-import { batchOf } from './batches.ts';
+import { testBatch } from './batches.ts';
 import { createTopic, produce } from './calls.ts';
 import { ShareMember } from './share-calls.ts';
-import { Disconnected } from './simulated-client.ts';
+import { DisconnectedError } from './simulated-client.ts';
 import { simulate, type ClusterOptions, type SimulatedCluster } from './simulated-cluster.ts';
 
 export interface ShareSimulationResult {
@@ -31,7 +31,7 @@ interface Holder {
   readonly untilMs: number;
 }
 
-class JobQueue {
+class ShareGroupSimulation {
   readonly #cluster: SimulatedCluster;
   readonly violations: string[] = [];
   readonly #holders = new Map<number, Holder>();
@@ -39,7 +39,7 @@ class JobQueue {
   readonly #delivered = new Set<number>();
   deliveries = 0;
   crashes = 0;
-  #isOver = false;
+  #isFinished = false;
 
   constructor(cluster: SimulatedCluster) {
     this.#cluster = cluster;
@@ -50,15 +50,15 @@ class JobQueue {
     const client = await cluster.connect();
     await createTopic(client, 'jobs');
     for (let from = 0; from < RECORDS; from += 4)
-      await produce(client, 'jobs', batchOf(['a', 'b', 'c', 'd']));
-    await (await ShareMember.of(client, 'jobs')).begin();
+      await produce(client, 'jobs', testBatch(['a', 'b', 'c', 'd']));
+    await (await ShareMember.create(client, 'jobs')).initializeState();
     const workers = Array.from({ length: WORKERS }, (_, at) => this.#work(at + 1));
     const endMs = cluster.now() + FAULTS_MS;
     while (cluster.now() < endMs) {
       await cluster.sleep(cluster.random.integer(3_000));
       await this.#crash();
     }
-    this.#isOver = true;
+    this.#isFinished = true;
     await Promise.all(workers);
     await this.#finish();
   }
@@ -74,12 +74,12 @@ class JobQueue {
   }
 
   async #work(number: number): Promise<void> {
-    while (!this.#isOver) {
+    while (!this.#isFinished) {
       try {
-        const member = await ShareMember.of(await this.#cluster.connect(), 'jobs', number);
+        const member = await ShareMember.create(await this.#cluster.connect(), 'jobs', number);
         await this.#session(member);
       } catch (error) {
-        if (!(error instanceof Disconnected)) throw error;
+        if (!(error instanceof DisconnectedError)) throw error;
         await this.#cluster.sleep(100);
       }
     }
@@ -88,27 +88,27 @@ class JobQueue {
   /** Fetches a few times, then either closes the session or just disconnects. */
   async #session(member: ShareMember): Promise<void> {
     const { random } = this.#cluster;
-    for (let left = 1 + random.integer(8); left > 0 && !this.#isOver; left--) {
+    for (let remaining = 1 + random.integer(8); remaining > 0 && !this.#isFinished; remaining--) {
       const strict = random.integer(2);
-      const answer = await member.fetch([], {
+      const response = await member.fetch([], {
         maxWaitMs: 200,
         maxRecords: 1 + random.integer(10),
         shareAcquireMode: strict,
       });
-      if (answer.errorCode !== ErrorCode.NONE) break;
-      const offsets = this.#deliveredTo(member, answer);
+      if (response.errorCode !== ErrorCode.NONE) break;
+      const offsets = this.#recordDelivery(member, response);
       if (random.integer(4) === 0) await this.#cluster.sleep(random.integer(2 * LOCK_MS));
       await this.#acknowledge(
         member,
         offsets.filter(() => random.integer(5) > 0),
       );
     }
-    this.#lost(member);
+    this.#releaseAll(member);
     if (random.integer(2) === 0) await member.acknowledge([], true);
     member.client.disconnect();
   }
 
-  #deliveredTo(member: ShareMember, { responses }: ShareFetchResponse): number[] {
+  #recordDelivery(member: ShareMember, { responses }: ShareFetchResponse): number[] {
     const nowMs = this.#cluster.now();
     const offsets: number[] = [];
     for (const { firstOffset, lastOffset } of responses[0]?.partitions[0]?.acquiredRecords ?? [])
@@ -129,30 +129,30 @@ class JobQueue {
 
   async #acknowledge(member: ShareMember, offsets: readonly number[]): Promise<void> {
     const { random } = this.#cluster;
-    const said = offsets.map((offset) => {
+    const acks = offsets.map((offset) => {
       const type = [ACCEPT, ACCEPT, ACCEPT, REJECT, RELEASE][random.integer(5)] ?? ACCEPT;
       return { firstOffset: offset, lastOffset: offset, acknowledgeTypes: [type] };
     });
-    if (said.length === 0) return;
+    if (acks.length === 0) return;
     // Another member may acquire a released record before the response arrives.
-    for (const { firstOffset } of said) this.#holders.delete(firstOffset);
-    const answer = await member.acknowledge(said);
-    if (answer.errorCode !== 0 || answer.responses[0]?.partitions[0]?.errorCode !== ErrorCode.NONE) return;
-    for (const { firstOffset, acknowledgeTypes } of said)
+    for (const { firstOffset } of acks) this.#holders.delete(firstOffset);
+    const response = await member.acknowledge(acks);
+    if (response.errorCode !== 0 || response.responses[0]?.partitions[0]?.errorCode !== ErrorCode.NONE) return;
+    for (const { firstOffset, acknowledgeTypes } of acks)
       if (acknowledgeTypes[0] !== RELEASE) this.#done.add(firstOffset);
   }
 
-  #lost(member: ShareMember): void {
+  #releaseAll(member: ShareMember): void {
     for (const [offset, holder] of this.#holders) if (holder.member === member) this.#holders.delete(offset);
   }
 
   /** After the faults, one member completes all remaining records. */
   async #finish(): Promise<void> {
     await this.#cluster.sleep(2 * LOCK_MS);
-    const member = await ShareMember.of(await this.#cluster.connect(), 'jobs', WORKERS + 1);
-    for (let quiet = 0; quiet < 3;) {
-      const offsets = this.#deliveredTo(member, await member.fetch([], { maxWaitMs: LOCK_MS }));
-      quiet = offsets.length === 0 ? quiet + 1 : 0;
+    const member = await ShareMember.create(await this.#cluster.connect(), 'jobs', WORKERS + 1);
+    for (let emptyFetches = 0; emptyFetches < 3;) {
+      const offsets = this.#recordDelivery(member, await member.fetch([], { maxWaitMs: LOCK_MS }));
+      emptyFetches = offsets.length === 0 ? emptyFetches + 1 : 0;
       if (offsets.length === 0) continue;
       const accepted = {
         firstOffset: offsets[0] ?? 0,
@@ -160,10 +160,10 @@ class JobQueue {
         acknowledgeTypes: [ACCEPT],
       };
       // Use one range only if the offsets are contiguous.
-      const said =
-        offsets.length === accepted.lastOffset - accepted.firstOffset + 1 ? [accepted] : each(offsets);
-      const answer = await member.acknowledge(said);
-      if (answer.responses[0]?.partitions[0]?.errorCode !== ErrorCode.NONE)
+      const acks =
+        offsets.length === accepted.lastOffset - accepted.firstOffset + 1 ? [accepted] : acceptEach(offsets);
+      const response = await member.acknowledge(acks);
+      if (response.responses[0]?.partitions[0]?.errorCode !== ErrorCode.NONE)
         this.violations.push(`the only member cannot accept ${offsets.join(' ')}`);
     }
     for (let offset = 0; offset < RECORDS; offset++)
@@ -171,7 +171,7 @@ class JobQueue {
   }
 }
 
-const each = (offsets: readonly number[]) =>
+const acceptEach = (offsets: readonly number[]) =>
   offsets.map((offset) => ({ firstOffset: offset, lastOffset: offset, acknowledgeTypes: [ACCEPT] }));
 
 /** @param options `wrapDisk` wraps the disk, to verify that the simulation detects a broken guarantee */
@@ -180,13 +180,13 @@ export async function runShareSimulation(
   options: Pick<ClusterOptions, 'wrapDisk'> = {},
 ): Promise<ShareSimulationResult> {
   let result: ShareSimulationResult | undefined;
-  const settings = ['group.share.record.lock.duration.ms=1000', 'group.share.delivery.count.limit=10'];
+  const config = ['group.share.record.lock.duration.ms=1000', 'group.share.delivery.count.limit=10'];
   await simulate(
-    { ...options, seed, settings: [...settings, 'share.coordinator.state.topic.num.partitions=2'] },
+    { ...options, seed, config: [...config, 'share.coordinator.state.topic.num.partitions=2'] },
     async (cluster) => {
-      const queue = new JobQueue(cluster);
-      await queue.run();
-      result = queue;
+      const simulation = new ShareGroupSimulation(cluster);
+      await simulation.run();
+      result = simulation;
     },
   );
   return result as ShareSimulationResult;

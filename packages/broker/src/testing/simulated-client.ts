@@ -4,33 +4,33 @@
 // It asserts that responses arrive in request order and that each is decoded completely.
 import assert from 'node:assert/strict';
 import { Reader, responseHeaderVersion, type Codec } from '@moldau/protocol';
-import { requestFrame } from '@moldau/protocol/request-frame.ts';
+import { encodeRequestFrame } from '@moldau/protocol/request-frame.ts';
 import type { Address, Connection, ConnectionHandler, Network } from '@moldau/runtime';
 
 /** The connection closed before the response arrived. */
-export class Disconnected extends Error {
-  override readonly name = 'Disconnected';
+export class DisconnectedError extends Error {
+  override readonly name = 'DisconnectedError';
 }
 
-interface Waiting {
+interface PendingRequest {
   readonly correlationId: number;
-  readonly resolve: (answer: Buffer) => void;
+  readonly resolve: (pendingResponse: Buffer) => void;
   readonly reject: (error: Error) => void;
 }
 
 export class SimulatedClient implements ConnectionHandler {
-  readonly #waiting: Waiting[] = [];
+  readonly #pending: PendingRequest[] = [];
   /** Resolves when either side closes the connection. */
-  readonly ended: Promise<void>;
+  readonly whenClosed: Promise<void>;
   #connection!: Connection;
   #received: Buffer = Buffer.alloc(0);
   #nextCorrelationId = 1;
-  #over = false;
-  #onEnded!: () => void;
+  #isClosed = false;
+  #resolveClosed!: () => void;
 
   private constructor() {
-    this.ended = new Promise((resolve) => {
-      this.#onEnded = resolve;
+    this.whenClosed = new Promise((resolve) => {
+      this.#resolveClosed = resolve;
     });
   }
 
@@ -47,14 +47,14 @@ export class SimulatedClient implements ConnectionHandler {
         return client;
       });
     } catch (error) {
-      throw new Disconnected((error as Error).message, { cause: error });
+      throw new DisconnectedError((error as Error).message, { cause: error });
     }
     return client;
   }
 
   /** True once either side has closed the connection. */
-  get over(): boolean {
-    return this.#over;
+  get isClosed(): boolean {
+    return this.#isClosed;
   }
 
   /**
@@ -69,9 +69,9 @@ export class SimulatedClient implements ConnectionHandler {
     version: number = request.highestVersion,
   ): Promise<Response> {
     const correlationId = this.#nextCorrelationId++;
-    const answer = this.#expect(correlationId);
+    const pendingResponse = this.#expect(correlationId);
     this.sendBytes(encodeRequest(request, message, version, correlationId));
-    const bytes = await answer;
+    const bytes = await pendingResponse;
     const reader = new Reader(bytes);
     if (responseHeaderVersion(request.apiKey, version) >= 1) reader.unknownTags();
     const decoded = response.decode(reader, version);
@@ -86,20 +86,20 @@ export class SimulatedClient implements ConnectionHandler {
 
   /** Sends raw bytes. */
   sendBytes(bytes: Uint8Array): void {
-    if (!this.#over) this.#connection.write([bytes]);
+    if (!this.#isClosed) this.#connection.write([bytes]);
   }
 
   /** Sends a raw frame. Resolves to the part of the response after the correlation ID. */
   requestBytes(frame: Uint8Array, correlationId: number): Promise<Buffer> {
-    const answer = this.#expect(correlationId);
+    const pendingResponse = this.#expect(correlationId);
     const length = Buffer.alloc(4);
     length.writeInt32BE(frame.length);
     this.sendBytes(Buffer.concat([length, frame]));
-    return answer;
+    return pendingResponse;
   }
 
   /** Stops reading responses until `resume` is called. */
-  pause(): void {
+  yieldIfNeeded(): void {
     this.#connection.pause();
   }
 
@@ -118,9 +118,9 @@ export class SimulatedClient implements ConnectionHandler {
       const end = 4 + this.#received.readInt32BE(0);
       if (this.#received.length < end) return;
       const correlationId = this.#received.readInt32BE(4);
-      const waiting = this.#waiting.shift();
-      assert.equal(correlationId, waiting?.correlationId, 'responses must arrive in request order');
-      waiting?.resolve(this.#received.subarray(8, end));
+      const pending = this.#pending.shift();
+      assert.equal(correlationId, pending?.correlationId, 'responses must arrive in request order');
+      pending?.resolve(this.#received.subarray(8, end));
       this.#received = this.#received.subarray(end);
     }
   }
@@ -128,15 +128,15 @@ export class SimulatedClient implements ConnectionHandler {
   drain(): void {}
 
   closed(error: Error | undefined): void {
-    this.#over = true;
-    const reason = new Disconnected(error?.message ?? 'connection closed', { cause: error });
-    for (const { reject } of this.#waiting.splice(0)) reject(reason);
-    this.#onEnded();
+    this.#isClosed = true;
+    const reason = new DisconnectedError(error?.message ?? 'connection closed', { cause: error });
+    for (const { reject } of this.#pending.splice(0)) reject(reason);
+    this.#resolveClosed();
   }
 
   #expect(correlationId: number): Promise<Buffer> {
-    if (this.#over) return Promise.reject(new Disconnected('the connection is closed'));
-    return new Promise((resolve, reject) => this.#waiting.push({ correlationId, resolve, reject }));
+    if (this.#isClosed) return Promise.reject(new DisconnectedError('the connection is closed'));
+    return new Promise((resolve, reject) => this.#pending.push({ correlationId, resolve, reject }));
   }
 }
 
@@ -147,5 +147,5 @@ export function encodeRequest<Request>(
   version: number,
   correlationId: number,
 ): Buffer {
-  return Buffer.from(requestFrame(codec, message, version, correlationId, 'simulated'));
+  return Buffer.from(encodeRequestFrame(codec, message, version, correlationId, 'simulated'));
 }

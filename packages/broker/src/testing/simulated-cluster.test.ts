@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
-import { batchOf } from './batches.ts';
+import { testBatch } from './batches.ts';
 import { createTopic, produce, readAll } from './calls.ts';
-import { Disconnected } from './simulated-client.ts';
+import { DisconnectedError } from './simulated-client.ts';
 import { simulate, SimulatedCluster } from './simulated-cluster.ts';
 
 test('acknowledged records survive a power failure, a process crash and a graceful shutdown', () =>
@@ -11,11 +11,11 @@ test('acknowledged records survive a power failure, a process crash and a gracef
     let client = await cluster.connect();
     assert.equal((await createTopic(client, 'topic')).errorCode, ErrorCode.NONE);
     const written: string[] = [];
-    for (const end of ['powerCut', 'processCrash', 'stop'] as const) {
-      written.push(end);
-      assert.equal((await produce(client, 'topic', batchOf([end]))).errorCode, ErrorCode.NONE);
-      await cluster[end]();
-      await client.ended;
+    for (const shutdown of ['powerCut', 'processCrash', 'stop'] as const) {
+      written.push(shutdown);
+      assert.equal((await produce(client, 'topic', testBatch([shutdown]))).errorCode, ErrorCode.NONE);
+      await cluster[shutdown]();
+      await client.whenClosed;
       await cluster.start();
       client = await cluster.connect();
       assert.deepEqual(
@@ -29,10 +29,10 @@ test('a request in flight when the process dies gets no response', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic');
-    const answer = produce(client, 'topic', batchOf(['lost']));
+    const response = produce(client, 'topic', testBatch(['lost']));
     cluster.powerCut();
-    await assert.rejects(answer, Disconnected);
-    await assert.rejects(cluster.connect(), Disconnected);
+    await assert.rejects(response, DisconnectedError);
+    await assert.rejects(cluster.connect(), DisconnectedError);
   }));
 
 test('a second process cannot open the data directory', () =>
@@ -50,7 +50,7 @@ test('the same seed gives the same run', async () => {
         await cluster.start();
         const client = await cluster.connect();
         const topic = await createTopic(client, 'topic');
-        for (let i = 0; i < 5; i++) await produce(client, 'topic', batchOf([`${i}`]));
+        for (let i = 0; i < 5; i++) await produce(client, 'topic', testBatch([`${i}`]));
         await cluster.stop();
         return `${Buffer.from(topic.topicId).toString('hex')} ${cluster.scheduler.clock.monotonic()} ${cluster.disk.operations}`;
       })(),

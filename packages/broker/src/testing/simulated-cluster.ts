@@ -17,7 +17,7 @@ import type { SimulatedProcessClock } from '@moldau/runtime/simulated/simulated-
 import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
 import { SimulatedNetwork } from '@moldau/runtime/simulated/simulated-network.ts';
 import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
-import { brokerSettingsFrom } from '../settings/broker-settings.ts';
+import { parseBrokerConfig } from '../settings/broker-settings.ts';
 import { startBrokers, type RunningBrokers } from '../start-brokers.ts';
 import { silentLogger, type Logger } from '../telemetry/logger.ts';
 import { recordingLogger } from './recording-logger.ts';
@@ -28,7 +28,7 @@ import type { SimulatedBrokers } from './simulation/world.ts';
 export const BROKER_HOST = 'broker';
 export const CLIENT_HOST = 'client';
 
-const FOLDER = '/data';
+const DATA_DIRECTORY = '/data';
 const PORT = 9092;
 
 export interface ClusterOptions {
@@ -39,18 +39,18 @@ export interface ClusterOptions {
   /** Wraps the disk, to verify that a test detects a broken guarantee. */
   readonly wrapDisk?: (disk: Disk) => Disk;
   /** Broker configs as `key=value`. They override TEST_CONFIG. */
-  readonly settings?: readonly string[];
+  readonly config?: readonly string[];
 }
 
 /** Keeps tests short: small internal topics and no initial rebalance delay. */
-export const TEST_SETTINGS: readonly string[] = [
+export const TEST_CONFIG: readonly string[] = [
   'offsets.topic.num.partitions=4',
   'transaction.state.log.num.partitions=4',
   'group.initial.rebalance.delay.ms=0',
 ];
 
 export class SimulatedCluster implements SimulatedBrokers {
-  readonly lagging = false;
+  readonly hasMetadataLag = false;
   readonly scheduler: SimulatedScheduler;
   readonly network: SimulatedNetwork;
   /** The random source for the test itself. */
@@ -105,11 +105,11 @@ export class SimulatedCluster implements SimulatedBrokers {
     const clock = this.scheduler.clock.forProcess();
     this.#clock = clock;
     this.fatal = undefined;
-    const { settings, problems } = brokerSettingsFrom('', [
-      ...TEST_SETTINGS,
-      ...(this.#options.settings ?? []),
+    const { config, errors } = parseBrokerConfig('', [
+      ...TEST_CONFIG,
+      ...(this.#options.config ?? []),
     ]);
-    assert.deepEqual(problems, []);
+    assert.deepEqual(errors, []);
     try {
       const running = await startBrokers({
         runtime: {
@@ -119,11 +119,11 @@ export class SimulatedCluster implements SimulatedBrokers {
           network: this.network.host(BROKER_HOST),
           threads: false,
         },
-        folder: FOLDER,
+        dir: DATA_DIRECTORY,
         listen: { host: BROKER_HOST, port: PORT },
         brokers: this.#options.brokers ?? 1,
         durability: this.#options.durability ?? 'fsync',
-        settings,
+        config,
         logger: this.#logger,
         onFatal: (reason) => {
           if (this.#clock === clock) this.fatal ??= reason;
@@ -139,7 +139,7 @@ export class SimulatedCluster implements SimulatedBrokers {
 
   /** Tries to start a second process on the same data directory, and returns the expected error. */
   async startSecond(): Promise<Error> {
-    const { settings } = brokerSettingsFrom('', TEST_SETTINGS);
+    const { config } = parseBrokerConfig('', TEST_CONFIG);
     try {
       await startBrokers({
         runtime: {
@@ -148,11 +148,11 @@ export class SimulatedCluster implements SimulatedBrokers {
           disk: this.#disk,
           network: this.network.host('second'),
         },
-        folder: FOLDER,
+        dir: DATA_DIRECTORY,
         listen: { host: 'second', port: PORT },
         brokers: 1,
         durability: 'fsync',
-        settings,
+        config,
         logger: silentLogger(),
         onFatal: () => {},
       });
@@ -167,7 +167,7 @@ export class SimulatedCluster implements SimulatedBrokers {
     const { running } = this;
     const clock = this.#clock;
     await running.stop();
-    if (this.#clock === clock) this.#end();
+    if (this.#clock === clock) this.#killProcess();
     // The next process finds the disk as this one left it.
     this.#disk.processCrash();
     this.#disk = this.#disk.restart();
@@ -175,19 +175,19 @@ export class SimulatedCluster implements SimulatedBrokers {
 
   /** Kills the process. Unsynced writes survive in the page cache. */
   processCrash(): void {
-    this.#end();
+    this.#killProcess();
     this.#disk.processCrash();
     this.#disk = this.#disk.restart();
   }
 
   /** Simulates a power failure. Unsynced writes are partly or completely lost. */
   powerCut(): void {
-    this.#end();
+    this.#killProcess();
     this.#disk.powerCut();
     this.#disk = this.#disk.restart();
   }
 
-  #end(): void {
+  #killProcess(): void {
     this.#clock?.kill();
     this.#clock = undefined;
     this.#running = undefined;
@@ -203,7 +203,7 @@ export class SimulatedCluster implements SimulatedBrokers {
     return { host: BROKER_HOST, port: PORT + broker };
   }
 
-  rackOf(): string {
+  getRack(): string {
     return '';
   }
 
@@ -229,13 +229,13 @@ export async function simulate(
   body: (cluster: SimulatedCluster) => Promise<void>,
 ): Promise<void> {
   const cluster = new SimulatedCluster(options);
-  const whole = async (): Promise<void> => {
+  const runAll = async (): Promise<void> => {
     await cluster.start();
     await body(cluster);
     if (cluster.alive && cluster.fatal === undefined) await cluster.stop();
   };
   try {
-    await cluster.scheduler.run(whole());
+    await cluster.scheduler.run(runAll());
   } catch (error) {
     for (const line of cluster.logged) process.stderr.write(`${line}\n`);
     throw error;

@@ -10,18 +10,18 @@ interface Pair {
 export class TcpProxy {
   readonly #server: Server;
   readonly #pairs = new Set<Pair>();
-  #silent = false;
-  #refuses = false;
+  #paused = false;
+  #rejecting = false;
   /**
    * Inspects data from a client. If it returns true, the data is forwarded and the connection is dropped
    * before the response.
    */
-  cutAfter: (bytes: Buffer) => boolean = () => false;
+  disconnectAfter: (bytes: Buffer) => boolean = () => false;
 
-  static async to(host: string, port: number): Promise<TcpProxy> {
+  static async start(host: string, port: number): Promise<TcpProxy> {
     const server = createServer();
     const proxy = new TcpProxy(server);
-    server.on('connection', (client) => proxy.#join(client, connect(port, host)));
+    server.on('connection', (client) => proxy.#link(client, connect(port, host)));
     await new Promise<void>((resolve) => {
       server.listen(0, '127.0.0.1', resolve);
     });
@@ -37,27 +37,27 @@ export class TcpProxy {
   }
 
   /** Withholds responses until `resumeResponses` is called. */
-  hush(): void {
-    this.#silent = true;
+  pauseResponses(): void {
+    this.#paused = true;
     for (const { server } of this.#pairs) server.pause();
   }
 
-  speak(): void {
-    this.#silent = false;
+  resumeResponses(): void {
+    this.#paused = false;
     for (const { server } of this.#pairs) server.resume();
   }
 
   /** Drops all connections and rejects new ones until `open` is called. */
-  shut(): void {
-    this.#refuses = true;
-    this.cut();
+  block(): void {
+    this.#rejecting = true;
+    this.disconnectAll();
   }
 
   open(): void {
-    this.#refuses = false;
+    this.#rejecting = false;
   }
 
-  cut(): void {
+  disconnectAll(): void {
     for (const { client, server } of this.#pairs) {
       client.destroy();
       server.destroy();
@@ -65,23 +65,23 @@ export class TcpProxy {
   }
 
   async close(): Promise<void> {
-    this.cut();
+    this.disconnectAll();
     await new Promise((resolve) => {
       this.#server.close(resolve);
     });
   }
 
-  #join(client: Socket, server: Socket): void {
-    if (this.#refuses) {
+  #link(client: Socket, server: Socket): void {
+    if (this.#rejecting) {
       client.destroy();
       server.destroy();
       return;
     }
     const pair = { client, server };
     this.#pairs.add(pair);
-    if (this.#silent) server.pause();
+    if (this.#paused) server.pause();
     client.on('data', (bytes: Buffer) => {
-      const last = this.cutAfter(bytes);
+      const last = this.disconnectAfter(bytes);
       server.write(bytes);
       // The server receives the whole request, but its response is lost.
       if (last) {

@@ -38,16 +38,16 @@ export async function testDatabase(name: string): Promise<TestDatabase> {
     return { missing, url, host, port, drop: async () => undefined };
   }
   await promisify(execFile)(script, ['start']);
-  await administer(`create database ${database}`);
-  const drop = (): Promise<void> => administer(`drop database if exists ${database} with (force)`);
+  await runAdminSql(`create database ${database}`);
+  const drop = (): Promise<void> => runAdminSql(`drop database if exists ${database} with (force)`);
   return { missing: false, url, host, port, drop };
 }
 
-async function administer(text: string): Promise<void> {
+async function runAdminSql(sql: string): Promise<void> {
   const client = new Client({ host, port, user: 'postgres', database: 'postgres' });
   await client.connect();
   try {
-    await client.query(text);
+    await client.query(sql);
   } finally {
     await client.end();
   }

@@ -25,13 +25,13 @@ import type { PartitionData } from '@moldau/protocol/generated/fetch.ts';
 import { batchIsControl, batchProducerId, batchBaseOffset } from '@moldau/protocol/records/batch-header.ts';
 import { batchPositions } from '@moldau/protocol/records/batch-positions.ts';
 import { openBatch } from '@moldau/protocol/records/record-reader.ts';
-import { ask } from './ask.ts';
-import { batchOf, inOnePiece } from './batches.ts';
+import { sendRequest } from './ask.ts';
+import { testBatch, concatRecords } from './batches.ts';
 import type { SimulatedBrokers } from './simulation/world.ts';
 import type { SimulatedClient } from './simulated-client.ts';
 
-const TRANSACTION = 1;
-const PAUSE_MS = 10;
+const TRANSACTION_KEY_TYPE = 1;
+const RETRY_BACKOFF_MS = 10;
 
 /** The identity of a transactional producer. */
 export interface TestProducer {
@@ -41,19 +41,19 @@ export interface TestProducer {
 }
 
 /** Connects to the coordinator of the transactional ID. */
-export async function transactionCoordinator(
+export async function connectToTxnCoordinator(
   cluster: SimulatedBrokers,
   client: SimulatedClient,
   transactionalId: string,
 ): Promise<SimulatedClient> {
   for (;;) {
-    const answer = await ask(client, findCoordinatorRequest, findCoordinatorResponse, {
-      keyType: TRANSACTION,
+    const response = await sendRequest(client, findCoordinatorRequest, findCoordinatorResponse, {
+      keyType: TRANSACTION_KEY_TYPE,
       coordinatorKeys: [transactionalId],
     });
-    const [found] = answer.coordinators;
+    const [found] = response.coordinators;
     if (found?.errorCode === 0) return cluster.connect(cluster.indexOf(found.nodeId));
-    await cluster.sleep(PAUSE_MS);
+    await cluster.sleep(RETRY_BACKOFF_MS);
   }
 }
 
@@ -74,7 +74,7 @@ export async function initProducer(
     producerId: expected?.producerId ?? -1,
     producerEpoch: expected?.producerEpoch ?? -1,
   };
-  const { errorCode, producerId, producerEpoch } = await ask(
+  const { errorCode, producerId, producerEpoch } = await sendRequest(
     coordinator,
     initProducerIdRequest,
     initProducerIdResponse,
@@ -87,10 +87,10 @@ export async function initProducer(
 /**
  * NOT_COORDINATOR is included because, in cluster mode, a broker may not know yet that it is the coordinator.
  */
-const PASSING = ['CONCURRENT_TRANSACTIONS', 'COORDINATOR_LOAD_IN_PROGRESS', 'NOT_COORDINATOR'];
+const RETRIABLE_ERRORS = ['CONCURRENT_TRANSACTIONS', 'COORDINATOR_LOAD_IN_PROGRESS', 'NOT_COORDINATOR'];
 
 /** Calls InitProducerId, retrying on retriable errors. */
-export async function initialized(
+export async function initProducerWithRetry(
   cluster: SimulatedBrokers,
   coordinator: SimulatedClient,
   transactionalId: string,
@@ -99,8 +99,8 @@ export async function initialized(
   for (;;) {
     const { error, producer } = await initProducer(coordinator, transactionalId, options);
     if (error === 'NONE') return producer;
-    if (!PASSING.includes(error)) throw new Error(`InitProducerId failed with ${error}`);
-    await cluster.sleep(PAUSE_MS);
+    if (!RETRIABLE_ERRORS.includes(error)) throw new Error(`InitProducerId failed with ${error}`);
+    await cluster.sleep(RETRY_BACKOFF_MS);
   }
 }
 
@@ -111,7 +111,7 @@ export async function addPartitions(
   topic: string,
   partitions: readonly number[],
 ): Promise<string> {
-  const answer = await ask(
+  const response = await sendRequest(
     coordinator,
     addPartitionsToTxnRequest,
     addPartitionsToTxnResponse,
@@ -123,7 +123,7 @@ export async function addPartitions(
     },
     3,
   );
-  return errorName(answer.resultsByTopicV3AndBelow[0]?.resultsByPartition[0]?.partitionErrorCode ?? -1);
+  return errorName(response.resultsByTopicV3AndBelow[0]?.resultsByPartition[0]?.partitionErrorCode ?? -1);
 }
 
 export async function addOffsets(
@@ -131,7 +131,7 @@ export async function addOffsets(
   producer: TestProducer,
   groupId: string,
 ): Promise<string> {
-  const { errorCode } = await ask(coordinator, addOffsetsToTxnRequest, addOffsetsToTxnResponse, {
+  const { errorCode } = await sendRequest(coordinator, addOffsetsToTxnRequest, addOffsetsToTxnResponse, {
     ...producer,
     groupId,
   });
@@ -145,8 +145,8 @@ export async function endTransaction(
   committed: boolean,
   version = 5,
 ): Promise<{ readonly error: string; readonly producer: TestProducer }> {
-  const answer = await ask(coordinator, endTxnRequest, endTxnResponse, { ...producer, committed }, version);
-  const { errorCode, producerId, producerEpoch } = answer;
+  const response = await sendRequest(coordinator, endTxnRequest, endTxnResponse, { ...producer, committed }, version);
+  const { errorCode, producerId, producerEpoch } = response;
   const next = version >= 5 && errorCode === 0 ? { ...producer, producerId, producerEpoch } : producer;
   return { error: errorName(errorCode), producer: next };
 }
@@ -155,10 +155,10 @@ export async function transactionState(
   coordinator: SimulatedClient,
   transactionalId: string,
 ): Promise<string> {
-  const answer = await ask(coordinator, describeTransactionsRequest, describeTransactionsResponse, {
+  const response = await sendRequest(coordinator, describeTransactionsRequest, describeTransactionsResponse, {
     transactionalIds: [transactionalId],
   });
-  const [state] = answer.transactionStates;
+  const [state] = response.transactionStates;
   return state?.errorCode === 0 ? state.transactionState : errorName(state?.errorCode ?? -1);
 }
 
@@ -168,7 +168,7 @@ export const transactional = (
   producer: TestProducer,
   baseSequence = 0,
 ): Uint8Array =>
-  batchOf(values, {
+  testBatch(values, {
     producerId: producer.producerId,
     producerEpoch: producer.producerEpoch,
     baseSequence,
@@ -179,11 +179,11 @@ export const transactional = (
  * Returns the values that a consumer would deliver from a fetch: no markers and, with `read_committed`, no
  * aborted records.
  */
-export const consumed = (data: PartitionData): string[] => consumedRecords(data).map(({ value }) => value);
+export const consumedValues = (data: PartitionData): string[] => consumedRecords(data).map(({ value }) => value);
 
 /** Like `consumedValues`, but with offsets. */
 export function consumedRecords(data: PartitionData): { readonly offset: number; readonly value: string }[] {
-  const bytes = inOnePiece(data.records);
+  const bytes = concatRecords(data.records);
   const aborted = [...(data.abortedTransactions ?? [])].toSorted((a, b) => a.firstOffset - b.firstOffset);
   const open = new Set<number>();
   const records: { offset: number; value: string }[] = [];

@@ -24,10 +24,10 @@ test('the same seed gives the same run', async () => {
 });
 
 test('detects transactions that are acknowledged before they are durable', async () => {
-  let noticed = 0;
+  let detected = 0;
   for (let seed = 1; seed <= 6; seed++) {
     const { violations } = await runTransactionSimulation(seed, { wrapDisk: withoutSync });
-    if (violations.length > 0) noticed += 1;
+    if (violations.length > 0) detected += 1;
   }
-  assert.ok(noticed >= 2, `detected in ${noticed} of 6 runs`);
+  assert.ok(detected >= 2, `detected in ${detected} of 6 runs`);
 });

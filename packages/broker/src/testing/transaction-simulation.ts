@@ -13,20 +13,20 @@
 // - no transaction stays open after the faults.
 import type { Disk } from '@moldau/runtime';
 import { listOffsetsRequest, listOffsetsResponse } from '@moldau/protocol/generated/list-offsets.ts';
-import { ask } from './ask.ts';
-import { createTopic, fetch, leaderOf } from './calls.ts';
+import { sendRequest } from './ask.ts';
+import { createTopic, fetch, findLeaderIndex } from './calls.ts';
 import { findCoordinator } from './group-calls.ts';
-import { BrokerConnections, Unanswered } from './simulation/broker-connections.ts';
-import { CommittedReader, endOf, READ_COMMITTED } from './simulation/committed-reader.ts';
+import { BrokerConnections, NoResponseError } from './simulation/broker-connections.ts';
+import { CommittedReader, nextFetchOffset, READ_COMMITTED } from './simulation/committed-reader.ts';
 import { COPY_GROUP, SOURCE } from './simulation/copier-calls.ts';
-import { AUDIT, copyOf, CopyHistory } from './simulation/copy-history.ts';
-import { embeddedEngine, type EngineFaults, type SimulatedEngine } from './simulation/engine.ts';
+import { AUDIT, copyPartitionName, CopyHistory } from './simulation/copy-history.ts';
+import { localEngine, type EngineFaults, type SimulatedEngine } from './simulation/engine.ts';
 import { LeaderMoves, type MovablePartition } from './simulation/leader-moves.ts';
 import { TransactionalCopier } from './simulation/transactional-copier.ts';
-import { between, drive, violated, type SimulatedBrokers, type SimulatedRun } from './simulation/world.ts';
+import { randomBetween, driveSimulation, recordViolation, type SimulatedBrokers, type SimulatedRun } from './simulation/world.ts';
 import type { SimulatedClient } from './simulated-client.ts';
 import { BROKER_HOST, CLIENT_HOST } from './simulated-cluster.ts';
-import { consumedRecords, transactionCoordinator } from './transaction-calls.ts';
+import { consumedRecords, connectToTxnCoordinator } from './transaction-calls.ts';
 
 export interface TransactionSimulationOptions {
   /** Wraps the disk, to verify that the simulation detects a broken guarantee. */
@@ -51,14 +51,14 @@ export interface TransactionSimulationResult {
 }
 
 /** The source partitions assigned to each line of copiers. */
-const SHARES: readonly (readonly number[])[] = [[0, 2], [1]];
+const ASSIGNMENTS: readonly (readonly number[])[] = [[0, 2], [1]];
 const SOURCES = 3;
 const RECORDS = 60;
 const INTERNAL_PARTITIONS = 2;
 /** The time allowed for convergence after the faults, in simulated ms. */
-const REST_LIMIT_MS = 60_000;
+const CONVERGENCE_TIMEOUT_MS = 60_000;
 const MAX_JUMP_MS = 3_600_000;
-export const TRANSACTION_SETTINGS = [
+export const TRANSACTION_CONFIG = [
   'auto.create.topics.enable=false',
   'transaction.abort.timed.out.transaction.cleanup.interval.ms=100',
   `offsets.topic.num.partitions=${INTERNAL_PARTITIONS}`,
@@ -74,7 +74,7 @@ export async function runTransactionSimulation(
   options: TransactionSimulationOptions = {},
 ): Promise<TransactionSimulationResult> {
   const brokers = seed % 2 === 0 ? 3 : 1;
-  return runTransactions(seed, embeddedEngine({ seed, brokers, settings: TRANSACTION_SETTINGS, ...options }));
+  return runTransactions(seed, localEngine({ seed, brokers, config: TRANSACTION_CONFIG, ...options }));
 }
 
 /** Like `runTransactionSimulation`, for any storage engine. */
@@ -88,12 +88,12 @@ export async function runTransactions(
 }
 
 /** A running or standby copier. */
-interface Candidate {
+interface CopierHandle {
   /** The suffix of its transactional ID. */
   readonly id: number;
   readonly copier: TransactionalCopier;
-  readonly death: Promise<void>;
-  readonly die: () => void;
+  readonly crashed: Promise<void>;
+  readonly crash: () => void;
 }
 
 class TransactionSimulation {
@@ -101,7 +101,7 @@ class TransactionSimulation {
   readonly #brokers: number;
   readonly #engine: SimulatedEngine;
   readonly #cluster: SimulatedBrokers;
-  readonly #world: SimulatedRun;
+  readonly #state: SimulatedRun;
   readonly #history = new CopyHistory();
   readonly #abandoned: Promise<void>;
   /** The hosts whose connections to the brokers may fail, including the brokers' own host. */
@@ -120,14 +120,14 @@ class TransactionSimulation {
     this.#abandoned = new Promise((resolve) => {
       abandon = resolve;
     });
-    this.#world = { cluster: this.#cluster, draining: false, over: false, violations: [], abandon };
+    this.#state = { cluster: this.#cluster, draining: false, finished: false, violations: [], abandon };
   }
 
   result(): TransactionSimulationResult {
     const { committedAttempts, abortedAttempts, fencedAttempts } = this.#history;
     return {
       seed: this.#seed,
-      violations: this.#world.violations,
+      violations: this.#state.violations,
       brokers: this.#brokers,
       committed: committedAttempts,
       aborted: abortedAttempts,
@@ -140,33 +140,33 @@ class TransactionSimulation {
   }
 
   run(): Promise<void> {
-    return drive(this.#world, () => this.#everything(), this.#abandoned);
+    return driveSimulation(this.#state, () => this.#runPhases(), this.#abandoned);
   }
 
-  async #everything(): Promise<void> {
+  async #runPhases(): Promise<void> {
     const cluster = this.#cluster;
     await this.#setUp();
-    this.#injector = this.#engine.faults(this.#world, this.#hosts, {
-      dying: () => this.#noteStableOffsets(),
-      started: () => this.#noteStableOffsets(),
+    this.#injector = this.#engine.faults(this.#state, this.#hosts, {
+      beforeCrash: () => this.#recordStableOffsets(),
+      started: () => this.#recordStableOffsets(),
     });
     this.#readers = this.#targets().map(
       ({ topic, partition }) =>
-        new CommittedReader(this.#world, this.#history, topic, partition, this.#connections()),
+        new CommittedReader(this.#state, this.#history, topic, partition, this.#connections()),
     );
     const supervision = this.#injector.supervise();
     const reading = Promise.all(this.#readers.map((reader) => reader.run()));
-    const copying = Promise.all(SHARES.map((sources, i) => this.#keepCopying(`share-${i}`, sources)));
+    const copying = Promise.all(ASSIGNMENTS.map((sources, i) => this.#runCopiers(`share-${i}`, sources)));
     const moving = this.#moveLeaders();
     const jumping = this.#jumpClocks();
-    await this.#injector.run(between(cluster.random, 500, 2500));
-    this.#world.draining = true;
-    await this.#inTime(copying, 'the copiers');
-    await this.#inTime(this.#rest(), 'the transactions');
-    this.#world.over = true;
+    await this.#injector.run(randomBetween(cluster.random, 500, 2500));
+    this.#state.draining = true;
+    await this.#awaitWithTimeout(copying, 'the copiers');
+    await this.#awaitWithTimeout(this.#waitForConvergence(), 'the transactions');
+    this.#state.finished = true;
     await Promise.all([supervision, reading, moving, jumping]);
-    for (const problem of this.#history.finish()) violated(this.#world, problem);
-    await this.#readAgain();
+    for (const error of this.#history.finish()) recordViolation(this.#state, error);
+    await this.#readBack();
   }
 
   async #setUp(): Promise<void> {
@@ -178,7 +178,7 @@ class TransactionSimulation {
     await createTopic(client, 'audit', 1, TARGET_CONFIG, this.#brokers);
     // Create the internal topics, so that their partitions can be moved.
     await findCoordinator(client, COPY_GROUP);
-    await transactionCoordinator(cluster, client, 'any');
+    await connectToTxnCoordinator(cluster, client, 'any');
   }
 
   /**
@@ -186,84 +186,84 @@ class TransactionSimulation {
    * alive, and fences it through the transactional ID. If none is alive, the successor may use a new ID. It
    * then relies on stable offsets (KIP-447) to wait for the old transaction to end.
    */
-  async #keepCopying(share: string, sources: readonly number[]): Promise<void> {
-    const { cluster } = this.#world;
+  async #runCopiers(prefix: string, sources: readonly number[]): Promise<void> {
+    const { cluster } = this.#state;
     const random = cluster.random.fork();
     const all: Promise<boolean>[] = [];
-    const living = new Set<TransactionalCopier>();
+    const alive = new Set<TransactionalCopier>();
     /** The ID suffix of the live copiers, and the highest suffix used so far. */
-    let line = 0;
-    let ids = 0;
-    let spare: Candidate | undefined;
-    const create = (id: number, name: string): Candidate => {
-      let die = (): void => {};
-      const death = new Promise<void>((resolve) => {
-        die = () => {
-          copier.dying = true;
-          living.delete(copier);
+    let currentId = 0;
+    let lastId = 0;
+    let standby: CopierHandle | undefined;
+    const create = (id: number, name: string): CopierHandle => {
+      let crash = (): void => {};
+      const crashed = new Promise<void>((resolve) => {
+        crash = () => {
+          copier.crashed = true;
+          alive.delete(copier);
           resolve();
         };
       });
       const options = {
         name,
-        transactionalId: `${share}-${id}`,
+        transactionalId: `${prefix}-${id}`,
         sources,
         records: RECORDS,
-        flavour: random.chance(0.5) ? 'V1' : 'V2',
+        transactionVersion: random.chance(0.5) ? 'V1' : 'V2',
         onEnd: () => {
           this.#injector?.provoke();
           // The copier crashes with its request still in flight.
-          if (!this.#world.draining && random.chance(0.1))
-            cluster.scheduler.clock.setTimer(random.integer(20), die);
+          if (!this.#state.draining && random.chance(0.1))
+            cluster.scheduler.clock.setTimer(random.integer(20), crash);
         },
       } as const;
-      const copier = new TransactionalCopier(this.#world, this.#history, options, this.#connections());
+      const copier = new TransactionalCopier(this.#state, this.#history, options, this.#connections());
       this.#copiers += 1;
-      return { id, copier, death, die };
+      return { id, copier, crashed, crash };
     };
-    for (let n = 0; !this.#world.over; n++) {
-      let next: Candidate;
-      if (living.size === 0 && spare !== undefined) {
-        next = spare;
-        line = next.id;
-        spare = undefined;
+    for (let n = 0; !this.#state.finished; n++) {
+      let next: CopierHandle;
+      if (alive.size === 0 && standby !== undefined) {
+        next = standby;
+        currentId = next.id;
+        standby = undefined;
       } else {
-        if (living.size === 0 && random.chance(0.5)) line = ++ids;
-        next = create(line, `${share}.${n}`);
+        if (alive.size === 0 && random.chance(0.5)) currentId = ++lastId;
+        next = create(currentId, `${prefix}.${n}`);
       }
-      if (spare === undefined && !this.#world.draining && random.chance(0.5)) {
-        spare = create(++ids, `${share}.${n}-spare`);
-        spare.copier.prepare();
+      if (standby === undefined && !this.#state.draining && random.chance(0.5)) {
+        standby = create(++lastId, `${prefix}.${n}-spare`);
+        standby.copier.prepare();
       }
-      const { copier, death, die } = next;
-      living.add(copier);
-      const running = copier.run().finally(() => living.delete(copier));
+      const { copier, crashed, crash } = next;
+      alive.add(copier);
+      const running = copier.run().finally(() => alive.delete(copier));
       all.push(running);
-      const life = cluster.sleep(between(random, 100, 1200));
-      const ended = await Promise.race(this.#world.draining ? [running, death] : [running, death, life]);
+      const lifetime = cluster.sleep(randomBetween(random, 100, 1200));
+      const ended = await Promise.race(this.#state.draining ? [running, crashed] : [running, crashed, lifetime]);
       if (ended === true) break;
-      if (ended === false || copier.dying) {
+      if (ended === false || copier.crashed) {
         if (random.chance(0.5)) await cluster.sleep(random.integer(50));
-      } else if (random.chance(0.3)) die();
-      else if (random.chance(0.4) && (await Promise.race([running, death])) === true) break;
+      } else if (random.chance(0.3)) crash();
+      else if (random.chance(0.4) && (await Promise.race([running, crashed])) === true) break;
       // Otherwise it keeps running as a zombie.
     }
     await Promise.all(all);
   }
 
   /** Records the stable offsets that a consumer could see now. They must not go backwards after a fault. */
-  #noteStableOffsets(): void {
+  #recordStableOffsets(): void {
     for (const { services } of this.#engine.current()) {
       const { topics } = services.metadata.image;
       for (const { topic, partition } of this.#targets()) {
         const image = topics.get(topic);
         if (image?.partitions[partition]?.leader !== services.brokerId) continue;
-        const led = services.partitions.get(image.id, partition);
+        const leaderPartition = services.partitions.get(image.id, partition);
         // An offline partition reports no offsets.
-        if (led === undefined || led.closed || led.log.damage !== undefined) continue;
+        if (leaderPartition === undefined || leaderPartition.closed || leaderPartition.log.offlineError !== undefined) continue;
         const name = `${topic}/${partition}`;
-        for (const problem of this.#history.stableOffset(name, led.lastStableOffset, led.highWatermark))
-          violated(this.#world, problem);
+        for (const error of this.#history.stableOffset(name, leaderPartition.lastStableOffset, leaderPartition.highWatermark))
+          recordViolation(this.#state, error);
       }
     }
   }
@@ -273,23 +273,23 @@ class TransactionSimulation {
     const internal = ['__consumer_offsets', '__transaction_state'].flatMap((topic) =>
       Array.from({ length: INTERNAL_PARTITIONS }, (_, partition) => ({ topic, partition })),
     );
-    const ids = this.#engine.current().map(({ id }) => id);
-    this.#moves = new LeaderMoves(this.#world, this.#connections(), [...this.#targets(), ...internal], ids);
+    const lastId = this.#engine.current().map(({ id }) => id);
+    this.#moves = new LeaderMoves(this.#state, this.#connections(), [...this.#targets(), ...internal], lastId);
     await this.#moves.run();
   }
 
   /** Simulates wall clock changes by operators and NTP. */
   async #jumpClocks(): Promise<void> {
-    const { cluster } = this.#world;
+    const { cluster } = this.#state;
     const random = cluster.random.fork();
-    while (!this.#world.draining) {
-      await cluster.sleep(between(random, 200, 2000));
-      cluster.scheduler.clock.jump(between(random, -MAX_JUMP_MS, MAX_JUMP_MS));
+    while (!this.#state.draining) {
+      await cluster.sleep(randomBetween(random, 200, 2000));
+      cluster.scheduler.clock.jump(randomBetween(random, -MAX_JUMP_MS, MAX_JUMP_MS));
     }
   }
 
   #targets(): MovablePartition[] {
-    const names = [AUDIT, ...Array.from({ length: SOURCES }, (_, source) => copyOf(source))];
+    const names = [AUDIT, ...Array.from({ length: SOURCES }, (_, source) => copyPartitionName(source))];
     return names.map((name) => {
       const [topic = '', partition] = name.split('/');
       return { topic, partition: Number(partition) };
@@ -303,33 +303,33 @@ class TransactionSimulation {
     return new BrokerConnections(this.#cluster, host, this.#brokers);
   }
 
-  async #inTime(work: Promise<unknown>, who: string): Promise<void> {
-    const outcome = await Promise.race([work.then(() => true), this.#cluster.sleep(REST_LIMIT_MS)]);
+  async #awaitWithTimeout(work: Promise<unknown>, actors: string): Promise<void> {
+    const outcome = await Promise.race([work.then(() => true), this.#cluster.sleep(CONVERGENCE_TIMEOUT_MS)]);
     if (outcome === true) return;
-    const why = (await this.#unrest()) ?? 'converged too late';
-    violated(this.#world, `${who} did not converge within ${REST_LIMIT_MS} ms after the faults: ${why}`);
-    this.#world.abandon();
+    const reason = (await this.#divergenceReason()) ?? 'converged too late';
+    recordViolation(this.#state, `${actors} did not converge within ${CONVERGENCE_TIMEOUT_MS} ms after the faults: ${reason}`);
+    this.#state.abandon();
   }
 
-  async #rest(): Promise<void> {
-    while (!this.#world.over && (await this.#unrest()) !== undefined) await this.#cluster.sleep(100);
+  async #waitForConvergence(): Promise<void> {
+    while (!this.#state.finished && (await this.#divergenceReason()) !== undefined) await this.#cluster.sleep(100);
   }
 
   /** Returns why the system has not converged, or undefined if it has. */
-  async #unrest(): Promise<string | undefined> {
+  async #divergenceReason(): Promise<string | undefined> {
     for (let source = 0; source < SOURCES; source++) {
-      for (const partition of [copyOf(source), AUDIT]) {
+      for (const partition of [copyPartitionName(source), AUDIT]) {
         const copied = this.#history.copied(partition, source);
         if (copied < RECORDS)
           return `${copied} of ${RECORDS} records of source ${source} are in ${partition}`;
       }
     }
-    for (const reader of this.#readers) if (reader.unrest !== undefined) return reader.unrest;
-    return this.#openOffsets();
+    for (const reader of this.#readers) if (reader.divergenceReason !== undefined) return reader.divergenceReason;
+    return this.#findPendingOffsets();
   }
 
   /** Returns a description if a transaction has pending offsets in `__consumer_offsets`. */
-  async #openOffsets(): Promise<string | undefined> {
+  async #findPendingOffsets(): Promise<string | undefined> {
     const connections = new BrokerConnections(this.#cluster, CLIENT_HOST, this.#brokers);
     const topic = '__consumer_offsets';
     try {
@@ -341,31 +341,31 @@ class TransactionSimulation {
         if (stable !== end) return `${topic}/${partition} has last stable offset ${stable} and end offset ${end}`;
       }
     } catch (error) {
-      if (!(error instanceof Unanswered)) throw error;
+      if (!(error instanceof NoResponseError)) throw error;
       return 'no response';
     }
     return undefined;
   }
 
   /** Reads and verifies all records after a final power failure. */
-  async #readAgain(): Promise<void> {
+  async #readBack(): Promise<void> {
     const cluster = this.#cluster;
     await this.#engine.restart();
     const clients = await Promise.all(
       Array.from({ length: this.#brokers }, (_, broker) => cluster.connect(broker)),
     );
     for (const { topic, partition } of this.#targets()) {
-      const leader = clients[await leaderOf(cluster, clients[0]!, topic, partition)]!;
+      const leader = clients[await findLeaderIndex(cluster, clients[0]!, topic, partition)]!;
       const records: { readonly offset: number; readonly value: string }[] = [];
       for (let position = 0; ;) {
         const data = await fetch(leader, topic, position, { partition, isolationLevel: READ_COMMITTED });
         records.push(...consumedRecords(data));
-        const end = endOf(data);
+        const end = nextFetchOffset(data);
         if (end === undefined) break;
         position = end;
       }
-      for (const problem of this.#history.readAgain(`${topic}/${partition}`, records))
-        violated(this.#world, problem);
+      for (const error of this.#history.verifyReadBack(`${topic}/${partition}`, records))
+        recordViolation(this.#state, error);
     }
     await this.#engine.stop();
   }
@@ -380,6 +380,6 @@ async function latestOffset(
 ): Promise<number> {
   const partitions = [{ partitionIndex: partition, timestamp: LATEST }];
   const fields = { replicaId: -1, isolationLevel, topics: [{ name: topic, partitions }] };
-  const { topics } = await ask(client, listOffsetsRequest, listOffsetsResponse, fields);
+  const { topics } = await sendRequest(client, listOffsetsRequest, listOffsetsResponse, fields);
   return topics[0]?.partitions[0]?.offset ?? -1;
 }

@@ -124,11 +124,11 @@ export class JumpGuard implements Clock {
       );
       return;
     }
-    let leftMs = backMs;
+    let remainingBackMs = backMs;
     for (const hold of this.#holds.toReversed()) {
-      const undoneMs = Math.min(hold.lagMs, leftMs);
+      const undoneMs = Math.min(hold.lagMs, remainingBackMs);
       hold.lagMs -= undoneMs;
-      leftMs -= undoneMs;
+      remainingBackMs -= undoneMs;
     }
     this.#holds = this.#holds.filter(({ lagMs }) => lagMs > this.#limits.thresholdMs);
     this.#logger.info({ event: 'clock.jump_corrected', backMs, lagMs: this.#lagMs }, 'clock was set back');

@@ -2,15 +2,15 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { errorName } from '@moldau/protocol/generated/errors.ts';
-import { sequenced } from '../testing/batches.ts';
+import { idempotentBatch } from '../testing/batches.ts';
 import { createTopic, newProducerId, produce, readAll } from '../testing/calls.ts';
 import { commitOffset, committedOffset, findCoordinator } from '../testing/group-calls.ts';
 import { simulate, type SimulatedCluster } from '../testing/simulated-cluster.ts';
-import { initialized, transactionCoordinator, transactionState } from '../testing/transaction-calls.ts';
+import { initProducerWithRetry, connectToTxnCoordinator, transactionState } from '../testing/transaction-calls.ts';
 
 const JUMP_MS = 8 * 86_400_000;
 const DELAY_MS = 60_000;
-const SETTINGS = [
+const CONFIG = [
   `moldau.clock.jump.delay.ms=${DELAY_MS}`,
   'log.retention.check.interval.ms=5000',
   'offsets.retention.check.interval.ms=5000',
@@ -25,16 +25,16 @@ async function populate(cluster: SimulatedCluster): Promise<() => Promise<typeof
   const client = await cluster.connect();
   await createTopic(client, 't');
   const producerId = await newProducerId(client);
-  await produce(client, 't', sequenced(['a'], producerId, 0));
+  await produce(client, 't', idempotentBatch(['a'], producerId, 0));
   await findCoordinator(client, 'g');
   await cluster.sleep(100);
   await commitOffset(client, { groupId: 'g', memberId: '', generationId: -1 }, 't', 0, 1);
-  await initialized(cluster, await transactionCoordinator(cluster, client, 'tx'), 'tx');
+  await initProducerWithRetry(cluster, await connectToTxnCoordinator(cluster, client, 'tx'), 'tx');
   return async () => {
     const again = await cluster.connect();
     const records = (await readAll(again, 't')).length;
     // A known producer cannot skip sequence numbers, so this probe is rejected without side effects.
-    const { errorCode } = await produce(again, 't', sequenced(['b'], producerId, 5));
+    const { errorCode } = await produce(again, 't', idempotentBatch(['b'], producerId, 5));
     return {
       records,
       offset: (await committedOffset(again, 'g', 't', 0)).offset,
@@ -47,7 +47,7 @@ async function populate(cluster: SimulatedCluster): Promise<() => Promise<typeof
 describe('a clock that jumps eight days forward', () => {
   for (const stop of ['none', 'stop', 'powerCut'] as const) {
     it(`delays all expiry and logs why (restart: ${stop})`, () =>
-      simulate({ settings: SETTINGS }, async (cluster) => {
+      simulate({ config: CONFIG }, async (cluster) => {
         const remaining = await populate(cluster);
         if (stop !== 'none') await cluster[stop]();
         cluster.scheduler.clock.jump(JUMP_MS);
@@ -61,7 +61,7 @@ describe('a clock that jumps eight days forward', () => {
   }
 
   it('deletes nothing if it is corrected within the delay', () =>
-    simulate({ settings: SETTINGS }, async (cluster) => {
+    simulate({ config: CONFIG }, async (cluster) => {
       const remaining = await populate(cluster);
       cluster.scheduler.clock.jump(JUMP_MS);
       await cluster.sleep(DELAY_MS / 2);

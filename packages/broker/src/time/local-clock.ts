@@ -4,7 +4,7 @@
 //
 // Invariants: a failed write never stops the broker. An outdated checkpoint only delays deletion further.
 import { DiskError, type Clock, type Disk, type Timer } from '@moldau/runtime';
-import { readWhole, replaceWhole } from '@moldau/runtime/small-files.ts';
+import { readFileIfExists, replaceFileAtomically } from '@moldau/runtime/small-files.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import { JumpGuard, type ClockCheckpoint, type JumpLimits } from './jump-guard.ts';
 
@@ -34,7 +34,7 @@ export async function openLocalClock(options: LocalClockOptions): Promise<LocalC
   if (limits.delayMs === 0) return { clock, startSaving: async () => {}, close: async () => {} };
   const path = `${directory}/clock.json`;
   const guard = new JumpGuard(clock, limits, logger);
-  const saved = await readWhole(disk, path);
+  const saved = await readFileIfExists(disk, path);
   const checkpoint = saved && parseCheckpoint(saved);
   if (checkpoint !== undefined) {
     guard.resumeFrom(checkpoint, 'the broker was stopped for a long time, or the clock is wrong');
@@ -43,7 +43,7 @@ export async function openLocalClock(options: LocalClockOptions): Promise<LocalC
   }
   const save = async (): Promise<void> => {
     try {
-      await replaceWhole(disk, path, Buffer.from(`${JSON.stringify(guard.checkpoint())}\n`));
+      await replaceFileAtomically(disk, path, Buffer.from(`${JSON.stringify(guard.checkpoint())}\n`));
       await disk.syncDirectory(directory);
     } catch (err) {
       if (!(err instanceof DiskError)) throw err;
@@ -70,8 +70,8 @@ export async function openLocalClock(options: LocalClockOptions): Promise<LocalC
 function parseCheckpoint(bytes: Uint8Array): ClockCheckpoint | undefined {
   try {
     const checkpoint = JSON.parse(Buffer.from(bytes).toString()) as ClockCheckpoint;
-    const numbers = checkpoint.holds.flatMap(({ lagMs, remainingMs }) => [lagMs, remainingMs]);
-    return [checkpoint.wallMs, ...numbers].every((n) => Number.isFinite(n) && n >= 0)
+    const values = checkpoint.holds.flatMap(({ lagMs, remainingMs }) => [lagMs, remainingMs]);
+    return [checkpoint.wallMs, ...values].every((n) => Number.isFinite(n) && n >= 0)
       ? checkpoint
       : undefined;
   } catch {

@@ -4,7 +4,7 @@
 import { Option, type Command } from 'commander';
 import { clientCommand, type CommandContext } from '../command/client-command.ts';
 import type { Kafka } from '@moldau/client/kafka.ts';
-import { countFrom } from '../values/count.ts';
+import { integerInRange } from '../values/count.ts';
 import { parseSize } from '../values/size.ts';
 
 export const DEFAULT_TOPIC = 'moldau-bench';
@@ -13,9 +13,9 @@ export const DEFAULT_TOPIC = 'moldau-bench';
  * realistic.
  */
 const PAYLOAD_BYTES = 64 * 1024 * 1024;
-const PAYLOADS = 64;
+const MAX_PAYLOADS = 64;
 
-export interface TopicOptions {
+export interface BenchOptions {
   readonly count: number;
   readonly size: number;
   readonly partitions?: number;
@@ -23,13 +23,13 @@ export interface TopicOptions {
 
 export function benchCommand(parent: Command, name: string, count: number): Command {
   return clientCommand(parent, `${name} [topic]`)
-    .option('-n, --count <n>', 'number of records', countFrom(1), count)
+    .option('-n, --count <n>', 'number of records', integerInRange(1), count)
     .option('-s, --size <size>', 'size of each value, in bytes', parseSize, 1000)
     .addOption(
       new Option(
         '--partitions <n>',
         `partition count if the topic must be created (default topic: ${DEFAULT_TOPIC})`,
-      ).argParser(countFrom(1)),
+      ).argParser(integerInRange(1)),
     );
 }
 
@@ -54,8 +54,8 @@ export async function ensureTopic(
  * Creates values of `size` bytes. Half of each value is random letters and half is repeated text, which
  * compresses like typical data.
  */
-export function payloads(size: number): readonly Uint8Array[] {
-  const count = Math.max(1, Math.min(PAYLOADS, Math.floor(PAYLOAD_BYTES / Math.max(1, size))));
+export function createPayloads(size: number): readonly Uint8Array[] {
+  const count = Math.max(1, Math.min(MAX_PAYLOADS, Math.floor(PAYLOAD_BYTES / Math.max(1, size))));
   return Array.from({ length: count }, () => {
     const value = Buffer.alloc(size, 'moldau ');
     for (let at = 0; at < size / 2; at++) value[at] = 65 + Math.floor(Math.random() * 26);

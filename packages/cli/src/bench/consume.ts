@@ -3,25 +3,25 @@
 import type { Command } from 'commander';
 import type { Consumer } from '@moldau/client/consumer/consumer-api.ts';
 import { usageFailure } from '../command/command-failure.ts';
-import { runs } from '../command/client-command.ts';
+import { commandAction } from '../command/client-command.ts';
 import { EXIT } from '../command/exit-code.ts';
 import { Progress } from '../output/progress.ts';
-import { DEFAULT_TOPIC, benchCommand, type TopicOptions } from './bench-topic.ts';
-import { Figures, viewOf } from './figures.ts';
+import { DEFAULT_TOPIC, benchCommand, type BenchOptions } from './bench-topic.ts';
+import { BenchMetrics, toBenchView } from './figures.ts';
 
 export function addBenchConsume(parent: Command): void {
   benchCommand(parent, 'consume', 1_000_000).action(
-    runs<TopicOptions>(async (context, options, topic: string | undefined) => {
+    commandAction<BenchOptions>(async (context, options, topic: string | undefined) => {
       const name = topic ?? DEFAULT_TOPIC;
       const kafka = await context.kafka();
       const { partitions } = await kafka.admin.topics.describe(name, context.call);
-      const places = partitions.map(({ partition }) => ({ topic: name, partition }));
+      const topicPartitions = partitions.map(({ partition }) => ({ topic: name, partition }));
       const list = async (at: 'earliest' | 'latest'): Promise<number> => {
-        const answers = await kafka.admin.offsets.list(
-          places.map((place) => ({ ...place, at })),
+        const results = await kafka.admin.offsets.list(
+          topicPartitions.map((topicPartition) => ({ ...topicPartition, at })),
           context.call,
         );
-        return answers.orThrow().reduce((sum, { offset }) => sum + offset, 0);
+        return results.orThrow().reduce((sum, { offset }) => sum + offset, 0);
       };
       const available = (await list('latest')) - (await list('earliest'));
       if (available === 0)
@@ -29,21 +29,21 @@ export function addBenchConsume(parent: Command): void {
       const wanted = Math.min(options.count, available);
       const progress = new Progress(context.terminal, 'bench', wanted);
       const consumer = kafka.consumer({
-        assign: places,
+        assign: topicPartitions,
         from: 'earliest',
         isolation: 'read_uncommitted',
       }) as Consumer;
-      const figures = new Figures();
+      const metrics = new BenchMetrics();
       try {
         for await (const { records } of consumer.batches({ signal: context.signal, max: 10_000 })) {
-          figures.records += records.length;
+          metrics.records += records.length;
           for (const { key, value } of records) {
-            figures.bytes +=
+            metrics.bytes +=
               ((key as Uint8Array | null)?.length ?? 0) + ((value as Uint8Array | null)?.length ?? 0);
           }
-          progress.update(figures.records);
-          figures.sampleMemory();
-          if (figures.records >= wanted) break;
+          progress.update(metrics.records);
+          metrics.sampleMemory();
+          if (metrics.records >= wanted) break;
         }
       } catch (error) {
         // On interrupt, still print the metrics collected so far.
@@ -51,9 +51,9 @@ export function addBenchConsume(parent: Command): void {
       } finally {
         progress.clear();
       }
-      const result = figures.result();
+      const result = metrics.result();
       await consumer.close();
-      await context.output.show(viewOf(result));
+      await context.output.show(toBenchView(result));
       return context.signal.aborted ? EXIT.interrupted : EXIT.ok;
     }),
   );

@@ -3,34 +3,34 @@
 import type { Command } from 'commander';
 import type { Consumer } from '@moldau/client/consumer/consumer-api.ts';
 import { CommandFailure } from '../command/command-failure.ts';
-import { runs } from '../command/client-command.ts';
+import { commandAction } from '../command/client-command.ts';
 import { EXIT } from '../command/exit-code.ts';
 import { Progress } from '../output/progress.ts';
-import { DEFAULT_TOPIC, benchCommand, ensureTopic, payloads, type TopicOptions } from './bench-topic.ts';
-import { Figures, viewOf } from './figures.ts';
+import { DEFAULT_TOPIC, benchCommand, ensureTopic, createPayloads, type BenchOptions } from './bench-topic.ts';
+import { BenchMetrics, toBenchView } from './figures.ts';
 
 export function addBenchE2e(parent: Command): void {
   benchCommand(parent, 'e2e', 1000).action(
-    runs<TopicOptions>(async (context, options, topic: string | undefined) => {
+    commandAction<BenchOptions>(async (context, options, topic: string | undefined) => {
       const name = topic ?? DEFAULT_TOPIC;
       const kafka = await context.kafka();
       await ensureTopic(context, kafka, name, options.partitions);
       const { partitions } = await kafka.admin.topics.describe(name, context.call);
-      const questions = partitions.map(({ partition }) => ({
+      const offsetSpecs = partitions.map(({ partition }) => ({
         topic: name,
         partition,
         at: 'latest' as const,
       }));
-      const ends = (await kafka.admin.offsets.list(questions, context.call)).orThrow();
+      const endOffsets = (await kafka.admin.offsets.list(offsetSpecs, context.call)).orThrow();
       const assign = partitions.map(({ partition }, at) => ({
         topic: name,
         partition,
-        offset: ends[at]!.offset,
+        offset: endOffsets[at]!.offset,
       }));
       const consumer = kafka.consumer({ assign }) as Consumer;
       const producer = kafka.producer({ linger: 0 });
       const records = consumer.records({ signal: context.signal });
-      const [value] = payloads(options.size);
+      const [value] = createPayloads(options.size);
       const progress = new Progress(context.terminal, 'bench', options.count);
       const roundTrip = async (): Promise<number> => {
         const sentAt = performance.now();
@@ -51,13 +51,13 @@ export function addBenchE2e(parent: Command): void {
       };
       // Warm-up: the first round trip opens the connections and is not measured.
       await roundTrip();
-      const figures = new Figures();
+      const metrics = new BenchMetrics();
       try {
         for (let at = 0; at < options.count; at++) {
-          figures.latency(await roundTrip());
-          figures.records++;
-          figures.bytes += options.size;
-          progress.update(figures.records);
+          metrics.recordLatency(await roundTrip());
+          metrics.records++;
+          metrics.bytes += options.size;
+          progress.update(metrics.records);
         }
       } catch (error) {
         // On interrupt, still print the metrics collected so far.
@@ -65,9 +65,9 @@ export function addBenchE2e(parent: Command): void {
       } finally {
         progress.clear();
       }
-      const result = figures.result();
+      const result = metrics.result();
       await Promise.all([consumer.close(), producer.close()]);
-      await context.output.show(viewOf(result));
+      await context.output.show(toBenchView(result));
       return context.signal.aborted ? EXIT.interrupted : EXIT.ok;
     }),
   );

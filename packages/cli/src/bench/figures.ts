@@ -3,14 +3,14 @@
 
 import { createHistogram, type RecordableHistogram } from 'node:perf_hooks';
 import type { View } from '../output/output.ts';
-import { countText } from '../output/number-text.ts';
+import { formatCount } from '../output/number-text.ts';
 
 /** Kafka's perf-test tools define MB as 2^20 bytes. */
 const MB = 1024 * 1024;
-const HIGHEST_US = 3_600_000_000;
+const MAX_LATENCY_US = 3_600_000_000;
 
-export class Figures {
-  readonly #latencies: RecordableHistogram = createHistogram({ lowest: 1, highest: HIGHEST_US, figures: 3 });
+export class BenchMetrics {
+  readonly #latencies: RecordableHistogram = createHistogram({ lowest: 1, highest: MAX_LATENCY_US, figures: 3 });
   readonly #started = performance.now();
   readonly #cpu = process.cpuUsage();
   #peakRss = 0;
@@ -20,8 +20,8 @@ export class Figures {
   #measured = 0;
 
   /** Records the latency of one record, in ms. */
-  latency(ms: number): void {
-    const us = Math.max(1, Math.min(HIGHEST_US, Math.round(ms * 1000)));
+  recordLatency(ms: number): void {
+    const us = Math.max(1, Math.min(MAX_LATENCY_US, Math.round(ms * 1000)));
     this.#latencies.record(us);
     this.#sumUs += us;
     this.#measured++;
@@ -84,7 +84,7 @@ export interface BenchResult {
   readonly peakMemoryMb: number;
 }
 
-export function viewOf(result: BenchResult): View {
+export function toBenchView(result: BenchResult): View {
   const { latency } = result;
   const ms = (value: number): string => `${value < 10 ? value.toFixed(2) : value.toFixed(1)} ms`;
   return {
@@ -92,9 +92,9 @@ export function viewOf(result: BenchResult): View {
     tables: [
       {
         fields: [
-          ['records', countText(result.records)],
+          ['records', formatCount(result.records)],
           ['time', `${result.seconds.toFixed(2)} s`],
-          ['records/s', countText(result.recordsPerSecond)],
+          ['records/s', formatCount(result.recordsPerSecond)],
           ['MB/s', result.mbPerSecond.toFixed(2)],
           ...(latency === null
             ? []

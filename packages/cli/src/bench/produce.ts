@@ -4,19 +4,19 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { Option, type Command } from 'commander';
 import type { ProducerOptions } from '@moldau/client/producer/producer-options.ts';
-import { runs } from '../command/client-command.ts';
+import { commandAction } from '../command/client-command.ts';
 import { EXIT } from '../command/exit-code.ts';
 import { Progress } from '../output/progress.ts';
-import { Pace } from '../produce/pace.ts';
+import { RateLimiter } from '../produce/pace.ts';
 import { SendWindow } from '../produce/send-window.ts';
-import { untilEnd } from '../produce/until-end.ts';
-import { countFrom } from '../values/count.ts';
+import { waitOrAbort } from '../produce/until-end.ts';
+import { integerInRange } from '../values/count.ts';
 import { parseDuration } from '../values/duration.ts';
 import { parseSize } from '../values/size.ts';
-import { DEFAULT_TOPIC, benchCommand, ensureTopic, payloads, type TopicOptions } from './bench-topic.ts';
-import { Figures, viewOf } from './figures.ts';
+import { DEFAULT_TOPIC, benchCommand, ensureTopic, createPayloads, type BenchOptions } from './bench-topic.ts';
+import { BenchMetrics, toBenchView } from './figures.ts';
 
-interface ProduceBenchOptions extends TopicOptions {
+interface ProduceBenchOptions extends BenchOptions {
   readonly rate?: number;
   readonly compression: NonNullable<ProducerOptions['compression']> & string;
   readonly acks: 'all' | '1' | '0';
@@ -26,7 +26,7 @@ interface ProduceBenchOptions extends TopicOptions {
 
 export function addBenchProduce(parent: Command): void {
   benchCommand(parent, 'produce', 1_000_000)
-    .option('--rate <n>', 'records per second (default: unlimited)', countFrom(1))
+    .option('--rate <n>', 'records per second (default: unlimited)', integerInRange(1))
     .addOption(
       new Option('-z, --compression <codec>', 'compression codec')
         .choices(['none', 'gzip', 'snappy', 'lz4', 'zstd'])
@@ -38,7 +38,7 @@ export function addBenchProduce(parent: Command): void {
     .option('--batch-size <size>', 'producer batch size', parseSize)
     .option('--linger <duration>', 'how long the producer waits to fill a batch', parseDuration)
     .action(
-      runs<ProduceBenchOptions>(async (context, options, topic: string | undefined) => {
+      commandAction<ProduceBenchOptions>(async (context, options, topic: string | undefined) => {
         const name = topic ?? DEFAULT_TOPIC;
         const kafka = await context.kafka();
         await ensureTopic(context, kafka, name, options.partitions);
@@ -49,37 +49,37 @@ export function addBenchProduce(parent: Command): void {
           ...(batchSize === undefined ? {} : { batchSize }),
           ...(linger === undefined ? {} : { linger }),
         });
-        const values = payloads(options.size);
+        const values = createPayloads(options.size);
         const progress = new Progress(context.terminal, 'bench', options.count);
-        const figures = new Figures();
-        const pace = options.rate === undefined ? undefined : new Pace(options.rate, performance.now());
+        const metrics = new BenchMetrics();
+        const rateLimiter = options.rate === undefined ? undefined : new RateLimiter(options.rate, performance.now());
         const window = new SendWindow<number>((sentAt) => {
-          figures.records++;
-          figures.bytes += options.size;
-          figures.latency(performance.now() - sentAt);
+          metrics.records++;
+          metrics.bytes += options.size;
+          metrics.recordLatency(performance.now() - sentAt);
         });
         for (let at = 0; at < options.count && !context.signal.aborted && !window.hasFailed; at++) {
-          const wait = pace?.next(performance.now()) ?? 0;
+          const wait = rateLimiter?.next(performance.now()) ?? 0;
           if (wait >= 1) await pause(wait, undefined, { signal: context.signal }).catch(() => undefined);
           const sentAt = performance.now();
-          const held = window.add(
+          const backpressure = window.add(
             producer.send(name, { key: null, value: values[at % values.length]! }).then(() => sentAt),
             options.size,
             at,
           );
-          if (held !== undefined) {
-            figures.sampleMemory();
-            progress.update(figures.records);
-            await untilEnd(held, context.signal);
+          if (backpressure !== undefined) {
+            metrics.sampleMemory();
+            progress.update(metrics.records);
+            await waitOrAbort(backpressure, context.signal);
           }
         }
-        await untilEnd(window.idle(), context.signal);
+        await waitOrAbort(window.idle(), context.signal);
         progress.clear();
-        const result = figures.result();
+        const result = metrics.result();
         await producer.close();
         const failure = await window.failure();
         if (failure !== undefined) throw failure.error;
-        await context.output.show(viewOf(result));
+        await context.output.show(toBenchView(result));
         return context.signal.aborted ? EXIT.interrupted : EXIT.ok;
       }),
     );

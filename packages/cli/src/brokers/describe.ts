@@ -8,17 +8,17 @@ import {
   apiVersionsResponse,
   newApiVersionsRequest,
 } from '@moldau/protocol/generated/api-versions.ts';
-import { clientCommand, runs } from '../command/client-command.ts';
-import { parseNumbers } from '../values/count.ts';
+import { clientCommand, commandAction } from '../command/client-command.ts';
+import { parseNumberList } from '../values/count.ts';
 import { expectBrokers } from './expect-brokers.ts';
 
 export function addBrokersDescribe(parent: Command): void {
   clientCommand(parent, 'describe [id]')
     .description('Show the APIs and versions of a broker (default: any), and the features of the cluster.')
     .action(
-      runs(async (context, _options, id: string | undefined) => {
+      commandAction(async (context, _options, id: string | undefined) => {
         const cluster = await context.cluster();
-        const target = id === undefined ? 'any' : parseNumbers(id)[0]!;
+        const target = id === undefined ? 'any' : parseNumberList(id)[0]!;
         if (target !== 'any') await expectBrokers(context, [target]);
         const request = newApiVersionsRequest({ clientSoftwareName: 'moldau', clientSoftwareVersion: '0' });
         const codecs = { request: apiVersionsRequest, response: apiVersionsResponse };

@@ -1,11 +1,11 @@
 // `moldau brokers list`.
 
 import type { Command } from 'commander';
-import { clientCommand, runs } from '../command/client-command.ts';
+import { clientCommand, commandAction } from '../command/client-command.ts';
 
 export function addBrokersList(parent: Command): void {
   clientCommand(parent, 'list').action(
-    runs(async (context) => {
+    commandAction(async (context) => {
       const admin = await context.admin();
       const { clusterId, controller, brokers } = await admin.cluster.describe(context.call);
       const sorted = brokers.toSorted((a, b) => a.id - b.id);

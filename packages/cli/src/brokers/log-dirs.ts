@@ -1,22 +1,22 @@
 // `moldau brokers log-dirs`: shows the brokers' disk usage per topic or per partition.
 
 import type { Command } from 'commander';
-import { clientCommand, runs } from '../command/client-command.ts';
-import { succeeded } from '../command/outcomes.ts';
-import { bytesText } from '../output/number-text.ts';
-import { parseNumbers } from '../values/count.ts';
+import { clientCommand, commandAction } from '../command/client-command.ts';
+import { collectResults } from '../command/outcomes.ts';
+import { formatByteSize } from '../output/number-text.ts';
+import { parseNumberList } from '../values/count.ts';
 import { expectBrokers } from './expect-brokers.ts';
 
 export function addBrokersLogDirs(parent: Command): void {
   clientCommand(parent, 'log-dirs')
-    .option('--broker <ids>', 'only these brokers, such as 0,2', parseNumbers)
+    .option('--broker <ids>', 'only these brokers, such as 0,2', parseNumberList)
     .option('--partitions', 'show each partition instead of totals per topic')
     .action(
-      runs<{ broker?: readonly number[]; partitions?: boolean }>(async (context, options) => {
+      commandAction<{ broker?: readonly number[]; partitions?: boolean }>(async (context, options) => {
         if (options.broker !== undefined) await expectBrokers(context, options.broker);
         const admin = await context.admin();
         const results = await admin.logDirs.describe(options.broker ?? 'all', context.call);
-        const { done, exitCode } = succeeded(context, results, (broker) => `broker ${broker}`);
+        const { done, exitCode } = collectResults(context, results, (broker) => `broker ${broker}`);
         const right = { align: 'right' } as const;
         const directories = done.flatMap(({ item: broker, value }) =>
           value.map((dir) => ({ broker, ...dir })),
@@ -37,8 +37,8 @@ export function addBrokersLogDirs(parent: Command): void {
                 broker,
                 path,
                 replicas.length,
-                bytesText(replicas.reduce((sum, { size }) => sum + size, 0)),
-                usableBytes < 0 ? null : bytesText(usableBytes),
+                formatByteSize(replicas.reduce((sum, { size }) => sum + size, 0)),
+                usableBytes < 0 ? null : formatByteSize(usableBytes),
                 error === undefined ? 'ok' : error.code,
               ]),
             },
@@ -52,10 +52,10 @@ export function addBrokersLogDirs(parent: Command): void {
               rows: directories.flatMap(({ broker, replicas }) =>
                 (options.partitions === true
                   ? replicas.map((each) => [each.topic, each.partition, each.size] as const)
-                  : byTopic(replicas)
+                  : sumByTopic(replicas)
                 )
                   .toSorted((a, b) => b[2] - a[2])
-                  .map(([topic, partition, size]) => [broker, topic, partition, bytesText(size)]),
+                  .map(([topic, partition, size]) => [broker, topic, partition, formatByteSize(size)]),
               ),
             },
           ],
@@ -65,10 +65,10 @@ export function addBrokersLogDirs(parent: Command): void {
     );
 }
 
-function byTopic(
+function sumByTopic(
   replicas: readonly { readonly topic: string; readonly size: number }[],
 ): (readonly [string, number, number])[] {
   return [...Map.groupBy(replicas, ({ topic }) => topic)].map(
-    ([topic, some]) => [topic, some.length, some.reduce((sum, { size }) => sum + size, 0)] as const,
+    ([topic, topicReplicas]) => [topic, topicReplicas.length, topicReplicas.reduce((sum, { size }) => sum + size, 0)] as const,
   );
 }

@@ -1,12 +1,12 @@
 // `moldau brokers quorum`: shows the members of the metadata quorum and their lag.
 
 import type { Command } from 'commander';
-import { clientCommand, runs } from '../command/client-command.ts';
-import { durationText } from '../output/number-text.ts';
+import { clientCommand, commandAction } from '../command/client-command.ts';
+import { formatDuration } from '../output/number-text.ts';
 
 export function addBrokersQuorum(parent: Command): void {
   clientCommand(parent, 'quorum').action(
-    runs(async (context) => {
+    commandAction(async (context) => {
       const admin = await context.admin();
       const quorum = await admin.quorum.describe(context.call);
       const { leader, leaderEpoch, highWatermark, voters, observers } = quorum;
@@ -19,7 +19,7 @@ export function addBrokersQuorum(parent: Command): void {
         // The leader does not fetch, so it has no caught-up time.
         each.id === leader || each.lastCaughtUp === undefined
           ? undefined
-          : `${durationText(Math.max(0, now - each.lastCaughtUp))} ago`,
+          : `${formatDuration(Math.max(0, now - each.lastCaughtUp))} ago`,
       ];
       await context.output.show({
         data: quorum,

@@ -5,47 +5,47 @@ import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Command } from 'commander';
-import { commonNameOf, issue } from '@moldau/broker/security/certificates/authority.ts';
+import { getCommonName, issueCertificate } from '@moldau/broker/security/certificates/authority.ts';
 import { notFound, usageFailure } from '../command/command-failure.ts';
-import { localCommand, runs } from '../command/client-command.ts';
-import { hostsOf, plainHost, SecurityFolder } from '../secure/security-folder.ts';
-import { countFrom, gatherList } from '../values/count.ts';
-import { writeOwnersFile } from '../values/owners-file.ts';
+import { localCommand, commandAction } from '../command/client-command.ts';
+import { getCertificateHosts, normalizeHost, SecurityDirectory } from '../secure/security-folder.ts';
+import { integerInRange, collectList } from '../values/count.ts';
+import { writePrivateFile } from '../values/owners-file.ts';
 
-interface FolderOptions {
+interface DirectoryOptions {
   readonly data: string;
 }
 
-const CLIENT_DAYS = 365;
-const MOST_DAYS = 3650;
+const DEFAULT_CLIENT_DAYS = 365;
+const MAX_DAYS = 3650;
 
 function certificatesCommand(parent: Command, name: string): Command {
   return localCommand(parent, name).option('--data <dir>', 'the broker\'s data directory', './data');
 }
 
 /** @throws CommandFailure if the broker was never started with --secure */
-function folderOf({ data }: FolderOptions): SecurityFolder {
-  const folder = new SecurityFolder(data);
-  if (!folder.exists)
+function openSecurityDirectory({ data }: DirectoryOptions): SecurityDirectory {
+  const directory = new SecurityDirectory(data);
+  if (!directory.exists)
     throw notFound(
-      `There is no certificate authority in ${folder.path}.`,
+      `There is no certificate authority in ${directory.path}.`,
       '"moldau serve --secure" creates one. Use --data to select the data directory.',
     );
-  return folder;
+  return directory;
 }
 
 export function addCertificatesShow(parent: Command): void {
   certificatesCommand(parent, 'show').action(
-    runs<FolderOptions>(async (context, options) => {
-      const folder = folderOf(options);
+    commandAction<DirectoryOptions>(async (context, options) => {
+      const directory = openSecurityDirectory(options);
       const data = ['ca.pem', 'broker.pem'].map((file) => {
-        const certificate = new X509Certificate(readFileSync(folder.file(file)));
+        const certificate = new X509Certificate(readFileSync(directory.file(file)));
         return {
-          name: commonNameOf(certificate),
-          hosts: hostsOf(certificate),
+          name: getCommonName(certificate),
+          hosts: getCertificateHosts(certificate),
           validUntil: certificate.validToDate.toISOString(),
           fingerprint: certificate.fingerprint256,
-          file: folder.file(file),
+          file: directory.file(file),
         };
       });
       await context.output.show({
@@ -69,13 +69,13 @@ export function addCertificatesRenew(parent: Command): void {
     .description(
       'Issue a new key and certificate for the broker. A running broker loads them within a minute, ' + 'without disrupting clients.',
     )
-    .option('--host <name>', 'an additional host name or IP address of the broker; may be repeated', gatherList)
+    .option('--host <name>', 'an additional host name or IP address of the broker; may be repeated', collectList)
     .action(
-      runs<FolderOptions & { readonly host?: readonly string[] }>(async (context, options) => {
-        const folder = folderOf(options);
-        folder.renew((options.host ?? []).map(plainHost), Date.now(), true);
-        const validUntil = folder.certificate.validToDate.toISOString();
-        const hosts = hostsOf(folder.certificate);
+      commandAction<DirectoryOptions & { readonly host?: readonly string[] }>(async (context, options) => {
+        const directory = openSecurityDirectory(options);
+        directory.renew((options.host ?? []).map(normalizeHost), Date.now(), true);
+        const validUntil = directory.certificate.validToDate.toISOString();
+        const hosts = getCertificateHosts(directory.certificate);
         await context.output.show({
           data: { hosts, validUntil },
           tables: [`Issued a new certificate for ${hosts.join(', ')}, valid until ${validUntil}.`],
@@ -89,19 +89,19 @@ export function addCertificatesClient(parent: Command): void {
     .description(
       'Issue a client certificate for mutual TLS (ssl.client.auth). The key and the certificate are ' + 'written to one PEM file.',
     )
-    .option('--days <n>', 'validity period in days', countFrom(1, MOST_DAYS), CLIENT_DAYS)
+    .option('--days <n>', 'validity period in days', integerInRange(1, MAX_DAYS), DEFAULT_CLIENT_DAYS)
     .option('--out <file>', 'output file (default: USER.pem in the security directory)')
     .action(
-      runs<FolderOptions & { readonly days: number; readonly out?: string }>(
+      commandAction<DirectoryOptions & { readonly days: number; readonly out?: string }>(
         async (context, { data, days, out }, user: string) => {
           if (!/^[\w.@-]{1,64}$/.test(user))
             throw usageFailure('A user name must consist of 1 to 64 letters, digits, ".", "_", "@" and "-".');
           if (['ca', 'broker'].includes(user) && out === undefined)
             throw usageFailure(`The file name ${user}.pem is reserved. Use --out.`);
-          const folder = folderOf({ data });
-          const { certificate, key } = issue(folder.authority, { name: user, nowMs: Date.now(), days });
-          const file = out ?? join(folder.path, `${user}.pem`);
-          writeOwnersFile(file, `${key}${certificate}`);
+          const directory = openSecurityDirectory({ data });
+          const { certificate, key } = issueCertificate(directory.ca, { name: user, nowMs: Date.now(), days });
+          const file = out ?? join(directory.path, `${user}.pem`);
+          writePrivateFile(file, `${key}${certificate}`);
           await context.output.show({
             data: { user, file, days },
             tables: [`Wrote the key and certificate of ${user} to ${file}. In ACLs, the principal is User:CN=${user}.`],

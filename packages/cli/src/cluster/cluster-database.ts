@@ -28,7 +28,7 @@ export async function withClusterDatabase<Result>(
     throw usageFailure('No cluster was specified.', 'Pass its PostgreSQL URL with --cluster or MOLDAU_CLUSTER.');
   const { openPostgres } = await import('@moldau/broker/database/postgres-database.ts');
   const { hasCluster } = await import('@moldau/broker/status/cluster-status.ts');
-  const clock = new NodeClock({ holdsProcess: true });
+  const clock = new NodeClock({ keepAlive: true });
   const database = await openPostgres({ url, clock });
   try {
     if (!(await hasCluster(database))) {

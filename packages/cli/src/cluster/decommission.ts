@@ -1,11 +1,11 @@
 // `moldau cluster decommission`: removes a stopped broker from a cluster. It works on PostgreSQL directly.
 
 import type { Command } from 'commander';
-import { localCommand, runs } from '../command/client-command.ts';
+import { localCommand, commandAction } from '../command/client-command.ts';
 import { CommandFailure, notFound } from '../command/command-failure.ts';
 import { EXIT } from '../command/exit-code.ts';
-import { countOf } from '../output/number-text.ts';
-import { countFrom } from '../values/count.ts';
+import { pluralize } from '../output/number-text.ts';
+import { integerInRange } from '../values/count.ts';
 import { clusterOption, withClusterDatabase } from './cluster-database.ts';
 
 interface DecommissionOptions {
@@ -18,14 +18,14 @@ export function addClusterDecommission(parent: Command): void {
     .description(
       'Permanently remove a stopped broker. Running brokers replace it in all replica lists, its ' + 'dynamic configs are deleted and its id can be reused. No data is moved.',
     )
-    .argument('<broker>', 'the id of the broker', countFrom(0, 0x7fffffff))
+    .argument('<broker>', 'the id of the broker', integerInRange(0, 0x7fffffff))
     .addOption(clusterOption())
     .option(
       '--reduce-replication-factor',
       'drop the replica from partitions for which no other running broker is left',
     )
     .action(
-      runs<DecommissionOptions>(async ({ output }, options, brokerId: number) => {
+      commandAction<DecommissionOptions>(async ({ output }, options, brokerId: number) => {
         const { decommission } = await import('@moldau/broker/status/decommission.ts');
         const reduceReplicationFactor = options.reduceReplicationFactor === true;
         const result = await withClusterDatabase(options.cluster, (deps) =>
@@ -33,13 +33,13 @@ export function addClusterDecommission(parent: Command): void {
         );
         if (result.outcome === 'done') {
           const { replaced, reduced } = result;
-          const text = `Broker ${brokerId} is decommissioned: replaced in ${countOf(replaced, 'partition')}, replication factor reduced for ${reduced}.`;
+          const text = `Broker ${brokerId} is decommissioned: replaced in ${pluralize(replaced, 'partition')}, replication factor reduced for ${reduced}.`;
           return output.show({ data: { brokerId, replaced, reduced }, tables: [text] });
         }
         if (result.outcome === 'too-few-brokers') {
           throw new CommandFailure(
             EXIT.failed,
-            `No running broker can replace broker ${brokerId} in ${countOf(result.reduced, 'partition')}. Nothing was changed.`,
+            `No running broker can replace broker ${brokerId} in ${pluralize(result.reduced, 'partition')}. Nothing was changed.`,
             'Start another broker first. While at least one broker runs, --reduce-replication-factor drops the replica instead.',
           );
         }

@@ -3,12 +3,12 @@
 
 import { Option, type Command } from 'commander';
 import type { LostOffsets } from '@moldau/broker/repair/repair-cluster-partition.ts';
-import { localCommand, runs } from '../command/client-command.ts';
+import { localCommand, commandAction } from '../command/client-command.ts';
 import { notFound, usageFailure } from '../command/command-failure.ts';
 import { EXIT } from '../command/exit-code.ts';
-import { countOf } from '../output/number-text.ts';
+import { pluralize } from '../output/number-text.ts';
 import type { View } from '../output/output.ts';
-import { countFrom } from '../values/count.ts';
+import { integerInRange } from '../values/count.ts';
 import { clusterOption, withClusterDatabase } from './cluster-database.ts';
 
 interface RepairOptions {
@@ -24,7 +24,7 @@ export function addClusterRepair(parent: Command): void {
       'Read a whole partition and show the offsets whose object is missing or corrupt. With ' + '--accept-data-loss, permanently skip those offsets so that the partition is served again. ' + 'Brokers may keep running. Exits with 1 while offsets are unreadable.',
     )
     .argument('<topic>', 'the topic')
-    .argument('<partition>', 'the partition number', countFrom(0))
+    .argument('<partition>', 'the partition number', integerInRange(0))
     .addOption(clusterOption())
     .addOption(
       new Option('--bucket <url>', 'the bucket of the cluster, s3://name/prefix').env('MOLDAU_BUCKET'),
@@ -32,7 +32,7 @@ export function addClusterRepair(parent: Command): void {
     .option('--s3-endpoint <url>', 'the endpoint of an S3-compatible object store')
     .option('--accept-data-loss', 'replace the lost offsets with empty batches; this cannot be undone')
     .action(
-      runs<RepairOptions>(async ({ output }, options, topic: string, partition: number) => {
+      commandAction<RepairOptions>(async ({ output }, options, topic: string, partition: number) => {
         const lost = await repair(options, topic, partition);
         const name = `${topic}-${partition}`;
         if (lost === undefined) throw notFound(`The cluster has no partition ${name}.`);
@@ -52,7 +52,7 @@ async function repair(
   const { openBucket } = await import('@moldau/runtime/node/open-bucket.ts');
   const { repairClusterPartition } = await import('@moldau/broker/repair/repair-cluster-partition.ts');
   return withClusterDatabase(cluster, async (deps) => {
-    const objects = await openBucket({ ...deps, bucket, endpoint, isInUse: true });
+    const objects = await openBucket({ ...deps, bucket, endpoint, mustExist: true });
     try {
       return await repairClusterPartition({ ...deps, objects, topic, partition, acceptDataLoss });
     } finally {
@@ -67,8 +67,8 @@ function view(name: string, lost: readonly LostOffsets[], repaired: boolean): Vi
     return { data, tables: [`Every offset of ${name} is readable. Nothing was changed.`] };
   const total = lost.reduce((sum, { firstOffset, lastOffset }) => sum + lastOffset - firstOffset + 1, 0);
   const summary = repaired
-    ? `${name} is repaired. Consumers skip ${countOf(total, 'offset')}. If the topic has transactions, check "moldau transactions list --hanging".`
-    : `${countOf(total, 'offset')} of ${name} cannot be read. Nothing was changed. Restore the objects, or run again with --accept-data-loss.`;
+    ? `${name} is repaired. Consumers skip ${pluralize(total, 'offset')}. If the topic has transactions, check "moldau transactions list --hanging".`
+    : `${pluralize(total, 'offset')} of ${name} cannot be read. Nothing was changed. Restore the objects, or run again with --accept-data-loss.`;
   const rows = lost.map(({ firstOffset, lastOffset, reason }) => [firstOffset, lastOffset, reason]);
   return { data, tables: [{ columns: ['first offset', 'last offset', 'reason'], rows }, summary] };
 }

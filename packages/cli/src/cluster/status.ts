@@ -3,14 +3,14 @@
 
 import type { Command } from 'commander';
 import type { ClusterStatus, ProcessStatus } from '@moldau/broker/status/cluster-status.ts';
-import { localCommand, runs } from '../command/client-command.ts';
+import { localCommand, commandAction } from '../command/client-command.ts';
 import { EXIT } from '../command/exit-code.ts';
 import type { View } from '../output/output.ts';
-import { bytesText, countText, durationText, timeText } from '../output/number-text.ts';
+import { formatByteSize, formatCount, formatDuration, formatTimestamp } from '../output/number-text.ts';
 import { clusterOption, withClusterDatabase } from './cluster-database.ts';
 
 /** List prices of S3 Standard in us-east-1, in US dollars. */
-const PRICE = { putsBy1000: 0.005, gigabyteMonth: 0.023 };
+const PRICE = { per1000Puts: 0.005, gigabyteMonth: 0.023 };
 
 const NO_STANDBY =
   'Warning: PostgreSQL has no synchronous standby. A failover can lose acknowledged records.';
@@ -28,34 +28,34 @@ export function addClusterStatus(parent: Command): void {
     .addOption(clusterOption())
     .option('--no-probe', 'only read PostgreSQL: do not have the brokers test their write and read paths')
     .action(
-      runs<StatusOptions>(async ({ output }, { cluster, probe }) => {
+      commandAction<StatusOptions>(async ({ output }, { cluster, probe }) => {
         const { clusterStatus } = await import('@moldau/broker/status/cluster-status.ts');
         const { probeProblems, statusProblems } = await import('@moldau/broker/status/cluster-problems.ts');
         return withClusterDatabase(cluster, async ({ database, clock, random }) => {
           const probed = probe ? await probeProblems(database, clock) : [];
           const status = (await clusterStatus(database, { clock, random }))!;
           const problems = [...statusProblems(status), ...probed];
-          await output.show(shown(status, problems));
+          await output.show(toView(status, problems));
           return problems.length > 0 ? EXIT.failed : EXIT.ok;
         });
       }),
     );
 }
 
-function unopenedText({
+function formatUnopened({
   unopened,
   unopenedNames,
 }: Pick<ProcessStatus, 'unopened' | 'unopenedNames'>): string {
   if (unopened === null) return 'unknown';
   if (unopened === 0) return 'none';
-  return `${countText(unopened)}: ${unopenedNames.join(', ')}${unopened > unopenedNames.length ? ', ...' : ''}`;
+  return `${formatCount(unopened)}: ${unopenedNames.join(', ')}${unopened > unopenedNames.length ? ', ...' : ''}`;
 }
 
-function shown(status: ClusterStatus, problems: readonly string[]): View {
+function toView(status: ClusterStatus, problems: readonly string[]): View {
   const { storage, processes } = status;
-  const putsUsd = (storage.objectsWritten / 1000) * PRICE.putsBy1000;
+  const putsUsd = (storage.objectsWritten / 1000) * PRICE.per1000Puts;
   const monthUsd = ((storage.bytes - storage.inlineBytes) / 1e9) * PRICE.gigabyteMonth;
-  const since = storage.countedSinceMs === null ? '' : ` since ${timeText(storage.countedSinceMs)}`;
+  const since = storage.countedSinceMs === null ? '' : ` since ${formatTimestamp(storage.countedSinceMs)}`;
   const right = { align: 'right' } as const;
   return {
     data: { ...status, problems, cost: { writtenObjectsUsd: putsUsd, storageUsdAMonth: monthUsd } },
@@ -73,9 +73,9 @@ function shown(status: ClusterStatus, problems: readonly string[]): View {
           host,
           brokerIds.join(', '),
           program,
-          leaseMs < 0 ? `expired ${durationText(-leaseMs)} ago` : durationText(leaseMs),
+          leaseMs < 0 ? `expired ${formatDuration(-leaseMs)} ago` : formatDuration(leaseMs),
           behind,
-          unopenedText(process),
+          formatUnopened(process),
         ]),
       },
       {
@@ -85,16 +85,16 @@ function shown(status: ClusterStatus, problems: readonly string[]): View {
       {
         fields: [
           ['cluster', status.clusterId],
-          ['topics', countText(status.topics)],
-          ['partitions', `${countText(status.partitions)}, ${countText(status.leaderless)} without a leader`],
-          ['records', `${bytesText(storage.bytes)}, including ${bytesText(storage.inlineBytes)} in PostgreSQL`],
-          ['rows', countText(storage.rows)],
+          ['topics', formatCount(status.topics)],
+          ['partitions', `${formatCount(status.partitions)}, ${formatCount(status.leaderless)} without a leader`],
+          ['records', `${formatByteSize(storage.bytes)}, including ${formatByteSize(storage.inlineBytes)} in PostgreSQL`],
+          ['rows', formatCount(storage.rows)],
           [
             'objects',
-            `${countText(storage.objects)}, and ${countText(storage.endedObjects)} awaiting deletion`,
+            `${formatCount(storage.objects)}, and ${formatCount(storage.endedObjects)} awaiting deletion`,
           ],
-          ['database', bytesText(storage.databaseBytes)],
-          ['written', `${countText(storage.objectsWritten)} objects${since}: $${putsUsd.toFixed(2)}`],
+          ['database', formatByteSize(storage.databaseBytes)],
+          ['written', `${formatCount(storage.objectsWritten)} objects${since}: $${putsUsd.toFixed(2)}`],
           ['storage', `$${monthUsd.toFixed(2)} per month at S3 list prices`],
         ],
       },

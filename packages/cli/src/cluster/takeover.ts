@@ -1,10 +1,10 @@
 // `moldau cluster takeover`: shows what a restored or stale database lacks, and makes it the bucket's owner.
 import type { Command } from 'commander';
 import type { TakeoverReport } from '@moldau/broker/recovery/takeover.ts';
-import { localCommand, runs } from '../command/client-command.ts';
+import { localCommand, commandAction } from '../command/client-command.ts';
 import { CommandFailure, usageFailure } from '../command/command-failure.ts';
 import { EXIT } from '../command/exit-code.ts';
-import { countText } from '../output/number-text.ts';
+import { formatCount } from '../output/number-text.ts';
 import type { View } from '../output/output.ts';
 import { addBucketOptions, withClusterAndBucket, type BucketOptions } from './bucket-options.ts';
 
@@ -21,7 +21,7 @@ export function addClusterTakeover(parent: Command): void {
     )
     .option('--accept-data-loss', 'continue although acknowledged records are or may be lost')
     .action(
-      runs<TakeoverOptions>(async ({ output }, options) => {
+      commandAction<TakeoverOptions>(async ({ output }, options) => {
         const { takeOver } = await import('@moldau/broker/recovery/takeover.ts');
         const accepts = options.acceptDataLoss === true;
         const report = await withClusterAndBucket(options, (context) => takeOver(context, accepts));
@@ -64,8 +64,8 @@ function toView(report: TakeoverReport): View {
   };
   const generations = {
     fields: [
-      ['generation of the database', countText(report.databaseGeneration)],
-      ['generation of the bucket', countText(report.bucketGeneration)],
+      ['generation of the database', formatCount(report.databaseGeneration)],
+      ['generation of the bucket', formatCount(report.bucketGeneration)],
     ] as const,
   };
   const scope = report.lossless
@@ -74,7 +74,7 @@ function toView(report: TakeoverReport): View {
       'topics, configs, users and ACLs made after this database was copied are lost too.';
   const done =
     'This database now owns the bucket, and leader epochs were raised. Start the brokers. ' +
-    `Objects that only the old cluster knew are deleted after the grace period: ${countText(report.orphanedObjects)}.`;
+    `Objects that only the old cluster knew are deleted after the grace period: ${formatCount(report.orphanedObjects)}.`;
   return {
     data: report,
     tables: [

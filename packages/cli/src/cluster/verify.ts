@@ -1,10 +1,10 @@
 // `moldau cluster verify`: checks every object that the database references, and lists unreadable offsets.
 import type { Command } from 'commander';
 import type { VerifyReport } from '@moldau/broker/recovery/verify.ts';
-import { localCommand, runs } from '../command/client-command.ts';
+import { localCommand, commandAction } from '../command/client-command.ts';
 import { CommandFailure } from '../command/command-failure.ts';
 import { EXIT } from '../command/exit-code.ts';
-import { bytesText, countText } from '../output/number-text.ts';
+import { formatByteSize, formatCount } from '../output/number-text.ts';
 import type { View } from '../output/output.ts';
 import { addBucketOptions, withClusterAndBucket, type BucketOptions } from './bucket-options.ts';
 
@@ -20,7 +20,7 @@ export function addClusterVerify(parent: Command): void {
     )
     .option('--checksums', 'also download all records and check their checksums')
     .action(
-      runs<VerifyOptions>(async ({ output }, options) => {
+      commandAction<VerifyOptions>(async ({ output }, options) => {
         const { verifyCluster } = await import('@moldau/broker/recovery/verify.ts');
         const checksums = options.checksums === true;
         const report = await withClusterAndBucket(options, (context) =>
@@ -40,14 +40,14 @@ export function addClusterVerify(parent: Command): void {
 }
 
 function toView(report: VerifyReport): View {
-  const amount = (objects: number, bytes: number): string => `${countText(objects)}, ${bytesText(bytes)}`;
+  const amount = (objects: number, bytes: number): string => `${formatCount(objects)}, ${formatByteSize(bytes)}`;
   const numbers = ['partition', 'first', 'last'].map((head) => ({ head, align: 'right' }) as const);
   return {
     data: report,
     tables: [
       {
         fields: [
-          ['partitions', countText(report.partitions)],
+          ['partitions', formatCount(report.partitions)],
           ['referenced objects', amount(report.referencedObjects, report.referencedBytes)],
           ['unreferenced objects', amount(report.unreferencedObjects, report.unreferencedBytes)],
         ],

@@ -11,17 +11,17 @@ import { Command, Option } from 'commander';
 import type { Admin } from '@moldau/client/admin/admin.ts';
 import type { OpenCluster } from '@moldau/client/cluster/open-cluster.ts';
 import type { ConnectOptions, Kafka } from '@moldau/client/kafka.ts';
-import { visible } from '../output/table.ts';
+import { escapeControlChars } from '../output/table.ts';
 import { OUTPUT_FORMATS, Output, type OutputFormat } from '../output/output.ts';
-import { terminalOf, type Terminal } from '../output/terminal.ts';
+import { detectTerminal, type Terminal } from '../output/terminal.ts';
 import { readProfiles } from '../profile/profile-store.ts';
-import { explain, usageFailure, type Explanation } from './command-failure.ts';
+import { explainError, usageFailure, type ErrorExplanation } from './command-failure.ts';
 import {
-  PROCESS_SOURCE,
+  createProcessSource,
   addConnectionOptions,
-  connectionSettings,
+  resolveConnectionConfig,
   type ConnectionOptions,
-  type ConnectionSettings,
+  type ConnectionConfig,
 } from './connection-options.ts';
 import { EXIT, type ExitCode } from './exit-code.ts';
 
@@ -38,7 +38,7 @@ export interface CommandContext {
   /** Aborted by Ctrl-C. */
   readonly signal: AbortSignal;
   /** The resolved connection config. Reading it does not connect. @throws CommandFailure */
-  readonly connection: ConnectionSettings;
+  readonly connection: ConnectionConfig;
   /** Returns the client, loading and connecting it on first use. */
   kafka(): Promise<Kafka>;
   /** Returns only the admin client, which loads faster than kafka(). */
@@ -50,12 +50,12 @@ export interface CommandContext {
   /** Prints an informational message to stderr. */
   note(text: string): void;
   /** Prints to stderr that one of several items failed. `subject` names the item. */
-  complain(error: unknown, what?: string): void;
+  reportError(error: unknown, subject?: string): void;
   /**
    * Asks the user to confirm an irreversible action. If `prompt` is a function, --yes skips the call.
    * @throws CommandFailure if the user declines, or if there is no terminal and --yes is missing
    */
-  confirm(what: string | (() => Promise<string>)): Promise<void>;
+  confirm(promptText: string | (() => Promise<string>)): Promise<void>;
 }
 
 /** Adds a subcommand with the output and connection options. */
@@ -69,7 +69,7 @@ export function localCommand(parent: Command, nameAndArguments: string): Command
 }
 
 /** Adds the `--yes` option, which skips the confirmation prompt. */
-export function destructive(command: Command): Command {
+export function addYesOption(command: Command): Command {
   return command.option('-y, --yes', 'do not ask for confirmation');
 }
 
@@ -89,7 +89,7 @@ export function commonOptions(): readonly Option[] {
   return addCommonOptions(new Command(), true).options;
 }
 
-type Run<Options> = (
+type CommandHandler<Options> = (
   context: CommandContext,
   options: Options & CommonOptions,
   ...operands: never[]
@@ -99,11 +99,11 @@ type Run<Options> = (
  * Creates a commander action. The action builds the context, runs the command, closes the context, and
  * converts a thrown error to a message and an exit code.
  */
-export function runs<Options>(run: Run<Options>): (...all: unknown[]) => Promise<void> {
-  return async (...all) => {
+export function commandAction<Options>(run: CommandHandler<Options>): (...args: unknown[]) => Promise<void> {
+  return async (...args) => {
     // commander passes the operands, then the options, then the command.
-    const options = all.at(-2) as Options & CommonOptions;
-    const operands = all.slice(0, -2) as never[];
+    const options = args.at(-2) as Options & CommonOptions;
+    const operands = args.slice(0, -2) as never[];
     const context = new RunningCommand(options);
     try {
       const exitCode = await run(context, options, ...operands);
@@ -112,7 +112,7 @@ export function runs<Options>(run: Run<Options>): (...all: unknown[]) => Promise
     } catch (error) {
       await context.output.flush();
       const interrupted = context.signal.aborted || isInterrupted(error);
-      process.exitCode = interrupted ? EXIT.interrupted : report(error, context.terminal, options);
+      process.exitCode = interrupted ? EXIT.interrupted : reportFailure(error, context.terminal, options);
     } finally {
       await context.close();
     }
@@ -125,20 +125,20 @@ function isInterrupted(error: unknown): boolean {
 }
 
 /** Prints the error and returns the matching exit code. */
-export function report(
+export function reportFailure(
   error: unknown,
   terminal: Terminal,
   options: { readonly debug?: boolean; readonly output?: OutputFormat },
 ): ExitCode {
-  const explained = explain(error);
-  writeFailure(explained, terminal, options.output);
-  if (options.debug === true && error instanceof Error) process.stderr.write(`${inDepth(error)}\n`);
-  return explained.exitCode;
+  const explanation = explainError(error);
+  writeFailure(explanation, terminal, options.output);
+  if (options.debug === true && error instanceof Error) process.stderr.write(`${formatStackChain(error)}\n`);
+  return explanation.exitCode;
 }
 
 /** Prints plain text, or one line of JSON (which is also valid YAML) with -o json and -o yaml. */
 function writeFailure(
-  { message, code, hint, exitCode }: Explanation,
+  { message, code, hint, exitCode }: ErrorExplanation,
   terminal: Terminal,
   format: OutputFormat = 'table',
 ): void {
@@ -155,11 +155,11 @@ function writeFailure(
  * Joins the text into one line and escapes control characters, so that untrusted text cannot move the cursor.
  */
 function visibleLine(text: string): string {
-  return visible(text.trim().replaceAll(/\s*\n\s*/g, ' '));
+  return escapeControlChars(text.trim().replaceAll(/\s*\n\s*/g, ' '));
 }
 
-function inDepth(error: Error): string {
-  const cause = error.cause instanceof Error ? `\ncaused by ${inDepth(error.cause)}` : '';
+function formatStackChain(error: Error): string {
+  const cause = error.cause instanceof Error ? `\ncaused by ${formatStackChain(error.cause)}` : '';
   return `${error.stack ?? error.message}${cause}`;
 }
 
@@ -169,7 +169,7 @@ class RunningCommand implements CommandContext {
   readonly signal: AbortSignal;
   readonly #options: CommonOptions;
   readonly #abort = new AbortController();
-  #connection: ConnectionSettings | undefined;
+  #connection: ConnectionConfig | undefined;
   #kafka: Promise<Kafka> | undefined;
   #cluster: Promise<OpenCluster> | undefined;
   #admin: Promise<Admin> | undefined;
@@ -179,14 +179,14 @@ class RunningCommand implements CommandContext {
     this.#options = options;
     this.signal = this.#abort.signal;
     const { stdout, stderr, stdin, env: environment } = process;
-    this.terminal = terminalOf({ stdout, stderr, stdin, environment }, options.color !== false);
+    this.terminal = detectTerminal({ stdout, stderr, stdin, environment }, options.color !== false);
     this.output = new Output(stdout, this.terminal, options.output ?? 'table');
     process.on('SIGINT', this.#interrupt);
     process.on('SIGTERM', this.#interrupt);
   }
 
-  get connection(): ConnectionSettings {
-    this.#connection ??= connectionSettings(this.#options, PROCESS_SOURCE(readProfiles));
+  get connection(): ConnectionConfig {
+    this.#connection ??= resolveConnectionConfig(this.#options, createProcessSource(readProfiles));
     return this.#connection;
   }
 
@@ -218,12 +218,12 @@ class RunningCommand implements CommandContext {
     return this.#admin;
   }
 
-  async #open<Opened>(open: (options: ConnectOptions) => Promise<Opened>): Promise<Opened> {
+  async #open<Resource>(open: (options: ConnectOptions) => Promise<Resource>): Promise<Resource> {
     const { connection } = this;
-    const { connectOptions } = await import('./open-kafka.ts');
+    const { toConnectOptions } = await import('./open-kafka.ts');
     const { watchFirstConnections } = await import('./slow-connection.ts');
     this.#stopWatching ??= watchFirstConnections((text) => this.note(text), connection);
-    return open(connectOptions(connection));
+    return open(toConnectOptions(connection));
   }
 
   note(text: string): void {
@@ -232,25 +232,25 @@ class RunningCommand implements CommandContext {
     );
   }
 
-  complain(error: unknown, what?: string): void {
-    const explained = explain(error);
+  reportError(error: unknown, subject?: string): void {
+    const explanation = explainError(error);
     // The subject is already the prefix, so remove it from the end of the message.
     const message =
-      what === undefined ? explained.message : `${what}: ${explained.message.replace(` (${what})`, '')}`;
-    writeFailure({ ...explained, message }, this.terminal, this.output.format);
+      subject === undefined ? explanation.message : `${subject}: ${explanation.message.replace(` (${subject})`, '')}`;
+    writeFailure({ ...explanation, message }, this.terminal, this.output.format);
   }
 
-  async confirm(about: string | (() => Promise<string>)): Promise<void> {
+  async confirm(prompt: string | (() => Promise<string>)): Promise<void> {
     if (this.#options.yes === true) return;
-    const what = typeof about === 'string' ? about : await about();
-    if (!this.terminal.canAsk) {
-      throw usageFailure(`${what} Cannot ask for confirmation without a terminal.`, 'Pass --yes to proceed without confirmation.');
+    const promptText = typeof prompt === 'string' ? prompt : await prompt();
+    if (!this.terminal.canPrompt) {
+      throw usageFailure(`${promptText} Cannot ask for confirmation without a terminal.`, 'Pass --yes to proceed without confirmation.');
     }
     const { createInterface } = await import('node:readline/promises');
     const lines = createInterface({ input: process.stdin, output: process.stderr });
     try {
-      const answer = await lines.question(`${what} Continue? [y/N] `, { signal: this.signal });
-      if (!/^y(?:es)?$/i.test(answer.trim())) throw usageFailure('Nothing was done.');
+      const reply = await lines.question(`${promptText} Continue? [y/N] `, { signal: this.signal });
+      if (!/^y(?:es)?$/i.test(reply.trim())) throw usageFailure('Nothing was done.');
     } catch (error) {
       // Start the shell's prompt on a new line.
       if (isInterrupted(error)) process.stderr.write('\n');

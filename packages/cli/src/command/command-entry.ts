@@ -9,14 +9,14 @@ export interface CommandLeaf {
   readonly aliases?: readonly string[];
 }
 
-export interface CommandArea {
+export interface CommandGroup {
   readonly summary: string;
   readonly aliases?: readonly string[];
   readonly commands: Readonly<Record<string, CommandLeaf>>;
 }
 
-export type CommandEntry = CommandLeaf | CommandArea;
+export type CommandEntry = CommandLeaf | CommandGroup;
 
-export function isArea(entry: CommandEntry): entry is CommandArea {
+export function isCommandGroup(entry: CommandEntry): entry is CommandGroup {
   return 'commands' in entry;
 }

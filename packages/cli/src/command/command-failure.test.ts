@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { brokerError, clientError } from '@moldau/client/errors/kafka-error.ts';
-import { explain } from './command-failure.ts';
+import { explainError } from './command-failure.ts';
 import { EXIT } from './exit-code.ts';
 
 test('a connection timeout reports the last attempt\'s error, with the hint translated to CLI flags', () => {
-  const why = clientError(
+  const cause = clientError(
     'CONNECTION_FAILED',
     'cannot connect to a:1: connection refused (ECONNREFUSED)',
     {
@@ -14,8 +14,8 @@ test('a connection timeout reports the last attempt\'s error, with the hint tran
     },
   );
   for (const waited of ['no connection for Metadata', 'the cluster could not be reached']) {
-    const error = clientError('TIMED_OUT', `${waited} within 3000 ms; ${why.message}`, { cause: why });
-    assert.deepEqual(explain(error), {
+    const error = clientError('TIMED_OUT', `${waited} within 3000 ms; ${cause.message}`, { cause });
+    assert.deepEqual(explainError(error), {
       message:
         'CONNECTION_FAILED: cannot connect to a:1: connection refused (ECONNREFUSED) (tried for 3 s)',
       code: 'CONNECTION_FAILED',
@@ -26,7 +26,7 @@ test('a connection timeout reports the last attempt\'s error, with the hint tran
 });
 
 test('reports a port that accepts connections but never responds as unreachable', () => {
-  const { message, hint, exitCode } = explain(
+  const { message, hint, exitCode } = explainError(
     clientError('TIMED_OUT', 'no connection for Metadata within 4000 ms'),
   );
   assert.equal(message, 'TIMED_OUT: no broker responded within 4 s.');
@@ -35,7 +35,7 @@ test('reports a port that accepts connections but never responds as unreachable'
 });
 
 test('does not report a request timeout as an unreachable cluster', () => {
-  const { exitCode } = explain(clientError('TIMED_OUT', 'no response to Fetch within 4000 ms'));
+  const { exitCode } = explainError(clientError('TIMED_OUT', 'no response to Fetch within 4000 ms'));
   assert.equal(exitCode, EXIT.failed);
 });
 
@@ -46,18 +46,18 @@ test('appends the cause only if the message does not already contain it', () => 
     hint: 'Check the port.',
     cause: inner,
   });
-  assert.equal(explain(outer).message, 'PROTOCOL_ERROR: an HTTP server responded (broker a:1)');
+  assert.equal(explainError(outer).message, 'PROTOCOL_ERROR: an HTTP server responded (broker a:1)');
   const serde = clientError('SERIALIZATION_FAILED', 'the value cannot be written', {
     cause: new Error('no number\nat x'),
   });
   assert.equal(
-    explain(serde).message,
+    explainError(serde).message,
     'SERIALIZATION_FAILED: the value cannot be written Cause: no number',
   );
 });
 
 test('a broker error gets a hint that names a diagnostic command', () => {
   const error = brokerError(3, { topic: 'orders' });
-  assert.match(explain(error).hint!, /moldau topics list/);
-  assert.equal(explain(error).exitCode, EXIT.notFound);
+  assert.match(explainError(error).hint!, /moldau topics list/);
+  assert.equal(explainError(error).exitCode, EXIT.notFound);
 });

@@ -5,7 +5,7 @@
 // - Errors go to stderr, never to stdout.
 
 import { EXIT, type ExitCode } from './exit-code.ts';
-import { hintText } from './hint-text.ts';
+import { toCliHint } from './hint-text.ts';
 
 /** An expected failure of a command. Its message and hint are printed as they are. */
 export class CommandFailure extends Error {
@@ -76,10 +76,10 @@ const HINTS: Readonly<Record<string, string>> = {
   INVALID_CONFIG: '"moldau configs get --all" lists all configs and their values.',
   SECURITY_DISABLED: 'ACLs are disabled on the brokers. Set authorizer.class.name to enable them.',
   TRANSACTIONAL_ID_NOT_FOUND: '"moldau transactions list" lists the transactions.',
-  TOPIC_AUTHORIZATION_FAILED: allowedBy('topic NAME'),
-  GROUP_AUTHORIZATION_FAILED: allowedBy('group NAME'),
-  CLUSTER_AUTHORIZATION_FAILED: allowedBy('cluster'),
-  TRANSACTIONAL_ID_AUTHORIZATION_FAILED: allowedBy('transactional-id ID'),
+  TOPIC_AUTHORIZATION_FAILED: aclHint('topic NAME'),
+  GROUP_AUTHORIZATION_FAILED: aclHint('group NAME'),
+  CLUSTER_AUTHORIZATION_FAILED: aclHint('cluster'),
+  TRANSACTIONAL_ID_AUTHORIZATION_FAILED: aclHint('transactional-id ID'),
   UNKNOWN_TOPIC_OR_PARTITION: '"moldau topics list" lists the topics.',
   GROUP_ID_NOT_FOUND: '"moldau groups list" lists the groups.',
   NON_EMPTY_GROUP: 'Stop its members first; "moldau groups describe" shows them.',
@@ -87,14 +87,14 @@ const HINTS: Readonly<Record<string, string>> = {
 };
 
 /** A principal that is denied usually cannot change ACLs either, so the hint refers to an administrator. */
-function allowedBy(about: string): string {
-  return `An administrator can allow it: moldau acls add USER may OPERATION ${about}.`;
+function aclHint(resource: string): string {
+  return `An administrator can allow it: moldau acls add USER may OPERATION ${resource}.`;
 }
 
 /** Error codes caused by invalid input. No request was sent. */
 const USAGE_CODES = new Set(['INVALID_ARGUMENT']);
 
-export interface Explanation {
+export interface ErrorExplanation {
   readonly message: string;
   /** The Kafka or client error code, if any. */
   readonly code?: string;
@@ -103,7 +103,7 @@ export interface Explanation {
 }
 
 /** Converts any thrown value to a message, a hint and an exit code. */
-export function explain(error: unknown): Explanation {
+export function explainError(error: unknown): ErrorExplanation {
   if (error instanceof CommandFailure) {
     return { message: error.message, hint: error.hint, exitCode: error.exitCode };
   }
@@ -116,16 +116,16 @@ export function explain(error: unknown): Explanation {
   return { message: String(error), hint: undefined, exitCode: EXIT.failed };
 }
 
-function explainKafkaError(error: KafkaErrorShape): Explanation {
-  const tried = NO_CONNECTION.exec(error.message);
-  if (error.code === 'TIMED_OUT' && tried !== null) {
-    const seconds = Number(tried[1]) / 1000;
-    const why = isKafkaError(error.cause) ? error.cause : undefined;
-    if (why !== undefined) {
-      const { message, hint } = explainKafkaError(why);
+function explainKafkaError(error: KafkaErrorShape): ErrorExplanation {
+  const connectionTimeout = NO_CONNECTION.exec(error.message);
+  if (error.code === 'TIMED_OUT' && connectionTimeout !== null) {
+    const seconds = Number(connectionTimeout[1]) / 1000;
+    const reason = isKafkaError(error.cause) ? error.cause : undefined;
+    if (reason !== undefined) {
+      const { message, hint } = explainKafkaError(reason);
       return {
         message: `${message} (tried for ${seconds} s)`,
-        code: why.code,
+        code: reason.code,
         hint,
         exitCode: EXIT.unreachable,
       };
@@ -138,16 +138,16 @@ function explainKafkaError(error: KafkaErrorShape): Explanation {
     };
   }
   // The client's hint for TRANSACTIONAL_ID_NOT_FOUND only repeats the id.
-  const own = error.hint === undefined || error.code === 'TRANSACTIONAL_ID_NOT_FOUND';
-  const hint = own ? HINTS[error.code] : hintText(error.hint);
-  return { message: withCause(error), code: error.code, hint, exitCode: exitCodeOf(error.code) };
+  const useFallback = error.hint === undefined || error.code === 'TRANSACTIONAL_ID_NOT_FOUND';
+  const hint = useFallback ? HINTS[error.code] : toCliHint(error.hint);
+  return { message: withCause(error), code: error.code, hint, exitCode: toExitCode(error.code) };
 }
 
 /** Matches the client's message for a timeout while waiting for a connection. */
 const NO_CONNECTION = /(?:no connection for \S+|the cluster could not be reached) within (\d+) ms/;
 
 /** Maps a Kafka or client error code to an exit code. */
-export function exitCodeOf(code: string): ExitCode {
+export function toExitCode(code: string): ExitCode {
   if (NOT_FOUND_CODES.has(code)) return EXIT.notFound;
   if (UNREACHABLE_CODES.has(code)) return EXIT.unreachable;
   if (USAGE_CODES.has(code)) return EXIT.usage;
@@ -176,10 +176,10 @@ function withCause(error: KafkaErrorShape): string {
     cause = cause.cause;
   }
   if (last === undefined) return message;
-  const [why = ''] = (isKafkaError(last) ? withoutHint(last) : last.message).trim().split('\n');
+  const [reason = ''] = (isKafkaError(last) ? withoutHint(last) : last.message).trim().split('\n');
   // The client's message already explains this Node.js error in plainer words.
-  if (why.includes('before secure TLS connection was established')) return message;
+  if (reason.includes('before secure TLS connection was established')) return message;
   // Strip the error code and the broker address, which the message also contains.
-  const core = why.replace(/^[A-Z_]+: /, '').replace(/ \([^)]*\)$/, '');
-  return core === '' || message.includes(core) ? message : `${message} Cause: ${why}`;
+  const core = reason.replace(/^[A-Z_]+: /, '').replace(/ \([^)]*\)$/, '');
+  return core === '' || message.includes(core) ? message : `${message} Cause: ${reason}`;
 }

@@ -13,17 +13,17 @@
 import { readFileSync } from 'node:fs';
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import type { Profile, ProfileFile } from '../profile/profile.ts';
-import { gatherList } from '../values/count.ts';
+import { collectList } from '../values/count.ts';
 import { parseDuration } from '../values/duration.ts';
 import { usageFailure } from './command-failure.ts';
-import { otherName } from './other-name.ts';
+import { hiddenAlias } from './other-name.ts';
 
 export const DEFAULT_BROKERS = ['localhost:9092'] as const;
 export const SASL_MECHANISMS = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'OAUTHBEARER'] as const;
 export type SaslMechanism = (typeof SASL_MECHANISMS)[number];
 
 const DEFAULT_TIMEOUT = 30_000;
-const GROUP = 'Connection options:';
+const HELP_GROUP = 'Connection options:';
 
 /** The connection options as commander parses them. */
 export interface ConnectionOptions {
@@ -51,7 +51,7 @@ export function addConnectionOptions(command: Command): Command {
       'bootstrap servers (env: MOLDAU_BROKERS; default: localhost:9092)',
     ).argParser(parseBrokers),
     ...['--bootstrap-server', '--bootstrap-servers', '--broker-list'].map((name) =>
-      otherName(name, 'brokers', parseBrokers),
+      hiddenAlias(name, 'brokers', parseBrokers),
     ),
     new Option('--profile <name>', 'connect with this profile (env: MOLDAU_PROFILE)'),
     new Option('--client-id <name>', 'the client id to send to brokers'),
@@ -71,30 +71,30 @@ export function addConnectionOptions(command: Command): Command {
       'the password (visible to other users of this machine)',
     ).hideHelp(),
   ];
-  for (const option of options) command.addOption(option.helpGroup(GROUP));
+  for (const option of options) command.addOption(option.helpGroup(HELP_GROUP));
   return command;
 }
 
 function parseBrokers(text: string, all: readonly string[] = []): string[] {
-  const brokers = gatherList(text, all).map(withPort);
-  const problem = problemOf(brokers);
-  if (problem !== undefined) throw new InvalidArgumentError(problem);
+  const brokers = collectList(text, all).map(withDefaultPort);
+  const validationError = validateBrokers(brokers);
+  if (validationError !== undefined) throw new InvalidArgumentError(validationError);
   return brokers;
 }
 
 /** Returns an error message if the list is empty or an address is invalid. */
-function problemOf(brokers: readonly string[]): string | undefined {
-  const wrong = brokers.find((broker) => {
+function validateBrokers(brokers: readonly string[]): string | undefined {
+  const invalid = brokers.find((broker) => {
     const [, port] = /^(?:\[[^\]]+\]|[^:\s]+):(\d{1,5})$/.exec(broker) ?? [];
     return port === undefined || Number(port) < 1 || Number(port) > 65_535;
   });
-  if (wrong !== undefined)
-    return `"${wrong}" is not of the form host:port, such as localhost:9092 or [::1]:9092.`;
+  if (invalid !== undefined)
+    return `"${invalid}" is not of the form host:port, such as localhost:9092 or [::1]:9092.`;
   return brokers.length === 0 ? 'Specify at least one broker, such as localhost:9092.' : undefined;
 }
 
 /** Appends the default Kafka port if the address has none. */
-export function withPort(broker: string): string {
+export function withDefaultPort(broker: string): string {
   return /:\d+$/.test(broker.replace(/^\[[^\]]*\]/, '')) ? broker : `${broker}:9092`;
 }
 
@@ -105,17 +105,17 @@ function parseMechanism(text: string): SaslMechanism {
 }
 
 /** The fully resolved connection config, with certificate files already read. */
-export interface ConnectionSettings {
+export interface ConnectionConfig {
   readonly brokers: readonly string[];
   /** Where `brokers` came from, for use in messages. */
   readonly source: string;
   readonly clientId: string;
   readonly timeout: number;
-  readonly tls: TlsSettings | undefined;
-  readonly sasl: SaslSettings | undefined;
+  readonly tls: TlsConfig | undefined;
+  readonly sasl: SaslConfig | undefined;
 }
 
-export interface TlsSettings {
+export interface TlsConfig {
   readonly ca?: string;
   readonly cert?: string;
   readonly key?: string;
@@ -123,28 +123,28 @@ export interface TlsSettings {
   readonly rejectUnauthorized?: boolean;
 }
 
-export interface SaslSettings {
+export interface SaslConfig {
   readonly mechanism: SaslMechanism;
   readonly username: string;
   /** Returns the password or token. It is called for each authentication, so a token file can be rotated. */
   readonly secret: () => string;
 }
 
-export interface SettingsSource {
+export interface ConfigSource {
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly profiles: () => ProfileFile;
   readonly readFile: (path: string) => string;
 }
 
-export const PROCESS_SOURCE = (profiles: () => ProfileFile): SettingsSource => ({
+export const createProcessSource = (profiles: () => ProfileFile): ConfigSource => ({
   environment: process.env,
   profiles,
   readFile: (path) => readFileSync(path, 'utf8'),
 });
 
 /** @throws CommandFailure */
-export function connectionSettings(options: ConnectionOptions, from: SettingsSource): ConnectionSettings {
-  const { brokers, source, profile } = chooseBrokers(options, from);
+export function resolveConnectionConfig(options: ConnectionOptions, sources: ConfigSource): ConnectionConfig {
+  const { brokers, source, profile } = chooseBrokers(options, sources);
   const clientId = options.clientId ?? profile.clientId ?? 'moldau';
   const timeout = options.timeout ?? profile.timeout ?? DEFAULT_TIMEOUT;
   return {
@@ -152,21 +152,21 @@ export function connectionSettings(options: ConnectionOptions, from: SettingsSou
     source,
     clientId,
     timeout,
-    tls: tlsOf(options, profile, from),
-    sasl: saslOf(options, profile, from),
+    tls: resolveTls(options, profile, sources),
+    sasl: resolveSasl(options, profile, sources),
   };
 }
 
-interface Chosen {
+interface BrokerSelection {
   readonly brokers: readonly string[];
   readonly source: string;
   readonly profile: Profile;
 }
 
-function chooseBrokers(options: ConnectionOptions, from: SettingsSource): Chosen {
-  const { MOLDAU_BROKERS: envBrokers, MOLDAU_PROFILE: envProfile } = from.environment;
+function chooseBrokers(options: ConnectionOptions, sources: ConfigSource): BrokerSelection {
+  const { MOLDAU_BROKERS: envBrokers, MOLDAU_PROFILE: envProfile } = sources.environment;
   if (options.profile !== undefined) {
-    const profile = namedProfile(options.profile, from);
+    const profile = getProfile(options.profile, sources);
     const source = options.brokers === undefined ? `profile ${options.profile}` : '--brokers';
     return { brokers: options.brokers ?? profile.brokers, source, profile };
   }
@@ -174,24 +174,24 @@ function chooseBrokers(options: ConnectionOptions, from: SettingsSource): Chosen
     return { brokers: options.brokers, source: '--brokers', profile: { brokers: options.brokers } };
   }
   if (envBrokers !== undefined && envBrokers !== '') {
-    const brokers = gatherList(envBrokers).map(withPort);
-    const problem = problemOf(brokers);
-    if (problem !== undefined)
-      throw usageFailure(`The environment variable MOLDAU_BROKERS is invalid. ${problem}`);
+    const brokers = collectList(envBrokers).map(withDefaultPort);
+    const validationError = validateBrokers(brokers);
+    if (validationError !== undefined)
+      throw usageFailure(`The environment variable MOLDAU_BROKERS is invalid. ${validationError}`);
     return { brokers, source: 'MOLDAU_BROKERS', profile: { brokers } };
   }
-  const name = envProfile !== undefined && envProfile !== '' ? envProfile : from.profiles().use;
+  const name = envProfile !== undefined && envProfile !== '' ? envProfile : sources.profiles().use;
   if (name !== undefined) {
-    const profile = namedProfile(name, from);
+    const profile = getProfile(name, sources);
     return { brokers: profile.brokers, source: `profile ${name}`, profile };
   }
   return { brokers: DEFAULT_BROKERS, source: 'the default', profile: { brokers: DEFAULT_BROKERS } };
 }
 
-function namedProfile(name: string, from: SettingsSource): Profile {
-  const profile = from.profiles().profiles[name];
+function getProfile(name: string, sources: ConfigSource): Profile {
+  const profile = sources.profiles().profiles[name];
   if (profile !== undefined) return profile;
-  const names = Object.keys(from.profiles().profiles);
+  const names = Object.keys(sources.profiles().profiles);
   throw usageFailure(
     `There is no profile ${name}.`,
     names.length === 0
@@ -200,21 +200,21 @@ function namedProfile(name: string, from: SettingsSource): Profile {
   );
 }
 
-function tlsOf(options: ConnectionOptions, profile: Profile, from: SettingsSource): TlsSettings | undefined {
+function resolveTls(options: ConnectionOptions, profile: Profile, sources: ConfigSource): TlsConfig | undefined {
   const { tls } = profile;
   const ca = options.tlsCa ?? tls?.ca;
   const cert = options.tlsCert ?? tls?.cert;
   const key = options.tlsKey ?? tls?.key;
   const servername = options.tlsServerName ?? tls?.serverName;
   const insecure = options.tlsInsecure ?? tls?.insecure ?? false;
-  const wanted = options.tls === true || tls !== undefined || insecure;
-  if (!wanted && ca === undefined && cert === undefined && key === undefined && servername === undefined) {
+  const tlsRequested = options.tls === true || tls !== undefined || insecure;
+  if (!tlsRequested && ca === undefined && cert === undefined && key === undefined && servername === undefined) {
     return undefined;
   }
   if ((cert === undefined) !== (key === undefined)) {
     throw usageFailure('A client certificate requires its private key. Pass both --tls-cert and --tls-key.');
   }
-  const read = (file: string, what: string): string => readNamed(from, file, what);
+  const read = (file: string, kind: string): string => readCredentialFile(sources, file, kind);
   return {
     ...(ca === undefined ? {} : { ca: read(ca, 'CA') }),
     ...(cert === undefined ? {} : { cert: read(cert, 'certificate') }),
@@ -224,11 +224,11 @@ function tlsOf(options: ConnectionOptions, profile: Profile, from: SettingsSourc
   };
 }
 
-function saslOf(
+function resolveSasl(
   options: ConnectionOptions,
   profile: Profile,
-  from: SettingsSource,
-): SaslSettings | undefined {
+  sources: ConfigSource,
+): SaslConfig | undefined {
   const mechanism = options.sasl ?? profile.sasl?.mechanism;
   const username = options.saslUser ?? profile.sasl?.user ?? '';
   if (mechanism === undefined) {
@@ -241,22 +241,22 @@ function saslOf(
   if (username === '' && mechanism !== 'OAUTHBEARER') {
     throw usageFailure(`--sasl ${mechanism} needs --sasl-user.`);
   }
-  return { mechanism, username, secret: secretOf(options, profile, from) };
+  return { mechanism, username, secret: resolveSecret(options, profile, sources) };
 }
 
-function secretOf(options: ConnectionOptions, profile: Profile, from: SettingsSource): () => string {
+function resolveSecret(options: ConnectionOptions, profile: Profile, sources: ConfigSource): () => string {
   const { saslPassword: plain, saslPasswordEnv, saslPasswordFile } = options;
   if (plain !== undefined) return () => plain;
-  const own = saslPasswordEnv === undefined && saslPasswordFile === undefined;
-  const variable = saslPasswordEnv ?? (own ? profile.sasl?.passwordEnv : undefined);
-  const file = saslPasswordFile ?? (own ? profile.sasl?.passwordFile : undefined);
-  if (file !== undefined) return () => readNamed(from, file, 'password').replace(/\r?\n$/, '');
-  if (own && profile.sasl?.password !== undefined) {
+  const usesProfileSecret = saslPasswordEnv === undefined && saslPasswordFile === undefined;
+  const variable = saslPasswordEnv ?? (usesProfileSecret ? profile.sasl?.passwordEnv : undefined);
+  const file = saslPasswordFile ?? (usesProfileSecret ? profile.sasl?.passwordFile : undefined);
+  if (file !== undefined) return () => readCredentialFile(sources, file, 'password').replace(/\r?\n$/, '');
+  if (usesProfileSecret && profile.sasl?.password !== undefined) {
     const { password } = profile.sasl;
     return () => password;
   }
   const name = variable ?? 'MOLDAU_SASL_PASSWORD';
-  const value = from.environment[name];
+  const value = sources.environment[name];
   if (value === undefined) {
     throw usageFailure(
       `There is no password: the environment variable ${name} is not set.`,
@@ -266,10 +266,10 @@ function secretOf(options: ConnectionOptions, profile: Profile, from: SettingsSo
   return () => value;
 }
 
-function readNamed(from: SettingsSource, file: string, what: string): string {
+function readCredentialFile(sources: ConfigSource, file: string, kind: string): string {
   try {
-    return from.readFile(file);
+    return sources.readFile(file);
   } catch (error) {
-    throw usageFailure(`Cannot read the ${what} file: ${(error as Error).message}`);
+    throw usageFailure(`Cannot read the ${kind} file: ${(error as Error).message}`);
   }
 }

@@ -115,7 +115,7 @@ export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** Formats a command's examples for the end of its help. Returns undefined if it has none. */
-export function examplesText(name: string): string | undefined {
+export function formatExamples(name: string): string | undefined {
   const examples = EXAMPLES[name];
   if (examples === undefined) return undefined;
   return `\nExample${examples.length === 1 ? '' : 's'}:\n${examples.map((each) => `  ${each}`).join('\n')}`;

@@ -10,7 +10,7 @@ export const EXIT = {
   /** The named topic, group, profile or other resource does not exist. */
   notFound: 3,
   /** Some items succeeded and some failed. stderr lists the failures. */
-  partly: 4,
+  partial: 4,
   /** No broker was reachable, or authentication failed. */
   unreachable: 5,
   /** With `--exit-code`: differences were found, such as a plan with changes. */

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Command } from 'commander';
 import { COMMANDS } from '../commands.ts';
-import { commandFirst, wholeProgram } from './program.ts';
-import { whatWasMeant } from './habits.ts';
+import { moveCommandFirst, createFullProgram } from './program.ts';
+import { suggestCommandLine } from './habits.ts';
 
-const WORKS = [
+const ACCEPTED = [
   // rpk, docker
   'topic ls',
   'topic create x -p 3 -r 1',
@@ -24,7 +24,7 @@ const WORKS = [
 ];
 
 /** Maps a typed command line to the expected suggestion. */
-const MEANT: Readonly<Record<string, string>> = {
+const SUGGESTIONS: Readonly<Record<string, string>> = {
   // kafka-topics.sh
   'topics --bootstrap-server h:1 --list': 'topics list --bootstrap-server h:1',
   'topics --create --topic x --partitions 3': 'topics create x --partitions 3',
@@ -80,32 +80,32 @@ const MEANT: Readonly<Record<string, string>> = {
 
 /** Parses without running anything. @throws CommanderError */
 async function parse(argv: readonly string[]): Promise<void> {
-  const program = await wholeProgram(COMMANDS);
+  const program = await createFullProgram(COMMANDS);
   const quiet = (command: Command): void => {
     command.configureOutput({ writeErr: () => {} });
     if (command.commands.length === 0) command.action(() => {});
     for (const each of command.commands) quiet(each);
   };
   quiet(program);
-  await program.parseAsync(await commandFirst(COMMANDS, argv), { from: 'user' });
+  await program.parseAsync(await moveCommandFirst(COMMANDS, argv), { from: 'user' });
 }
 
-const wordsOf = (line: string): string[] =>
+const splitWords = (line: string): string[] =>
   Array.from(line.matchAll(/"[^"]*"|\S+/g), ([word]) => word.replaceAll('"', ''));
 
 test('accepts command lines in the style of other tools', async () => {
-  for (const line of WORKS) await assert.doesNotReject(parse(wordsOf(line)), line);
+  for (const line of ACCEPTED) await assert.doesNotReject(parse(splitWords(line)), line);
 });
 
 test('rejects other tools\' spellings and suggests a valid equivalent', async () => {
-  for (const [typed, ours] of Object.entries(MEANT)) {
-    await assert.rejects(parse(wordsOf(typed)), typed);
-    assert.equal(whatWasMeant(wordsOf(typed)), `moldau ${ours}`, typed);
-    await assert.doesNotReject(parse(wordsOf(ours)), ours);
+  for (const [typed, suggestion] of Object.entries(SUGGESTIONS)) {
+    await assert.rejects(parse(splitWords(typed)), typed);
+    assert.equal(suggestCommandLine(splitWords(typed)), `moldau ${suggestion}`, typed);
+    await assert.doesNotReject(parse(splitWords(suggestion)), suggestion);
   }
 });
 
 test('suggests nothing for an ordinary mistake', () => {
   for (const line of ['topics list --colour', 'topics create', 'consume x --from', 'nothing like it'])
-    assert.equal(whatWasMeant(wordsOf(line)), undefined, line);
+    assert.equal(suggestCommandLine(splitWords(line)), undefined, line);
 });

@@ -6,9 +6,9 @@
 //
 // Invariant: a suggestion is a valid command line and does no more than the user intended.
 
-type Habit = readonly [theirs: RegExp, ours: string];
+type RewriteRule = readonly [pattern: RegExp, replacement: string];
 
-const COMMANDS: readonly Habit[] = [
+const COMMAND_RULES: readonly RewriteRule[] = [
   // kubectl, docker: the verb comes first.
   [/^get (topic|group|broker|user|acl|quota|transaction|profile)s?$/, '$1s list'],
   [/^(?:get|describe|inspect) (topic|group|broker|transaction)s? /, '$1s describe '],
@@ -45,7 +45,7 @@ const COMMANDS: readonly Habit[] = [
   [/^configs?(.*) --alter(?=.* --delete-config )/, 'configs unset$1'],
 ];
 
-const OPTIONS: readonly Habit[] = [
+const OPTION_RULES: readonly RewriteRule[] = [
   [/ --?(?:command-config|consumer\.config|producer\.config) \S+/, ' --profile NAME'],
   [/^((?!topics create|consume|produce).*) -p (?=[a-z])/, '$1 --profile '],
   [/^((?:topics|consume|produce) .*?)(?:-t|--topic) /, '$1'],
@@ -77,12 +77,12 @@ const OPTIONS: readonly Habit[] = [
 ];
 
 /** Returns the equivalent `moldau` command line, or undefined if no rule matches. */
-export function whatWasMeant(argv: readonly string[]): string | undefined {
+export function suggestCommandLine(argv: readonly string[]): string | undefined {
   const typed = argv.map((word) => (/\s/.test(word) ? JSON.stringify(word) : word)).join(' ');
   const spaced = typed.replaceAll(/(^| )(--[a-z.-]+)=/g, '$1$2 ');
-  const meant = [...COMMANDS, ...OPTIONS]
-    .reduce((line, [theirs, ours]) => line.replace(theirs, ours), spaced)
+  const suggestion = [...COMMAND_RULES, ...OPTION_RULES]
+    .reduce((line, [pattern, replacement]) => line.replace(pattern, replacement), spaced)
     .replaceAll(/ +/g, ' ')
     .trim();
-  return meant === spaced ? undefined : `moldau ${meant}`;
+  return suggestion === spaced ? undefined : `moldau ${suggestion}`;
 }

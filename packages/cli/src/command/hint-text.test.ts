@@ -3,12 +3,12 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test from 'node:test';
-import { hintText } from './hint-text.ts';
+import { toCliHint } from './hint-text.ts';
 
 const CONNECTION = fileURLToPath(new URL('../../../client/src/connection', import.meta.url));
 
 /** Returns every string in the client's connection code that mentions a backquoted `tls` or `sasl` option. */
-function hintsOfTheLibrary(): string[] {
+function findLibraryHints(): string[] {
   return (
     readdirSync(CONNECTION, { recursive: true, encoding: 'utf8' })
       .filter((name) => name.endsWith('.ts') && !name.endsWith('.test.ts'))
@@ -23,21 +23,21 @@ function hintsOfTheLibrary(): string[] {
 }
 
 test('no translated connection hint mentions a library option', () => {
-  const hints = hintsOfTheLibrary();
+  const hints = findLibraryHints();
   assert.ok(hints.length >= 6, `only ${hints.length} hints were found`);
-  for (const hint of hints) assert.doesNotMatch(hintText(hint), /`/, hint);
+  for (const hint of hints) assert.doesNotMatch(toCliHint(hint), /`/, hint);
 });
 
 test('translates a library option to CLI flags', () => {
   assert.equal(
-    hintText('The cluster requires a trusted client certificate. Set `tls: { cert, key }` (PEM).'),
+    toCliHint('The cluster requires a trusted client certificate. Set `tls: { cert, key }` (PEM).'),
     'The cluster requires a trusted client certificate. Pass --tls-cert and --tls-key.',
   );
 });
 
 test('the connection-refused hint mentions "moldau serve" and --brokers', () => {
-  const refused = readFileSync(join(CONNECTION, 'connection-errors.ts'), 'utf8').match(
+  const hintMatch = readFileSync(join(CONNECTION, 'connection-errors.ts'), 'utf8').match(
     /'(Check that the broker is running.*)'/,
   );
-  assert.match(hintText(refused![1]!), /"moldau serve".*--brokers/);
+  assert.match(toCliHint(hintMatch![1]!), /"moldau serve".*--brokers/);
 });

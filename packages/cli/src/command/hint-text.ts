@@ -3,7 +3,7 @@
 // Invariant: every backquoted option in the library's connection and authentication hints has an entry here.
 // hint-text.test.ts checks this against the library's source.
 
-const WORDS: readonly (readonly [string, string])[] = [
+const REPLACEMENTS: readonly (readonly [string, string])[] = [
   [
     'Check that the broker is running and that the port is correct.',
     'Check that the broker is running ("moldau serve" starts one) and that --brokers has its address.',
@@ -40,8 +40,8 @@ const WORDS: readonly (readonly [string, string])[] = [
 ];
 
 /** Replaces library option names in a hint with CLI flags. */
-export function hintText(hint: string): string {
+export function toCliHint(hint: string): string {
   let text = hint;
-  for (const [library, command] of WORDS) text = text.replaceAll(library, command);
+  for (const [library, command] of REPLACEMENTS) text = text.replaceAll(library, command);
   return text.replaceAll(/\b[Ss]et (?=--)/g, (word) => (word.startsWith('S') ? 'Pass ' : 'pass '));
 }

@@ -4,24 +4,24 @@
 // commands do not load the producer or the consumer.
 
 import type { ConnectOptions } from '@moldau/client/kafka.ts';
-import type { ConnectionSettings, SaslSettings } from './connection-options.ts';
+import type { ConnectionConfig, SaslConfig } from './connection-options.ts';
 
 /** Upper bound for the connect timeout, in ms. */
 const CONNECT_TIMEOUT_MS = 10_000;
 
-export function connectOptions(settings: ConnectionSettings): ConnectOptions {
-  const { brokers, clientId, timeout, tls, sasl } = settings;
+export function toConnectOptions(config: ConnectionConfig): ConnectOptions {
+  const { brokers, clientId, timeout, tls, sasl } = config;
   return {
     brokers: [...brokers],
     clientId,
     requestTimeout: timeout,
     connectTimeout: Math.min(timeout, CONNECT_TIMEOUT_MS),
     ...(tls === undefined ? {} : { tls }),
-    ...(sasl === undefined ? {} : { sasl: saslOptions(sasl) }),
+    ...(sasl === undefined ? {} : { sasl: toSaslOptions(sasl) }),
   };
 }
 
-function saslOptions({ mechanism, username, secret }: SaslSettings): NonNullable<ConnectOptions['sasl']> {
+function toSaslOptions({ mechanism, username, secret }: SaslConfig): NonNullable<ConnectOptions['sasl']> {
   if (mechanism === 'OAUTHBEARER') return { mechanism, token: () => ({ value: secret() }) };
   return { mechanism, username, password: secret() };
 }

@@ -6,11 +6,11 @@ import { Option } from 'commander';
  * Creates a hidden option `name` that sets the same attribute as another option, such as `partitions` for
  * `--partitions`.
  */
-export function otherName<T>(name: string, attribute: string, parse: (text: string, before: T) => T): Option {
-  return new OtherName(name, attribute).argParser(parse).hideHelp();
+export function hiddenAlias<T>(name: string, attribute: string, parse: (text: string, previous: T) => T): Option {
+  return new AliasOption(name, attribute).argParser(parse).hideHelp();
 }
 
-class OtherName extends Option {
+class AliasOption extends Option {
   readonly #attribute: string;
 
   constructor(name: string, attribute: string) {

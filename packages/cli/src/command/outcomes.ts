@@ -2,20 +2,20 @@
 
 import type { Results } from '@moldau/client/admin/core/results.ts';
 import type { CommandContext } from './client-command.ts';
-import { explain } from './command-failure.ts';
+import { explainError } from './command-failure.ts';
 import { EXIT, type ExitCode } from './exit-code.ts';
 
 /**
  * Returns EXIT.ok if nothing failed, EXIT.partial if some items failed, and the first error's exit code if
  * all failed.
  */
-export function exitCodeFor(done: number, errors: readonly unknown[]): ExitCode {
+export function batchExitCode(successCount: number, errors: readonly unknown[]): ExitCode {
   if (errors.length === 0) return EXIT.ok;
-  return done > 0 ? EXIT.partly : explain(errors[0]).exitCode;
+  return successCount > 0 ? EXIT.partial : explainError(errors[0]).exitCode;
 }
 
 /** Reports each failed item on stderr and returns the successful ones with the overall exit code. */
-export function succeeded<Item, Value>(
+export function collectResults<Item, Value>(
   context: CommandContext,
   results: Results<Item, Value>,
   name: (item: Item) => string,
@@ -23,7 +23,7 @@ export function succeeded<Item, Value>(
   const done: { item: Item; value: Value }[] = [];
   for (const result of results) {
     if (result.error === undefined) done.push({ item: result.item, value: result.value });
-    else context.complain(result.error, name(result.item));
+    else context.reportError(result.error, name(result.item));
   }
-  return { done, exitCode: exitCodeFor(done.length, results.errors) };
+  return { done, exitCode: batchExitCode(done.length, results.errors) };
 }

@@ -6,19 +6,19 @@
 //          └── its subcommands are added, as name and summary
 
 import { Command, CommanderError, type Option } from 'commander';
-import { isArea, type CommandEntry, type CommandLeaf } from './command-entry.ts';
-import { examplesText } from './examples.ts';
+import { isCommandGroup, type CommandEntry, type CommandLeaf } from './command-entry.ts';
+import { formatExamples } from './examples.ts';
 import { EXIT } from './exit-code.ts';
 
 export type CommandTable = Readonly<Record<string, CommandEntry>>;
 
 /** Builds the parser for `argv`, which excludes the node executable and the script path. */
-export async function programFor(
+export async function createProgram(
   table: CommandTable,
   argv: readonly string[],
   version: string,
 ): Promise<Command> {
-  const program = styled(new Command('moldau'))
+  const program = applyStyle(new Command('moldau'))
     .description('A Kafka-compatible broker, and tools for any Kafka cluster.')
     .version(version, '-V, --version', 'print the version')
     .helpOption('-h, --help', 'print this help')
@@ -30,30 +30,30 @@ export async function programFor(
   const [first, second] = argv;
   for (const [name, entry] of Object.entries(table)) {
     const asked = matches(first, name, entry);
-    if (asked && isArea(entry)) await addArea(program, name, entry, second);
-    else if (asked && !isArea(entry)) await addLeaf(program, name, entry);
+    if (asked && isCommandGroup(entry)) await addCommandGroup(program, name, entry, second);
+    else if (asked && !isCommandGroup(entry)) await addLeaf(program, name, entry);
     else addStub(program, name, entry);
   }
   return program;
 }
 
 /** Builds the parser with every command loaded, for completion and documentation checks. */
-export async function wholeProgram(table: CommandTable): Promise<Command> {
-  const program = styled(new Command('moldau'));
+export async function createFullProgram(table: CommandTable): Promise<Command> {
+  const program = applyStyle(new Command('moldau'));
   for (const [name, entry] of Object.entries(table)) {
-    if (isArea(entry)) await addArea(program, name, entry, 'all');
+    if (isCommandGroup(entry)) await addCommandGroup(program, name, entry, 'all');
     else await addLeaf(program, name, entry);
   }
   return program;
 }
 
 /** Rewrites `moldau help topics list` to `moldau topics list --help`. */
-export function helpFirst(argv: readonly string[]): readonly string[] {
+export function rewriteHelpCommand(argv: readonly string[]): readonly string[] {
   return argv[0] === 'help' ? [...argv.slice(1).filter((word) => !word.startsWith('-')), '--help'] : argv;
 }
 
 /** Moves common options after the command name, so that `moldau -b host topics list` works. */
-export async function commandFirst(table: CommandTable, argv: readonly string[]): Promise<readonly string[]> {
+export async function moveCommandFirst(table: CommandTable, argv: readonly string[]): Promise<readonly string[]> {
   const names: string[] = [];
   const options: string[] = [];
   let entries: CommandTable | undefined = table;
@@ -72,7 +72,7 @@ export async function commandFirst(table: CommandTable, argv: readonly string[])
       const found: CommandEntry | undefined = Object.entries(entries).find((each) =>
         matches(word, ...each),
       )?.[1];
-      entries = found !== undefined && isArea(found) ? found.commands : undefined;
+      entries = found !== undefined && isCommandGroup(found) ? found.commands : undefined;
       names.push(word);
       at++;
     }
@@ -86,11 +86,11 @@ export async function commandFirst(table: CommandTable, argv: readonly string[])
  */
 export async function runProgram(
   table: CommandTable,
-  given: readonly string[],
+  rawArgv: readonly string[],
   version: string,
 ): Promise<void> {
-  const argv = await commandFirst(table, helpFirst(given));
-  const program = await programFor(table, argv, version);
+  const argv = await moveCommandFirst(table, rewriteHelpCommand(rawArgv));
+  const program = await createProgram(table, argv, version);
   try {
     if (argv.length === 0) program.outputHelp();
     else await program.parseAsync(argv, { from: 'user' });
@@ -99,25 +99,25 @@ export async function runProgram(
     process.exitCode = error.exitCode === 0 ? EXIT.ok : EXIT.usage;
     // A command group without a subcommand has already printed its help.
     if (error.exitCode === 0 || error.code === 'commander.help') return;
-    const { whatWasMeant } = await import('./habits.ts');
-    const meant = whatWasMeant(argv);
-    const hint = meant === undefined ? 'Use --help for usage.' : `Did you mean: ${meant}`;
+    const { suggestCommandLine } = await import('./habits.ts');
+    const suggestion = suggestCommandLine(argv);
+    const hint = suggestion === undefined ? 'Use --help for usage.' : `Did you mean: ${suggestion}`;
     process.stderr.write(`        ${hint}\n`);
   }
 }
 
-async function addArea(
+async function addCommandGroup(
   program: Command,
   name: string,
   entry: Extract<CommandEntry, { commands: unknown }>,
   asked: string | undefined,
 ): Promise<void> {
-  const area = styled(program.command(name)).description(entry.summary).helpCommand(false);
-  for (const alias of entry.aliases ?? []) area.alias(alias);
-  area.addHelpText('after', `\nRun moldau ${name} <command> --help for details.`);
+  const group = applyStyle(program.command(name)).description(entry.summary).helpCommand(false);
+  for (const alias of entry.aliases ?? []) group.alias(alias);
+  group.addHelpText('after', `\nRun moldau ${name} <command> --help for details.`);
   for (const [leafName, leaf] of Object.entries(entry.commands)) {
-    if (asked === 'all' || matches(asked, leafName, leaf)) await addLeaf(area, leafName, leaf);
-    else addStub(area, leafName, leaf);
+    if (asked === 'all' || matches(asked, leafName, leaf)) await addLeaf(group, leafName, leaf);
+    else addStub(group, leafName, leaf);
   }
 }
 
@@ -126,17 +126,17 @@ async function addLeaf(parent: Command, name: string, leaf: CommandLeaf): Promis
   const command = parent.commands.find((each) => each.name() === name);
   if (command === undefined) throw new Error(`the module of command ${name} did not register it`);
   for (const alias of leaf.aliases ?? []) command.alias(alias);
-  ownOptionsFirst(command);
-  const area = parent.parent === null ? '' : `${parent.name()} `;
-  const examples = examplesText(`${area}${name}`);
+  sortOptions(command);
+  const group = parent.parent === null ? '' : `${parent.name()} `;
+  const examples = formatExamples(`${group}${name}`);
   if (examples !== undefined) command.addHelpText('after', examples);
-  styled(command).summary(leaf.summary);
+  applyStyle(command).summary(leaf.summary);
   if (command.description() === '')
     command.description(`${leaf.summary[0]!.toUpperCase()}${leaf.summary.slice(1)}.`);
 }
 
 /** Sorts the command's own options before the common ones, because help lists options in array order. */
-function ownOptionsFirst(command: Command): void {
+function sortOptions(command: Command): void {
   const isCommon = (option: Option): number => (option.helpGroupHeading === undefined ? 0 : 1);
   (command.options as Option[]).sort((a, b) => isCommon(a) - isCommon(b));
 }
@@ -150,7 +150,7 @@ function matches(word: string | undefined, name: string, entry: CommandEntry): b
   return word === name || (word !== undefined && entry.aliases?.includes(word) === true);
 }
 
-function styled(command: Command): Command {
+function applyStyle(command: Command): Command {
   return command
     .exitOverride()
     .configureOutput({

@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { connectionChannel } from '@moldau/client/diagnostics/channels.ts';
 import { KafkaError, clientError } from '@moldau/client/errors/kafka-error.ts';
-import { QUIET_MS, watchFirstConnections } from './slow-connection.ts';
+import { GRACE_PERIOD_MS, watchFirstConnections } from './slow-connection.ts';
 
-const refused = clientError(
+const connectionRefused = clientError(
   'CONNECTION_FAILED',
   'cannot connect to a:1: connection refused (ECONNREFUSED)',
   { retriable: true },
 );
-const publish = (event: 'connected' | 'failed', error: unknown = refused, host = 'a'): void =>
+const publish = (event: 'connected' | 'failed', error: unknown = connectionRefused, host = 'a'): void =>
   connectionChannel.publish({ clientId: 'moldau', event, host, port: 1, error });
 
 test('reports an unreachable broker once, after the grace period', () => {
@@ -22,7 +22,7 @@ test('reports an unreachable broker once, after the grace period', () => {
   );
   publish('failed');
   assert.deepEqual(notes, []);
-  now = QUIET_MS;
+  now = GRACE_PERIOD_MS;
   publish('failed');
   publish('failed');
   stop();
@@ -40,7 +40,7 @@ test('does not report a connection that fails after it succeeded', () => {
     () => now,
   );
   publish('connected');
-  now = QUIET_MS;
+  now = GRACE_PERIOD_MS;
   publish('failed');
   stop();
   assert.deepEqual(notes, []);
@@ -54,7 +54,7 @@ test('does not report non-retriable errors', () => {
     { brokers: ['a:1'], timeout: 30_000 },
     () => now,
   );
-  now = QUIET_MS;
+  now = GRACE_PERIOD_MS;
   publish('failed', new KafkaError('SASL_AUTHENTICATION_FAILED', { retriable: false }));
   stop();
   assert.deepEqual(notes, []);
@@ -69,8 +69,8 @@ test('mentions advertised.listeners for an unreachable advertised address', () =
     () => now,
   );
   publish('connected');
-  now = QUIET_MS;
-  for (const host of ['b', 'b', 'c', 'd', 'e']) publish('failed', refused, host);
+  now = GRACE_PERIOD_MS;
+  for (const host of ['b', 'b', 'c', 'd', 'e']) publish('failed', connectionRefused, host);
   stop();
   assert.equal(notes.length, 3);
   assert.match(notes[0]!, /advertised\.listeners/);

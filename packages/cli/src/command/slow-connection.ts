@@ -8,36 +8,36 @@
 // - At most MAX_NOTES addresses are reported.
 
 import { connectionChannel, type ConnectionMessage } from '@moldau/client/diagnostics/channels.ts';
-import { explain, isRetriable } from './command-failure.ts';
+import { explainError, isRetriable } from './command-failure.ts';
 
 /** Grace period for brokers that start at the same time as the command, in ms. */
-export const QUIET_MS = 1000;
+export const GRACE_PERIOD_MS = 1000;
 
 /** Further brokers are probably unreachable for the same reason. */
-const MOST_NOTES = 3;
+const MAX_NOTES = 3;
 
 /** @returns a function that stops watching */
 export function watchFirstConnections(
   note: (text: string) => void,
-  settings: { readonly brokers: readonly string[]; readonly timeout: number },
+  config: { readonly brokers: readonly string[]; readonly timeout: number },
   now: () => number = () => performance.now(),
 ): () => void {
   const started = now();
-  const settled = new Set<string>();
+  const handled = new Set<string>();
   let notes = 0;
-  const onMessage = (given: unknown): void => {
-    const { event, host, port, error } = given as ConnectionMessage;
+  const onMessage = (message: unknown): void => {
+    const { event, host, port, error } = message as ConnectionMessage;
     const address = host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
-    if (event === 'closed' || settled.has(address)) return;
-    if (event === 'failed' && (now() - started < QUIET_MS || !isRetriable(error))) return;
-    settled.add(address);
-    if (event === 'connected' || notes === MOST_NOTES) return;
+    if (event === 'closed' || handled.has(address)) return;
+    if (event === 'failed' && (now() - started < GRACE_PERIOD_MS || !isRetriable(error))) return;
+    handled.add(address);
+    if (event === 'connected' || notes === MAX_NOTES) return;
     notes++;
-    const why = explain(error).message.replace(/^[A-Z_]+: /, '');
+    const reason = explainError(error).message.replace(/^[A-Z_]+: /, '');
     note(
-      settings.brokers.includes(address)
-        ? `${why}; retrying for ${settings.timeout / 1000} s, press Ctrl-C to stop`
-        : `${why}. The broker advertises this address to clients (advertised.listeners). Run "moldau ` + 'doctor" for details.',
+      config.brokers.includes(address)
+        ? `${reason}; retrying for ${config.timeout / 1000} s, press Ctrl-C to stop`
+        : `${reason}. The broker advertises this address to clients (advertised.listeners). Run "moldau ` + 'doctor" for details.',
     );
   };
   connectionChannel.subscribe(onMessage);

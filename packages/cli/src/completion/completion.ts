@@ -47,18 +47,18 @@ export function addCompletion(parent: Command): void {
     .addOption(new Option('--words', 'print completion candidates (used by the scripts)').hideHelp())
     .action(async (words: string[], options: { words?: boolean }) => {
       if (options.words === true) {
-        const { completions } = await import('./completions.ts');
-        for (const { word, summary } of await completions(words))
+        const { getCompletions } = await import('./completions.ts');
+        for (const { word, summary } of await getCompletions(words))
           process.stdout.write(`${word}\t${summary}\n`);
         return;
       }
       const script = SCRIPTS[words[0] ?? ''];
       if (script === undefined) {
-        const { report } = await import('../command/client-command.ts');
-        const { terminalOf } = await import('../output/terminal.ts');
+        const { reportFailure } = await import('../command/client-command.ts');
+        const { detectTerminal } = await import('../output/terminal.ts');
         const { stdout, stderr, stdin, env: environment } = process;
         const failure = usageFailure('Specify a shell: bash, zsh or fish.');
-        process.exitCode = report(failure, terminalOf({ stdout, stderr, stdin, environment }, true), {});
+        process.exitCode = reportFailure(failure, detectTerminal({ stdout, stderr, stdin, environment }, true), {});
         return;
       }
       process.stdout.write(script);

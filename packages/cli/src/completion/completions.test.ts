@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { completions } from './completions.ts';
+import { getCompletions } from './completions.ts';
 
 const words = async (...typed: string[]): Promise<string[]> =>
-  (await completions(typed)).map(({ word }) => word);
+  (await getCompletions(typed)).map(({ word }) => word);
 
 test('completes commands, options and option values', async () => {
   assert.deepEqual(await words('to'), ['topics', 'tokens']);

@@ -7,8 +7,8 @@
 
 import type { Command, Option } from 'commander';
 import { COMMANDS } from '../commands.ts';
-import { connectionSettings, PROCESS_SOURCE, type ConnectionOptions } from '../command/connection-options.ts';
-import { programFor } from '../command/program.ts';
+import { resolveConnectionConfig, createProcessSource, type ConnectionOptions } from '../command/connection-options.ts';
+import { createProgram } from '../command/program.ts';
 import { readProfiles } from '../profile/profile-store.ts';
 
 /** Timeout for fetching topic or group names, in ms. */
@@ -20,13 +20,13 @@ export interface Completion {
 }
 
 /** @param words the words after `moldau`. The last one is being typed and may be empty. */
-export async function completions(words: readonly string[]): Promise<readonly Completion[]> {
+export async function getCompletions(words: readonly string[]): Promise<readonly Completion[]> {
   const current = words.at(-1) ?? '';
   const typed = current === '=' ? '' : current;
   const before = withoutHelp(words.slice(0, -1));
-  const program = await programFor(COMMANDS, before, '');
-  const { command, operands, options, last } = walk(program, before);
-  const found = await offers(command, operands, options, last, typed);
+  const program = await createProgram(COMMANDS, before, '');
+  const { command, operands, options, pendingOption } = parseWords(program, before);
+  const found = await findCandidates(command, operands, options, pendingOption, typed);
   return found.filter(({ word }) => word.startsWith(typed));
 }
 
@@ -35,55 +35,55 @@ function withoutHelp(words: readonly string[]): readonly string[] {
   return words[0] === 'help' ? words.slice(1) : words;
 }
 
-interface Walked {
+interface ParsedWords {
   readonly command: Command;
   readonly operands: readonly string[];
   readonly options: ConnectionOptions;
   /** The option whose value is being typed. */
-  readonly last: Option | undefined;
+  readonly pendingOption: Option | undefined;
 }
 
-function walk(program: Command, words: readonly string[]): Walked {
+function parseWords(program: Command, words: readonly string[]): ParsedWords {
   let command = program;
-  let last: Option | undefined;
+  let pendingOption: Option | undefined;
   const operands: string[] = [];
   const options: Record<string, unknown> = {};
   for (const word of words) {
-    if (last !== undefined) {
+    if (pendingOption !== undefined) {
       if (word === '=') continue;
-      options[last.attributeName()] = last.attributeName() === 'brokers' ? word.split(',') : word;
-      last = undefined;
+      options[pendingOption.attributeName()] = pendingOption.attributeName() === 'brokers' ? word.split(',') : word;
+      pendingOption = undefined;
       continue;
     }
     // bash splits words at "=": --output, =, json.
     if (word.startsWith('-')) {
       const option = command.options.find(({ short, long }) => short === word || long === word);
-      if (option !== undefined && (option.required || option.optional)) last = option;
+      if (option !== undefined && (option.required || option.optional)) pendingOption = option;
       continue;
     }
     const next = command.commands.find((each) => each.name() === word || each.aliases().includes(word));
     if (next === undefined) operands.push(word);
     else command = next;
   }
-  return { command, operands, options, last };
+  return { command, operands, options, pendingOption };
 }
 
-async function offers(
+async function findCandidates(
   command: Command,
   operands: readonly string[],
   options: ConnectionOptions,
-  last: Option | undefined,
+  pendingOption: Option | undefined,
   typed: string,
 ): Promise<readonly Completion[]> {
-  if (last !== undefined) {
-    if (last.argChoices !== undefined) return last.argChoices.map((word) => ({ word, summary: '' }));
-    return valuesOf(last.attributeName(), command, options);
+  if (pendingOption !== undefined) {
+    if (pendingOption.argChoices !== undefined) return pendingOption.argChoices.map((word) => ({ word, summary: '' }));
+    return findOptionValues(pendingOption.attributeName(), command, options);
   }
   // For --output=js, zsh and fish expect the whole word. bash sends and expects only the part after "=".
-  const [, long, begun] = /^(--[a-z-]+)=(.*)$/.exec(typed) ?? [];
+  const [, long, prefix] = /^(--[a-z-]+)=(.*)$/.exec(typed) ?? [];
   const option = command.options.find((each) => each.long === long);
-  if (option !== undefined && begun !== undefined) {
-    const values = await offers(command, operands, options, option, begun);
+  if (option !== undefined && prefix !== undefined) {
+    const values = await findCandidates(command, operands, options, option, prefix);
     return values.map(({ word, summary }) => ({ word: `${long}=${word}`, summary }));
   }
   if (typed.startsWith('-')) {
@@ -105,31 +105,31 @@ async function offers(
   )
     return [];
   const name = argument.name();
-  if (name === 'name' && operands[0] === 'topic') return clusterNames('topic', options);
-  if (name === 'name' && operands[0] === 'group') return clusterNames('group', options);
-  if (name.startsWith('topic')) return clusterNames('topic', options);
-  if (name.startsWith('group')) return clusterNames('group', options);
+  if (name === 'name' && operands[0] === 'topic') return fetchNames('topic', options);
+  if (name === 'name' && operands[0] === 'group') return fetchNames('group', options);
+  if (name.startsWith('topic')) return fetchNames('topic', options);
+  if (name.startsWith('group')) return fetchNames('group', options);
   if (name === 'name' && command.parent?.name() === 'profile') return profileNames();
   if (name === 'words') return ['bash', 'zsh', 'fish'].map((word) => ({ word, summary: '' }));
   return argument.argChoices?.map((word) => ({ word, summary: '' })) ?? [];
 }
 
 /** Keywords that these options accept in addition to offsets and timestamps. */
-const PLACES: Readonly<Record<string, readonly string[]>> = {
+const POSITION_KEYWORDS: Readonly<Record<string, readonly string[]>> = {
   from: ['earliest', 'latest'],
   to: ['earliest', 'latest', 'offset:', 'shift:-', 'file:'],
 };
 
-function valuesOf(
+function findOptionValues(
   name: string,
   command: Command,
   options: ConnectionOptions,
 ): readonly Completion[] | Promise<readonly Completion[]> {
   if (name === 'profile') return profileNames();
-  if (name === 'group') return clusterNames('group', options);
-  if (name === 'topic') return clusterNames('topic', options);
-  const places = command.name() === 'reassign' ? undefined : PLACES[name];
-  return (places ?? []).map((word) => ({ word, summary: '' }));
+  if (name === 'group') return fetchNames('group', options);
+  if (name === 'topic') return fetchNames('topic', options);
+  const keywords = command.name() === 'reassign' ? undefined : POSITION_KEYWORDS[name];
+  return (keywords ?? []).map((word) => ({ word, summary: '' }));
 }
 
 function profileNames(): readonly Completion[] {
@@ -139,17 +139,17 @@ function profileNames(): readonly Completion[] {
   }));
 }
 
-async function clusterNames(
-  what: 'topic' | 'group',
+async function fetchNames(
+  kind: 'topic' | 'group',
   options: ConnectionOptions,
 ): Promise<readonly Completion[]> {
   try {
-    const settings = connectionSettings(options, PROCESS_SOURCE(readProfiles));
-    const { connectOptions } = await import('../command/open-kafka.ts');
+    const config = resolveConnectionConfig(options, createProcessSource(readProfiles));
+    const { toConnectOptions } = await import('../command/open-kafka.ts');
     const { openCluster } = await import('@moldau/client/cluster/open-cluster.ts');
     const call = { signal: AbortSignal.timeout(NAMES_TIMEOUT_MS), timeout: NAMES_TIMEOUT_MS };
-    await using cluster = openCluster(connectOptions({ ...settings, timeout: NAMES_TIMEOUT_MS }));
-    if (what === 'topic') {
+    await using cluster = openCluster(toConnectOptions({ ...config, timeout: NAMES_TIMEOUT_MS }));
+    if (kind === 'topic') {
       const topics = await cluster.allTopics(call);
       return topics.filter(({ internal }) => !internal).map(({ name }) => ({ word: name, summary: '' }));
     }

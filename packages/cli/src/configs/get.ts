@@ -3,12 +3,12 @@
 
 import type { Command } from 'commander';
 import type { ConfigEntry } from '@moldau/client/admin/configs/describe-configs.ts';
-import { clientCommand, runs } from '../command/client-command.ts';
+import { clientCommand, commandAction } from '../command/client-command.ts';
 import type { TableView } from '../output/output.ts';
-import { visible } from '../output/table.ts';
+import { escapeControlChars } from '../output/table.ts';
 import { DEFAULT_WIDTH, type Terminal } from '../output/terminal.ts';
-import { wrapped } from '../output/wrapped.ts';
-import { addResourceArguments, resourceOf, resourceText } from './resource-argument.ts';
+import { wrapText } from '../output/wrapped.ts';
+import { addResourceArguments, parseResource, formatResource } from './resource-argument.ts';
 
 export function addConfigsGet(parent: Command): void {
   addResourceArguments(clientCommand(parent, 'get'))
@@ -16,49 +16,49 @@ export function addConfigsGet(parent: Command): void {
     .option('-a, --all', 'include defaults')
     .option('--documentation', 'include the broker\'s documentation of each config')
     .action(
-      runs<{ all?: boolean; documentation?: boolean }>(
-        async (context, options, type: string, name: string | undefined, settings: string[]) => {
-          const resource = await resourceOf(context, type, name);
+      commandAction<{ all?: boolean; documentation?: boolean }>(
+        async (context, options, type: string, name: string | undefined, names: string[]) => {
+          const resource = await parseResource(context, type, name);
           const admin = await context.admin();
           const all = await admin.configs.describe(resource, {
             ...context.call,
-            ...(settings.length === 0 ? {} : { names: settings }),
+            ...(names.length === 0 ? {} : { names }),
             documentation: options.documentation === true,
           });
-          const shown = [...all.values()]
-            .filter((entry) => options.all === true || settings.length > 0 || !entry.isDefault)
+          const entries = [...all.values()]
+            .filter((entry) => options.all === true || names.length > 0 || !entry.isDefault)
             .sort((a, b) => (a.name < b.name ? -1 : 1));
-          const what = resourceText(resource);
-          const empty = `${what[0]!.toUpperCase()}${what.slice(1)} has no config overrides. Use --all to show the defaults.`;
+          const subject = formatResource(resource);
+          const empty = `${subject[0]!.toUpperCase()}${subject.slice(1)} has no config overrides. Use --all to show the defaults.`;
           const tables =
-            options.documentation === true && shown.length > 0
-              ? shown.map((entry) => withMeaning(entry, context.terminal))
-              : [settingsTable(shown, empty)];
-          await context.output.show({ data: shown, tables });
+            options.documentation === true && entries.length > 0
+              ? entries.map((entry) => formatWithDocumentation(entry, context.terminal))
+              : [createConfigTable(entries, empty)];
+          await context.output.show({ data: entries, tables });
         },
       ),
     );
 }
 
-function settingsTable(entries: readonly ConfigEntry[], empty: string): TableView {
+function createConfigTable(entries: readonly ConfigEntry[], empty: string): TableView {
   return {
     columns: ['config', { head: 'value', shrinkTo: 20, align: 'left' }, 'source'],
-    rows: entries.map((entry) => [entry.name, valueText(entry), sourceText(entry)]),
+    rows: entries.map((entry) => [entry.name, formatValue(entry), formatSource(entry)]),
     empty,
   };
 }
 
 /** Formats a config with its documentation as a paragraph, which would not fit in a table column. */
-function withMeaning(entry: ConfigEntry, terminal: Terminal): string {
-  const head = `${terminal.style('bold', entry.name)} = ${visible(valueText(entry) ?? '')}  (${sourceText(entry)})`;
-  const meaning = visible((entry.documentation ?? '').replaceAll(/<[^>]+>/g, ' ').replaceAll(/\s+/g, ' '));
-  return `${head}\n${wrapped(meaning, terminal.width ?? DEFAULT_WIDTH, '    ')}`;
+function formatWithDocumentation(entry: ConfigEntry, terminal: Terminal): string {
+  const head = `${terminal.style('bold', entry.name)} = ${escapeControlChars(formatValue(entry) ?? '')}  (${formatSource(entry)})`;
+  const documentation = escapeControlChars((entry.documentation ?? '').replaceAll(/<[^>]+>/g, ' ').replaceAll(/\s+/g, ' '));
+  return `${head}\n${wrapText(documentation, terminal.width ?? DEFAULT_WIDTH, '    ')}`;
 }
 
-function valueText({ sensitive, value }: ConfigEntry): string | null {
+function formatValue({ sensitive, value }: ConfigEntry): string | null {
   return sensitive ? '(hidden)' : value;
 }
 
-function sourceText({ source, readOnly }: ConfigEntry): string {
+function formatSource({ source, readOnly }: ConfigEntry): string {
   return readOnly ? `${source}, read-only` : source;
 }

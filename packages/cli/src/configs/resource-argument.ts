@@ -14,7 +14,7 @@ export function addResourceArguments(command: Command): Command {
 }
 
 /** @throws CommandFailure */
-export async function resourceOf(
+export async function parseResource(
   context: CommandContext,
   type: string,
   name: string | undefined,
@@ -38,6 +38,6 @@ export async function resourceOf(
   return { type: type as ConfigResource['type'], name };
 }
 
-export function resourceText({ type, name }: ConfigResource): string {
+export function formatResource({ type, name }: ConfigResource): string {
   return name === '' ? 'all brokers' : `${type} ${name}`;
 }

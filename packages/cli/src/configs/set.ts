@@ -2,31 +2,31 @@
 
 import type { Command } from 'commander';
 import { usageFailure } from '../command/command-failure.ts';
-import { clientCommand, runs } from '../command/client-command.ts';
-import { gatherPairs } from '../values/count.ts';
-import { addResourceArguments, resourceOf, resourceText } from './resource-argument.ts';
+import { clientCommand, commandAction } from '../command/client-command.ts';
+import { collectPairs } from '../values/count.ts';
+import { addResourceArguments, parseResource, formatResource } from './resource-argument.ts';
 
 export function addConfigsSet(parent: Command): void {
   addResourceArguments(clientCommand(parent, 'set'))
     .argument('[configs...]', 'name=value')
-    .option('--append <name=value>', 'append to a list config; may be repeated', gatherPairs)
-    .option('--subtract <name=value>', 'remove from a list config; may be repeated', gatherPairs)
+    .option('--append <name=value>', 'append to a list config; may be repeated', collectPairs)
+    .option('--subtract <name=value>', 'remove from a list config; may be repeated', collectPairs)
     .option('--dry-run', 'validate without changing anything')
     .addHelpText(
       'after',
       '\nExamples:\n  moldau configs set topic orders retention.ms=3600000\n  moldau configs set brokers log.retention.ms=172800000',
     )
     .action(
-      runs<{ append?: Record<string, string>; subtract?: Record<string, string>; dryRun?: boolean }>(
-        async (context, options, type: string, given: string | undefined, rest: string[]) => {
+      commandAction<{ append?: Record<string, string>; subtract?: Record<string, string>; dryRun?: boolean }>(
+        async (context, options, type: string, operand: string | undefined, rest: string[]) => {
           // "brokers" takes no name, so the second operand is already a config.
           const named = type !== 'brokers';
-          const words = named || given === undefined || given === '' ? rest : [given, ...rest];
-          const set = words.reduce<Record<string, string>>((all, word) => pair(word, all), {});
+          const words = named || operand === undefined || operand === '' ? rest : [operand, ...rest];
+          const set = words.reduce<Record<string, string>>((all, word) => parsePair(word, all), {});
           const { append = {}, subtract = {} } = options;
           if ([set, append, subtract].every((each) => Object.keys(each).length === 0))
             throw usageFailure('No config was specified. Pass name=value.');
-          const resource = await resourceOf(context, type, named ? given : undefined);
+          const resource = await parseResource(context, type, named ? operand : undefined);
           await (
             await context.admin()
           ).configs.alter(
@@ -35,16 +35,16 @@ export function addConfigsSet(parent: Command): void {
           );
           await context.output.show({
             data: { ...resource, set, append, subtract },
-            tables: [`${resourceText(resource)} ${options.dryRun === true ? 'could be changed' : 'changed'}`],
+            tables: [`${formatResource(resource)} ${options.dryRun === true ? 'could be changed' : 'changed'}`],
           });
         },
       ),
     );
 }
 
-function pair(word: string, all: Record<string, string>): Record<string, string> {
+function parsePair(word: string, all: Record<string, string>): Record<string, string> {
   try {
-    return gatherPairs(word, all);
+    return collectPairs(word, all);
   } catch {
     throw usageFailure(`"${word}" is not of the form name=value.`);
   }

@@ -15,15 +15,15 @@ void test('reads a list of connectors, and a single connector in Kafka Connect\'
 });
 
 void test('rejects a malformed file with a specific message', () => {
-  const refused = (text: string, why: RegExp): void =>
+  const assertRejected = (text: string, expected: RegExp): void =>
     assert.throws(
       () => parseConnectFile(text, 'shop.yaml'),
-      (error) => error instanceof CommandFailure && why.test(error.message),
+      (error) => error instanceof CommandFailure && expected.test(error.message),
     );
-  refused('archive: {}', /no "connectors:"/);
-  refused('connectors: { archive: }', /connector archive has no config/);
-  refused('brokers: a\nconnectors: { archive: {} }', /unknown top-level key "brokers"/);
-  refused('a: b: c', /is not valid YAML/);
+  assertRejected('archive: {}', /no "connectors:"/);
+  assertRejected('connectors: { archive: }', /connector archive has no config/);
+  assertRejected('brokers: a\nconnectors: { archive: {} }', /unknown top-level key "brokers"/);
+  assertRejected('a: b: c', /is not valid YAML/);
 });
 
 void test('reads a bare config, repeated JSON keys, and continued .properties lines', () => {

@@ -13,13 +13,13 @@
 
 import { readFileSync } from 'node:fs';
 import { parse as parsePath } from 'node:path';
-import type { GivenSettings } from '@moldau/connect/settings/check-settings.ts';
+import type { RawConfig } from '@moldau/connect/settings/check-settings.ts';
 import { parseProperties } from '@moldau/primitives/properties.ts';
 import { parse } from 'yaml';
 import { usageFailure } from '../command/command-failure.ts';
 
 /** Returns the configs by connector name. The file name `-` means standard input. @throws CommandFailure */
-export function readConnectFile(file: string): Readonly<Record<string, GivenSettings>> {
+export function readConnectFile(file: string): Readonly<Record<string, RawConfig>> {
   let text: string;
   try {
     text = readFileSync(file === '-' ? 0 : file, 'utf8');
@@ -30,8 +30,8 @@ export function readConnectFile(file: string): Readonly<Record<string, GivenSett
 }
 
 /** @throws CommandFailure */
-export function parseConnectFile(text: string, file: string): Readonly<Record<string, GivenSettings>> {
-  const content = file.endsWith('.properties') ? properties(text, file) : yaml(text, file);
+export function parseConnectFile(text: string, file: string): Readonly<Record<string, RawConfig>> {
+  const content = file.endsWith('.properties') ? parsePropertiesFile(text, file) : parseYamlFile(text, file);
   if (isObject(content) && isObject(content.connectors)) {
     const others = Object.keys(content).filter((name) => name !== 'connectors');
     if (others.length > 0)
@@ -39,9 +39,9 @@ export function parseConnectFile(text: string, file: string): Readonly<Record<st
         `${file}: unknown top-level key "${others[0]}". Only "connectors:" is allowed.`,
         'Specify the broker connection with --brokers and the related options, or with a profile.',
       );
-    const none = Object.entries(content.connectors).find(([, settings]) => !isObject(settings));
-    if (none !== undefined) throw usageFailure(`${file}: connector ${none[0]} has no config.`);
-    return content.connectors as Record<string, GivenSettings>;
+    const unconfigured = Object.entries(content.connectors).find(([, connectorConfig]) => !isObject(connectorConfig));
+    if (unconfigured !== undefined) throw usageFailure(`${file}: connector ${unconfigured[0]} has no config.`);
+    return content.connectors as Record<string, RawConfig>;
   }
   const config = isObject(content) && isObject(content.config) ? content.config : content;
   if (isObject(content) && isObject(config) && (content.name !== undefined || 'connector.class' in config)) {
@@ -54,14 +54,14 @@ export function parseConnectFile(text: string, file: string): Readonly<Record<st
   );
 }
 
-function properties(text: string, file: string): unknown {
-  const { entries, problems } = parseProperties(text);
-  if (problems.length > 0) throw usageFailure(`${file}, ${problems[0]}.`);
+function parsePropertiesFile(text: string, file: string): unknown {
+  const { entries, errors } = parseProperties(text);
+  if (errors.length > 0) throw usageFailure(`${file}, ${errors[0]}.`);
   // Kafka's config parser trims every value.
   return Object.fromEntries(entries.map(({ key, value }) => [key, value.trim()]));
 }
 
-function yaml(text: string, file: string): unknown {
+function parseYamlFile(text: string, file: string): unknown {
   try {
     // JSON permits repeated keys, and Kafka Connect's users repeat "_comment". The last value applies.
     return parse(text, {

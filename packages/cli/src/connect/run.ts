@@ -2,9 +2,9 @@
 
 import { dirname, resolve } from 'node:path';
 import type { Command } from 'commander';
-import type { ConnectorNews, RunningConnectors } from '@moldau/connect';
-import { aborted } from '../command/aborted.ts';
-import { clientCommand, runs } from '../command/client-command.ts';
+import type { ConnectorLogEvent, RunningConnectors } from '@moldau/connect';
+import { waitForAbort } from '../command/aborted.ts';
+import { clientCommand, commandAction } from '../command/client-command.ts';
 import { CommandFailure } from '../command/command-failure.ts';
 import { EXIT } from '../command/exit-code.ts';
 import { readConnectFile } from './connect-file.ts';
@@ -21,33 +21,33 @@ export function addConnectRun(parent: Command): void {
       '\nA file:\n  connectors:\n    archive: { connector.class: files, topics: clicks, directory: ' + './archive }\n\nExample:\n  moldau connect run shop.yaml',
     )
     .action(
-      runs<{ check?: boolean }>(async (context, options, file: string) => {
+      commandAction<{ check?: boolean }>(async (context, options, file: string) => {
         const connectors = readConnectFile(file);
-        const { SettingsError, checkConnectors, runConnectors } = await import('@moldau/connect');
-        const settings = {
+        const { ConfigError, checkConnectors, runConnectors } = await import('@moldau/connect');
+        const runOptions = {
           connectors,
-          folder: dirname(resolve(file)),
-          tell: ({ connector, message }: ConnectorNews) => context.note(`${connector}: ${message}`),
+          directory: dirname(resolve(file)),
+          log: ({ connector, message }: ConnectorLogEvent) => context.note(`${connector}: ${message}`),
         };
         let running: RunningConnectors;
         try {
           // Validate before connecting. Without --check, warnings are muted here because runConnectors() logs
           // them again.
-          await checkConnectors({ ...settings, ...(options.check === true ? {} : { tell: () => {} }) });
+          await checkConnectors({ ...runOptions, ...(options.check === true ? {} : { log: () => {} }) });
           if (options.check === true) {
             context.note(`${file}: all configs are valid.`);
             return EXIT.ok;
           }
-          running = await runConnectors({ ...settings, kafka: await context.kafka() });
+          running = await runConnectors({ ...runOptions, kafka: await context.kafka() });
         } catch (error) {
-          if (!(error instanceof SettingsError)) throw error;
-          for (const problem of error.problems) context.complain(new CommandFailure(EXIT.usage, problem));
+          if (!(error instanceof ConfigError)) throw error;
+          for (const problem of error.errors) context.reportError(new CommandFailure(EXIT.usage, problem));
           return EXIT.usage;
         }
         context.note(
           `Running ${running.status.map(({ name }) => name).join(', ')}. Press Ctrl-C to save progress and stop.`,
         );
-        await Promise.race([running.ended(), aborted(context.signal)]);
+        await Promise.race([running.ended(), waitForAbort(context.signal)]);
         const failed = running.status.some(({ state }) => state === 'failed');
         await running.close();
         return failed ? EXIT.failed : EXIT.ok;

@@ -4,18 +4,18 @@ import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import type { Address } from '@moldau/runtime';
-import { aborted } from '../command/aborted.ts';
-import { clientCommand, runs } from '../command/client-command.ts';
+import { waitForAbort } from '../command/aborted.ts';
+import { clientCommand, commandAction } from '../command/client-command.ts';
 import { usageFailure } from '../command/command-failure.ts';
-import { otherName } from '../command/other-name.ts';
+import { hiddenAlias } from '../command/other-name.ts';
 import { parseAddress } from '../values/address.ts';
-import { countFrom, gather, gatherPairs } from '../values/count.ts';
+import { integerInRange, collect, collectPairs } from '../values/count.ts';
 
 interface ServeOptions {
   readonly listen: Address;
   readonly restCert?: string;
   readonly restKey?: string;
-  readonly restLoginFile?: string;
+  readonly restCredentialsFile?: string;
   readonly advertised?: string;
   readonly group: string;
   readonly topics: string;
@@ -40,20 +40,20 @@ export function addConnectServe(parent: Command): void {
     )
     .option('--rest-cert <file>', 'serve HTTPS with this certificate (PEM)')
     .option('--rest-key <file>', 'private key for --rest-cert (PEM)')
-    .addOption(otherName('--rest-login-file', 'restCredentialsFile', String))
+    .addOption(hiddenAlias('--rest-login-file', 'restCredentialsFile', String))
 .option('--rest-credentials-file <file>', 'require basic authentication with the user:password in this file')
     .option('--allow-anonymous', 'permit a non-loopback listener without authentication')
-    .option('--allow-host <name>', 'another name to accept in the Host header; may be repeated', gather)
+    .option('--allow-host <name>', 'another name to accept in the Host header; may be repeated', collect)
     .option(
       '--allow-path <path>',
       'a directory or file that connectors may read and write; may be repeated',
-      gather,
+      collect,
     )
-    .option('--allow-env <regex>', 'environment variables that ${env:NAME} may read; may be repeated', gather)
+    .option('--allow-env <regex>', 'environment variables that ${env:NAME} may read; may be repeated', collect)
     .option(
       '--allow-secret-path <path>',
       'a directory or file that ${file:...} and ${directory:...} may read; may be repeated',
-      gather,
+      collect,
     )
     .option('--advertised <host:port>', 'the address that other workers connect to (default: the listen address)')
     .option('--group <name>', 'the worker group; its workers share their connectors', 'connect-cluster')
@@ -61,38 +61,38 @@ export function addConnectServe(parent: Command): void {
     .option(
       '--replication-factor <n>',
       'replication factor for creating the internal topics (default: the broker\'s)',
-      countFrom(1),
+      integerInRange(1),
     )
     .option(
       '--converter <name=value>',
       'default converter config, such as value.converter=string; may be repeated',
-      gatherPairs,
+      collectPairs,
     )
-    .option('--plugin <file>', 'a module that exports a custom connector; may be repeated', gather)
+    .option('--plugin <file>', 'a module that exports a custom connector; may be repeated', collect)
     .action(
-      runs<ServeOptions>(async (context, options) => {
-        const { serveConnectors, loadConnector, SettingsError } = await import('@moldau/connect');
-        const own = await Promise.all(
+      commandAction<ServeOptions>(async (context, options) => {
+        const { serveConnectors, loadConnector, ConfigError } = await import('@moldau/connect');
+        const plugins = await Promise.all(
           (options.plugin ?? []).map(async (file) => {
             const found = await loadConnector(resolve(file), process.cwd());
             if (typeof found === 'string') throw usageFailure(found);
             return found;
           }),
         );
-        const { topics, advertised, replicationFactor, restCert, restKey, restLoginFile } = options;
+        const { topics, advertised, replicationFactor, restCert, restKey, restCredentialsFile } = options;
         if ((restCert === undefined) !== (restKey === undefined))
           throw usageFailure('--rest-cert and --rest-key must be used together.');
-        const login = restLoginFile === undefined ? undefined : loginIn(restLoginFile);
+        const credentials = restCredentialsFile === undefined ? undefined : readCredentials(restCredentialsFile);
         await using worker = await serveConnectors({
           kafka: await context.kafka(),
           listen: options.listen,
-          ...(restCert === undefined ? {} : { tls: { cert: read(restCert), key: read(restKey!) } }),
-          ...(login === undefined ? {} : { login }),
+          ...(restCert === undefined ? {} : { tls: { cert: readTextFile(restCert), key: readTextFile(restKey!) } }),
+          ...(credentials === undefined ? {} : { credentials }),
           ...(advertised === undefined ? {} : { advertised }),
           ...(replicationFactor === undefined ? {} : { replicationFactor }),
           group: options.group,
           topics: { configs: `${topics}-configs`, offsets: `${topics}-offsets`, states: `${topics}-status` },
-          own,
+          plugins,
           allowAnonymous: options.allowAnonymous === true,
           allowedHosts: options.allowHost ?? [],
           allow: {
@@ -100,22 +100,22 @@ export function addConnectServe(parent: Command): void {
             env: options.allowEnv ?? [],
             secretPaths: options.allowSecretPath ?? [],
           },
-          protectedPaths: [...(options.plugin ?? []), restKey, restLoginFile].filter(
+          protectedPaths: [...(options.plugin ?? []), restKey, restCredentialsFile].filter(
             (path) => path !== undefined,
           ),
           converters: options.converter ?? {},
-          tell: ({ connector, message }) =>
+          log: ({ connector, message }) =>
             context.note(connector === '' ? message : `${connector}: ${message}`),
         }).catch((error: unknown) => {
-          throw error instanceof SettingsError ? usageFailure(error.message) : error;
+          throw error instanceof ConfigError ? usageFailure(error.message) : error;
         });
         context.note(`READY ${restCert === undefined ? 'http' : 'https'}://${worker.address}`);
-        await Promise.race([worker.ended, aborted(context.signal)]);
+        await Promise.race([worker.ended, waitForAbort(context.signal)]);
       }),
     );
 }
 
-function read(file: string): string {
+function readTextFile(file: string): string {
   try {
     return readFileSync(file, 'utf8');
   } catch (error) {
@@ -123,8 +123,8 @@ function read(file: string): string {
   }
 }
 
-function loginIn(file: string): { readonly user: string; readonly password: string } {
-  const found = /^([^:]+):(.+)$/.exec(read(file).trim());
+function readCredentials(file: string): { readonly user: string; readonly password: string } {
+  const found = /^([^:]+):(.+)$/.exec(readTextFile(file).trim());
   if (found === null) throw usageFailure(`${file} must contain one line of the form user:password.`);
   return { user: found[1]!, password: found[2]! };
 }

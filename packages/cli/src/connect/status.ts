@@ -1,7 +1,7 @@
 // `moldau connect status`: shows the state of a running worker's connectors and tasks.
 
 import type { Command } from 'commander';
-import { runs } from '../command/client-command.ts';
+import { commandAction } from '../command/client-command.ts';
 import { WorkerClient, workerCommand, type WorkerOptions } from './worker-client.ts';
 
 interface State {
@@ -21,11 +21,11 @@ export function addConnectStatus(parent: Command): void {
   workerCommand(parent, 'status [connectors...]')
     .description('Show the state of the named connectors (default: all) and their tasks.')
     .action(
-      runs<WorkerOptions>(async (context, options, names: readonly string[]) => {
+      commandAction<WorkerOptions>(async (context, options, names: readonly string[]) => {
         const client = new WorkerClient(options, context.signal);
         const all =
           names.length > 0
-            ? ((await Promise.all(names.map((name) => client.ask('GET', name, '/status')))) as Status[])
+            ? ((await Promise.all(names.map((name) => client.callConnector('GET', name, '/status')))) as Status[])
             : Object.values(
                 (await client.call('GET', '/connectors?expand=status')) as Record<string, { status: Status }>,
               ).map(({ status }) => status);

@@ -11,12 +11,12 @@ void test('accepts a worker URL with or without a scheme, and sends the credenti
   ).listen(0, '127.0.0.1');
   await once(server, 'listening');
   t.after(() => server.close());
-  const place = `127.0.0.1:${(server.address() as AddressInfo).port}`;
-  const ask = (worker: string): Promise<unknown> =>
-    new WorkerClient({ worker }, new AbortController().signal).ask('GET', 'shop');
-  for (const worker of [place, `http://${place}/`])
-    assert.deepEqual(await ask(worker), ['/connectors/shop', null]);
-  assert.deepEqual(await ask(`http://ann:a%40b@${place}`), [
+  const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const getConnector = (worker: string): Promise<unknown> =>
+    new WorkerClient({ worker }, new AbortController().signal).callConnector('GET', 'shop');
+  for (const worker of [address, `http://${address}/`])
+    assert.deepEqual(await getConnector(worker), ['/connectors/shop', null]);
+  assert.deepEqual(await getConnector(`http://ann:a%40b@${address}`), [
     '/connectors/shop',
     Buffer.from('ann:a@b').toString('base64'),
   ]);

@@ -22,32 +22,32 @@ export function workerCommand(parent: Command, nameAndArguments: string): Comman
 
 export class WorkerClient {
   readonly #url: string;
-  readonly #login: string | undefined;
+  readonly #credentials: string | undefined;
   readonly #signal: AbortSignal;
 
   constructor({ worker }: WorkerOptions, signal: AbortSignal) {
-    const [, scheme = 'http://', login, place = ''] = /^(\w+:\/\/)?(?:([^/@]*)@)?(.*?)\/*$/.exec(worker)!;
-    this.#url = scheme + place;
-    this.#login = login === undefined ? undefined : decodeURIComponent(login);
+    const [, scheme = 'http://', credentials, address = ''] = /^(\w+:\/\/)?(?:([^/@]*)@)?(.*?)\/*$/.exec(worker)!;
+    this.#url = scheme + address;
+    this.#credentials = credentials === undefined ? undefined : decodeURIComponent(credentials);
     this.#signal = signal;
   }
 
   /** Sends a request to /connectors/NAME followed by `path`. @throws CommandFailure */
-  ask(method: string, name: string, path = '', body?: unknown): Promise<unknown> {
+  callConnector(method: string, name: string, path = '', body?: unknown): Promise<unknown> {
     return this.call(method, `/connectors/${encodeURIComponent(name)}${path}`, body);
   }
 
   /** @throws CommandFailure with the worker's error message */
   async call(method: string, path: string, body?: unknown): Promise<unknown> {
-    let answer: Response;
+    let response: Response;
     try {
-      answer = await fetch(`${this.#url}${path}`, {
+      response = await fetch(`${this.#url}${path}`, {
         method,
         headers: {
           ...(body === undefined ? {} : { 'content-type': 'application/json' }),
-          ...(this.#login === undefined
+          ...(this.#credentials === undefined
             ? {}
-            : { authorization: `Basic ${Buffer.from(this.#login).toString('base64')}` }),
+            : { authorization: `Basic ${Buffer.from(this.#credentials).toString('base64')}` }),
         },
         ...(body === undefined ? {} : { body: JSON.stringify(body) }),
         signal: AbortSignal.any([this.#signal, AbortSignal.timeout(TIMEOUT_MS)]),
@@ -60,14 +60,14 @@ export class WorkerClient {
         'Start one with "moldau connect serve", or pass its URL with --worker.',
       );
     }
-    const text = await answer.text();
-    if (answer.ok) return text === '' ? undefined : JSON.parse(text);
-    const message = messageIn(text) ?? `${this.#url} responded with HTTP status ${answer.status}`;
-    throw answer.status === 404 ? notFound(message) : new CommandFailure(EXIT.failed, message);
+    const text = await response.text();
+    if (response.ok) return text === '' ? undefined : JSON.parse(text);
+    const message = parseErrorMessage(text) ?? `${this.#url} responded with HTTP status ${response.status}`;
+    throw response.status === 404 ? notFound(message) : new CommandFailure(EXIT.failed, message);
   }
 }
 
-function messageIn(text: string): string | undefined {
+function parseErrorMessage(text: string): string | undefined {
   try {
     return (JSON.parse(text) as { message?: string }).message;
   } catch {

@@ -9,20 +9,20 @@ import { createAdmin, type Admin } from '@moldau/client/admin/admin.ts';
 import type { Consumer } from '@moldau/client/consumer/consumer-api.ts';
 import { MAX_RECORD_HEADERS } from '@moldau/protocol/records/record-headers.ts';
 import { CommandFailure, notFound, usageFailure } from '../command/command-failure.ts';
-import { clientCommand, runs, type CommandContext } from '../command/client-command.ts';
+import { clientCommand, commandAction, type CommandContext } from '../command/client-command.ts';
 import { EXIT, type ExitCode } from '../command/exit-code.ts';
-import { otherName } from '../command/other-name.ts';
+import { hiddenAlias } from '../command/other-name.ts';
 import { allOf, parseFilter } from '../record-lines/filter.ts';
 import type { RecordBytes } from '../record-lines/record-bytes.ts';
-import { chosenTopics, isPattern, patternOf } from '../topics/chosen-topics.ts';
-import { countFrom, gather, parseNumbers } from '../values/count.ts';
-import { EndWatch, endSignal } from './end-watch.ts';
-import { watchReader } from './gone-reader.ts';
-import { startsOfLast } from './last-records.ts';
-import { SHORT_WAIT_MS, offsetsReader } from './read-offsets.ts';
-import { recordPrinter } from './record-printer.ts';
+import { resolveTopics, isPattern, globToRegExp } from '../topics/chosen-topics.ts';
+import { integerInRange, collect, parseNumberList } from '../values/count.ts';
+import { EndWatch, createEndSignal } from './end-watch.ts';
+import { watchStdoutPipe } from './gone-reader.ts';
+import { findLastRecordOffsets } from './last-records.ts';
+import { SHORT_WAIT_MS, createOffsetsReader } from './read-offsets.ts';
+import { createRecordPrinter } from './record-printer.ts';
 import { watchStalls } from './stall-watch.ts';
-import { parseStart, startOffset } from './start-place.ts';
+import { parseStartPosition, resolveStartOffset } from './start-place.ts';
 
 export interface ConsumeOptions {
   readonly group?: string;
@@ -45,17 +45,17 @@ export function addConsume(parent: Command): void {
       '--from <position>',
       'earliest, latest, an offset or a time (2026-11-24T10:00, -2h) (default: latest, or earliest ' + 'with --exit; a group resumes from its committed offsets)',
     )
-    .option('--last <n>', 'start this many records before the end of each partition', countFrom(1))
-    .option('-P, --partition <list>', 'only these partitions, such as 0,3-5', parseNumbers)
-    .addOption(otherName('-p', 'partition', parseNumbers))
+    .option('--last <n>', 'start this many records before the end of each partition', integerInRange(1))
+    .option('-P, --partition <list>', 'only these partitions, such as 0,3-5', parseNumberList)
+    .addOption(hiddenAlias('-p', 'partition', parseNumberList))
     .option('-e, --exit', 'exit at the current end of the topics')
-    .option('-n, --count <n>', 'exit after this many records', countFrom(1))
+    .option('-n, --count <n>', 'exit after this many records', integerInRange(1))
     .option('-g, --group <group>', 'consume as a member of this group and commit offsets')
     .option('-f, --format <template>', 'output template, such as "%t-%p @%o %k: %s\\n"; see below')
     .option(
       '--filter <condition>',
       'print only matching records: key=o-1, value~error, header.a=1, json.total>100; may be repeated',
-      gather,
+      collect,
     )
     .addOption(
       new Option('--isolation <level>', 'read_uncommitted also returns records of open and aborted transactions')
@@ -70,7 +70,7 @@ export function addConsume(parent: Command): void {
         '-o json writes lossless JSON lines that "moldau produce -F json" can read.',
     )
     .action(
-      runs<ConsumeOptions>(async (context, options, topics: string[]) => {
+      commandAction<ConsumeOptions>(async (context, options, topics: string[]) => {
         if (options.from !== undefined && options.last !== undefined)
           throw usageFailure('--from and --last cannot be used together.');
         if (options.group !== undefined && (options.partition !== undefined || options.last !== undefined)) {
@@ -83,10 +83,10 @@ export function addConsume(parent: Command): void {
     );
 }
 
-interface Opened {
+interface OpenedConsumer {
   readonly consumer: Consumer;
   /** The end offset of each partition at startup, keyed by `topic partition`. */
-  readonly ends: ReadonlyMap<string, number>;
+  readonly endOffsets: ReadonlyMap<string, number>;
 }
 
 async function consume(
@@ -94,49 +94,49 @@ async function consume(
   options: ConsumeOptions,
   topics: readonly string[],
 ): Promise<ExitCode> {
-  const holds = allOf((options.filter ?? []).map(parseFilter));
-  const print = await recordPrinter(context.output, options.format);
+  const matchesFilter = allOf((options.filter ?? []).map(parseFilter));
+  const print = await createRecordPrinter(context.output, options.format);
   const kafka = await context.kafka();
   const admin = createAdmin(kafka.cluster);
-  const { consumer, ends } = await open(context, options, admin, topics);
-  using over =
+  const { consumer, endOffsets } = await openConsumer(context, options, admin, topics);
+  using stop =
     options.exit === true
-      ? endSignal(new EndWatch(consumer, ends, options.group !== undefined))
-      : watchReader();
-  const patience = options.exit === true ? context.connection.timeout : Infinity;
-  using stalls = watchStalls(consumer, patience, (text) => context.note(text));
-  const signal = AbortSignal.any([context.signal, over.signal, stalls.signal]);
+      ? createEndSignal(new EndWatch(consumer, endOffsets, options.group !== undefined))
+      : watchStdoutPipe();
+  const stallTimeoutMs = options.exit === true ? context.connection.timeout : Infinity;
+  using stalls = watchStalls(consumer, stallTimeoutMs, (text) => context.note(text));
+  const signal = AbortSignal.any([context.signal, stop.signal, stalls.signal]);
   let printed = 0;
   try {
     for await (const batch of consumer.batches({ signal })) {
-      const end = options.exit !== true ? Infinity : (ends.get(`${batch.topic} ${batch.partition}`) ?? 0);
-      let done: ConsumerRecord | undefined;
+      const end = options.exit !== true ? Infinity : (endOffsets.get(`${batch.topic} ${batch.partition}`) ?? 0);
+      let lastProcessed: ConsumerRecord | undefined;
       for (const record of batch.records) {
         if (record.offset >= end) break;
-        done = record;
-        const bytes = recordBytes(record as ConsumerRecord<string, Uint8Array | null, Uint8Array | null>);
-        if (!holds(bytes)) continue;
-        const held = print(bytes);
-        if (held !== undefined) await held;
+        lastProcessed = record;
+        const bytes = toRecordBytes(record as ConsumerRecord<string, Uint8Array | null, Uint8Array | null>);
+        if (!matchesFilter(bytes)) continue;
+        const backpressure = print(bytes);
+        if (backpressure !== undefined) await backpressure;
         if (++printed === options.count) break;
       }
-      if (done !== undefined) consumer.processed(done);
+      if (lastProcessed !== undefined) consumer.processed(lastProcessed);
       if (printed === options.count) break;
-      const beyond = batch.records.find(({ offset }) => offset >= end);
+      const firstPastEnd = batch.records.find(({ offset }) => offset >= end);
       // Leave records produced since startup for the next run. Requesting another batch would mark them as
       // processed.
-      if (beyond !== undefined) {
+      if (firstPastEnd !== undefined) {
         consumer.pause([batch]);
-        consumer.seek(batch, beyond.offset);
+        consumer.seek(batch, firstPastEnd.offset);
       }
       // When following a topic, print each record as soon as it arrives.
       if (options.exit !== true || context.terminal.interactive) await context.output.flush();
-      stalls.wentOn();
+      stalls.recordProgress();
     }
   } catch (error) {
     if (!signal.aborted) throw error;
   }
-  if (!over.signal.aborted && printed !== options.count) stalls.signal.throwIfAborted();
+  if (!stop.signal.aborted && printed !== options.count) stalls.signal.throwIfAborted();
   return finish(context, consumer);
 }
 
@@ -146,13 +146,13 @@ async function finish(context: CommandContext, consumer: Consumer): Promise<Exit
   return context.signal.aborted ? EXIT.interrupted : EXIT.ok;
 }
 
-async function open(
+async function openConsumer(
   context: CommandContext,
   options: ConsumeOptions,
   admin: Admin,
-  given: readonly string[],
-): Promise<Opened> {
-  const names = await chosenTopics(admin, given, context.call);
+  topicArgs: readonly string[],
+): Promise<OpenedConsumer> {
+  const names = await resolveTopics(admin, topicArgs, context.call);
   const described = (await admin.topics.describe(names, context.call)).orThrow();
   const chosen = described.flatMap(({ name, partitions }) =>
     partitions
@@ -164,25 +164,25 @@ async function open(
       `${names.join(', ')} has no such partition.`,
       '"moldau topics describe" lists the partitions.',
     );
-  const place = parseStart(options.from ?? (options.exit === true ? 'earliest' : 'latest'), Date.now());
-  const list = async (at: 'earliest' | 'latest' | { time: number }): Promise<readonly number[]> => {
-    const questions = chosen.map((each) => ({ ...each, at }));
-    const answers = await admin.offsets.list(questions, { ...context.call, isolation: options.isolation });
-    return answers.orThrow().map(({ offset }) => offset);
+  const start = parseStartPosition(options.from ?? (options.exit === true ? 'earliest' : 'latest'), Date.now());
+  const listOffsets = async (at: 'earliest' | 'latest' | { time: number }): Promise<readonly number[]> => {
+    const offsetSpecs = chosen.map((each) => ({ ...each, at }));
+    const results = await admin.offsets.list(offsetSpecs, { ...context.call, isolation: options.isolation });
+    return results.orThrow().map(({ offset }) => offset);
   };
-  const latest = await list('latest');
-  const ends = new Map(chosen.map(({ topic, partition }, at) => [`${topic} ${partition}`, latest[at]!]));
+  const latest = await listOffsets('latest');
+  const endOffsets = new Map(chosen.map(({ topic, partition }, at) => [`${topic} ${partition}`, latest[at]!]));
   const kafka = await context.kafka();
   // A short run should not wait long for an empty fetch.
   const fetch = options.exit === true || options.count !== undefined ? { maxWait: SHORT_WAIT_MS } : {};
   if (options.group !== undefined) {
-    const patterns = given.map((text) => (isPattern(text) ? patternOf(text) : text));
-    if (place.at === 'offset')
+    const patterns = topicArgs.map((text) => (isPattern(text) ? globToRegExp(text) : text));
+    if (start.at === 'offset')
       throw usageFailure(
         '--from cannot be an offset with --group, because a group starts at its committed offsets.',
-        `Run "moldau groups seek ${options.group} --to offset:${place.offset}", then consume without --from.`,
+        `Run "moldau groups seek ${options.group} --to offset:${start.offset}", then consume without --from.`,
       );
-    const from = place.at === 'time' ? { time: place.time } : place.at === 'latest' ? 'latest' : 'earliest';
+    const from = start.at === 'time' ? { time: start.time } : start.at === 'latest' ? 'latest' : 'earliest';
     return {
       consumer: kafka.consumer({
         group: options.group,
@@ -191,22 +191,22 @@ async function open(
         isolation: options.isolation,
         fetch,
       }) as Consumer,
-      ends,
+      endOffsets,
     };
   }
   const { isolation, last } = options;
-  const earliest = last === undefined && place.at === 'latest' ? latest : await list('earliest');
-  const fromTime = place.at === 'time' ? await list({ time: place.time }) : undefined;
-  const stretches = chosen.map((each, at) => ({ ...each, start: earliest[at]!, end: latest[at]! }));
+  const earliest = last === undefined && start.at === 'latest' ? latest : await listOffsets('earliest');
+  const fromTime = start.at === 'time' ? await listOffsets({ time: start.time }) : undefined;
+  const ranges = chosen.map((each, at) => ({ ...each, start: earliest[at]!, end: latest[at]! }));
   const offsets =
     last === undefined
-      ? stretches.map((each, at) => startOffset(place, { ...each, fromTime: fromTime?.[at] }))
-      : await startsOfLast(stretches, last, offsetsReader(kafka, isolation, context.signal));
+      ? ranges.map((each, at) => resolveStartOffset(start, { ...each, fromTime: fromTime?.[at] }))
+      : await findLastRecordOffsets(ranges, last, createOffsetsReader(kafka, isolation, context.signal));
   const assign = chosen.map((each, at) => ({ ...each, offset: offsets[at]! }));
-  return { consumer: kafka.consumer({ assign, isolation, fetch }) as Consumer, ends };
+  return { consumer: kafka.consumer({ assign, isolation, fetch }) as Consumer, endOffsets };
 }
 
-function recordBytes(record: ConsumerRecord<string, Uint8Array | null, Uint8Array | null>): RecordBytes {
+function toRecordBytes(record: ConsumerRecord<string, Uint8Array | null, Uint8Array | null>): RecordBytes {
   const { topic, partition, offset, timestamp, key, value } = record;
   return {
     topic,

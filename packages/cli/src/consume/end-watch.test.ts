@@ -3,12 +3,12 @@ import { test } from 'node:test';
 import type { ConsumerStatus } from '@moldau/client';
 import { EndWatch } from './end-watch.ts';
 
-const ENDS = new Map([
+const END_OFFSETS = new Map([
   ['t 0', 5],
   ['t 1', 7],
 ]);
 
-class Reader {
+class FakeConsumer {
   status: ConsumerStatus = { state: 'running' };
   readonly positions = new Map<number, number | undefined>();
 
@@ -22,36 +22,36 @@ class Reader {
 }
 
 test('finishes when every partition reaches its end offset', () => {
-  const reader = new Reader();
-  const watch = new EndWatch(reader, ENDS, true);
-  reader.positions.set(0, 5).set(1, undefined);
-  assert.equal(watch.isOver(0), false);
-  reader.positions.set(1, 6);
-  assert.equal(watch.isOver(60_000), false);
-  reader.positions.set(1, 8);
-  assert.equal(watch.isOver(60_001), true);
+  const consumer = new FakeConsumer();
+  const watch = new EndWatch(consumer, END_OFFSETS, true);
+  consumer.positions.set(0, 5).set(1, undefined);
+  assert.equal(watch.isFinished(0), false);
+  consumer.positions.set(1, 6);
+  assert.equal(watch.isFinished(60_000), false);
+  consumer.positions.set(1, 8);
+  assert.equal(watch.isFinished(60_001), true);
 });
 
 test('a group member with a partial assignment waits for more partitions, then finishes', () => {
-  const reader = new Reader();
-  const watch = new EndWatch(reader, ENDS, true);
-  assert.equal(watch.isOver(0), false, 'joined, but nothing is assigned yet');
-  reader.positions.set(0, 2);
-  assert.equal(watch.isOver(2_900), false);
-  reader.positions.set(0, 5);
-  assert.equal(watch.isOver(3_000), false, 'the other partition may still be assigned');
-  assert.equal(watch.isOver(5_900), false);
-  assert.equal(watch.isOver(6_000), true);
+  const consumer = new FakeConsumer();
+  const watch = new EndWatch(consumer, END_OFFSETS, true);
+  assert.equal(watch.isFinished(0), false, 'joined, but nothing is assigned yet');
+  consumer.positions.set(0, 2);
+  assert.equal(watch.isFinished(2_900), false);
+  consumer.positions.set(0, 5);
+  assert.equal(watch.isFinished(3_000), false, 'the other partition may still be assigned');
+  assert.equal(watch.isFinished(5_900), false);
+  assert.equal(watch.isFinished(6_000), true);
 });
 
 test('does not finish while the member is still joining', () => {
-  const reader = new Reader();
-  reader.status = { state: 'joining' };
-  assert.equal(new EndWatch(reader, ENDS, true).isOver(60_000), false);
+  const consumer = new FakeConsumer();
+  consumer.status = { state: 'joining' };
+  assert.equal(new EndWatch(consumer, END_OFFSETS, true).isFinished(60_000), false);
 });
 
 test('without a group, does not finish before partitions are assigned', () => {
-  const watch = new EndWatch(new Reader(), ENDS, false);
-  assert.equal(watch.isOver(0), false);
-  assert.equal(watch.isOver(60_000), false);
+  const watch = new EndWatch(new FakeConsumer(), END_OFFSETS, false);
+  assert.equal(watch.isFinished(0), false);
+  assert.equal(watch.isFinished(60_000), false);
 });

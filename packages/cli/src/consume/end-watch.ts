@@ -6,51 +6,51 @@
 
 import type { Consumer } from '@moldau/client/consumer/consumer-api.ts';
 
-const WAIT_FOR_PARTITIONS = 3_000;
+const ASSIGNMENT_WAIT_MS = 3_000;
 
 export class EndWatch {
   readonly #consumer: Pick<Consumer, 'assignment' | 'status' | 'position'>;
-  readonly #ends: ReadonlyMap<string, number>;
-  readonly #group: boolean;
+  readonly #endOffsets: ReadonlyMap<string, number>;
+  readonly #inGroup: boolean;
   /** When the consumer reached the end of all its assigned partitions. */
-  #since: number | undefined;
+  #caughtUpAt: number | undefined;
 
   /** @param endOffsets keyed by `topic partition` */
   constructor(
     consumer: Pick<Consumer, 'assignment' | 'status' | 'position'>,
-    ends: ReadonlyMap<string, number>,
-    group: boolean,
+    endOffsets: ReadonlyMap<string, number>,
+    inGroup: boolean,
   ) {
     this.#consumer = consumer;
-    this.#ends = ends;
-    this.#group = group;
+    this.#endOffsets = endOffsets;
+    this.#inGroup = inGroup;
   }
 
   /** Call this periodically with the current time in ms. */
-  isOver(now: number): boolean {
+  isFinished(now: number): boolean {
     const { assignment, status } = this.#consumer;
-    const joined = !this.#group || status.state === 'running';
-    if (!joined || !assignment.every((partition) => this.#isRead(partition))) {
-      this.#since = undefined;
+    const joined = !this.#inGroup || status.state === 'running';
+    if (!joined || !assignment.every((partition) => this.#isAtEnd(partition))) {
+      this.#caughtUpAt = undefined;
       return false;
     }
-    this.#since ??= now;
-    return assignment.length >= this.#ends.size || (this.#group && now - this.#since >= WAIT_FOR_PARTITIONS);
+    this.#caughtUpAt ??= now;
+    return assignment.length >= this.#endOffsets.size || (this.#inGroup && now - this.#caughtUpAt >= ASSIGNMENT_WAIT_MS);
   }
 
-  #isRead(partition: { readonly topic: string; readonly partition: number }): boolean {
-    const end = this.#ends.get(`${partition.topic} ${partition.partition}`) ?? 0;
+  #isAtEnd(partition: { readonly topic: string; readonly partition: number }): boolean {
+    const end = this.#endOffsets.get(`${partition.topic} ${partition.partition}`) ?? 0;
     return (this.#consumer.position(partition) ?? -1) >= end;
   }
 }
 
-const LOOK_EVERY_MS = 25;
+const END_POLL_INTERVAL_MS = 25;
 
 /** Returns a signal that aborts when `watch` is finished. Dispose the result to stop polling. */
-export function endSignal(watch: EndWatch): Disposable & { readonly signal: AbortSignal } {
+export function createEndSignal(watch: EndWatch): Disposable & { readonly signal: AbortSignal } {
   const end = new AbortController();
   const timer = setInterval(() => {
-    if (watch.isOver(performance.now())) end.abort();
-  }, LOOK_EVERY_MS);
+    if (watch.isFinished(performance.now())) end.abort();
+  }, END_POLL_INTERVAL_MS);
   return { signal: end.signal, [Symbol.dispose]: () => clearInterval(timer) };
 }

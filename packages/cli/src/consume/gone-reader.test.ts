@@ -24,9 +24,9 @@ const reader = watchStdoutPipe();
     env: { ...process.env, PROGRAM: program },
     stdio: ['ignore', 'pipe', 'pipe'],
   });
-  const said: string[] = [];
-  shell.stdout.on('data', (text: Buffer) => said.push(text.toString()));
-  shell.stderr.on('data', (text: Buffer) => said.push(text.toString()));
+  const output: string[] = [];
+  shell.stdout.on('data', (text: Buffer) => output.push(text.toString()));
+  shell.stderr.on('data', (text: Buffer) => output.push(text.toString()));
   await once(shell, 'close');
-  assert.deepEqual(said, ['waits\n', 'gone']);
+  assert.deepEqual(output, ['waits\n', 'gone']);
 });

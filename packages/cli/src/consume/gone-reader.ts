@@ -8,22 +8,22 @@ import { fstatSync } from 'node:fs';
 
 const STDOUT = 1;
 
-export interface GoneReader extends Disposable {
+export interface PipeWatch extends Disposable {
   /** Aborted when the reader closes the pipe. */
   readonly signal: AbortSignal;
 }
 
-export function watchReader(): GoneReader {
-  const gone = new AbortController();
-  if (!fstatSync(STDOUT).isFIFO()) return { signal: gone.signal, [Symbol.dispose]: () => {} };
+export function watchStdoutPipe(): PipeWatch {
+  const closed = new AbortController();
+  if (!fstatSync(STDOUT).isFIFO()) return { signal: closed.signal, [Symbol.dispose]: () => {} };
   // --pid makes tail exit when this process exits.
   const tail = spawn('tail', [`--pid=${process.pid}`, '-f', '/dev/null'], {
     stdio: ['ignore', 'inherit', 'ignore'],
   });
   tail.on('error', () => {});
   tail.on('exit', (_code, signal) => {
-    if (signal === 'SIGPIPE') gone.abort();
+    if (signal === 'SIGPIPE') closed.abort();
   });
   tail.unref();
-  return { signal: gone.signal, [Symbol.dispose]: () => void tail.kill() };
+  return { signal: closed.signal, [Symbol.dispose]: () => void tail.kill() };
 }

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { startsOfLast, type ReadOffsets } from './last-records.ts';
+import { findLastRecordOffsets, type ReadOffsets } from './last-records.ts';
 
 /** Simulates partitions that have records at exactly these offsets. */
-function reader(...records: readonly (readonly number[])[]): { read: ReadOffsets; asked: number } {
+function createReader(...records: readonly (readonly number[])[]): { read: ReadOffsets; readCount: number } {
   const source = {
-    asked: 0,
-    read: async (stretches: Parameters<ReadOffsets>[0], count: number) => {
-      source.asked++;
-      return stretches.map(({ partition, start, end }) =>
+    readCount: 0,
+    read: async (ranges: Parameters<ReadOffsets>[0], count: number) => {
+      source.readCount++;
+      return ranges.map(({ partition, start, end }) =>
         records[partition]!.filter((offset) => offset >= start && offset < end).slice(-count),
       );
     },
@@ -24,13 +24,13 @@ const partition = (number: number, start: number, end: number) => ({
 });
 
 test('does not count transaction markers or compaction gaps as records', async () => {
-  const { read } = reader([0, 1, 2, 3, 5], [0, 40, 41, 90], [7]);
+  const { read } = createReader([0, 1, 2, 3, 5], [0, 40, 41, 90], [7]);
   const partitions = [partition(0, 0, 9), partition(1, 0, 100), partition(2, 5, 8)];
-  assert.deepEqual(await startsOfLast(partitions, 3, read), [2, 40, 5]);
+  assert.deepEqual(await findLastRecordOffsets(partitions, 3, read), [2, 40, 5]);
 });
 
 test('needs one read for a partition without gaps and none for an empty partition', async () => {
-  const source = reader([0, 1, 2, 3, 4, 5], []);
-  assert.deepEqual(await startsOfLast([partition(0, 0, 6), partition(1, 9, 9)], 2, source.read), [4, 9]);
-  assert.equal(source.asked, 1);
+  const source = createReader([0, 1, 2, 3, 4, 5], []);
+  assert.deepEqual(await findLastRecordOffsets([partition(0, 0, 6), partition(1, 9, 9)], 2, source.read), [4, 9]);
+  assert.equal(source.readCount, 1);
 });

@@ -7,21 +7,21 @@
 import { CommandFailure } from '../command/command-failure.ts';
 import { EXIT } from '../command/exit-code.ts';
 import type { Output } from '../output/output.ts';
-import { timeText } from '../output/number-text.ts';
-import { visible } from '../output/table.ts';
-import { jsonRecord } from '../record-lines/json-line.ts';
-import { textOf, type RecordBytes } from '../record-lines/record-bytes.ts';
+import { formatTimestamp } from '../output/number-text.ts';
+import { escapeControlChars } from '../output/table.ts';
+import { toJsonRecord } from '../record-lines/json-line.ts';
+import { tryDecodeUtf8, type RecordBytes } from '../record-lines/record-bytes.ts';
 import { parseTemplate } from '../record-lines/template.ts';
 
 export type RecordPrinter = (record: RecordBytes) => Promise<void> | undefined;
 
 const LINE_END = Buffer.from('\n');
-const NOTHING = Buffer.alloc(0);
+const EMPTY = Buffer.alloc(0);
 /** Escaping can make a record six times as large, and a compressed batch can hold a record of 128 MiB. */
 const MAX_FORMATTED_BYTES = 32 * 1024 * 1024;
 
 /** @throws CommandFailure if the template is invalid */
-export async function recordPrinter(output: Output, template: string | undefined): Promise<RecordPrinter> {
+export async function createRecordPrinter(output: Output, template: string | undefined): Promise<RecordPrinter> {
   if (
     template === undefined &&
     output.format !== 'json' &&
@@ -29,11 +29,11 @@ export async function recordPrinter(output: Output, template: string | undefined
     !output.terminal.interactive
   ) {
     return (record) => {
-      void output.write(record.value ?? NOTHING);
+      void output.write(record.value ?? EMPTY);
       return output.write(LINE_END);
     };
   }
-  const print = await formattingPrinter(output, template);
+  const print = await createFormattingPrinter(output, template);
   return (record) => {
     const bytes = (record.key?.length ?? 0) + (record.value?.length ?? 0);
     if (bytes <= MAX_FORMATTED_BYTES) return print(record);
@@ -45,28 +45,28 @@ export async function recordPrinter(output: Output, template: string | undefined
   };
 }
 
-async function formattingPrinter(output: Output, template: string | undefined): Promise<RecordPrinter> {
+async function createFormattingPrinter(output: Output, template: string | undefined): Promise<RecordPrinter> {
   const { terminal } = output;
   if (template !== undefined) {
-    const render = parseTemplate(template, terminal.interactive ? { clean: visible } : {});
+    const render = parseTemplate(template, terminal.interactive ? { sanitize: escapeControlChars } : {});
     return (record) => output.write(render(record));
   }
-  if (output.format === 'json') return (record) => output.write(`${JSON.stringify(jsonRecord(record))}\n`);
+  if (output.format === 'json') return (record) => output.write(`${JSON.stringify(toJsonRecord(record))}\n`);
   if (output.format === 'yaml') {
     const { stringify } = await import('yaml');
-    return (record) => output.write(`---\n${stringify(jsonRecord(record), { lineWidth: 0 })}`);
+    return (record) => output.write(`---\n${stringify(toJsonRecord(record), { lineWidth: 0 })}`);
   }
   return (record) => {
-    const place = terminal.style(
+    const position = terminal.style(
       'dim',
-      `${record.topic}-${record.partition} @${record.offset}  ${timeText(record.timestamp)}`,
+      `${record.topic}-${record.partition} @${record.offset}  ${formatTimestamp(record.timestamp)}`,
     );
-    const key = record.key === null ? '' : `  ${terminal.style('cyan', shown(record.key))}`;
-    const value = record.value === null ? terminal.style('dim', 'null') : shown(record.value);
-    return output.write(`${place}${key}  ${value}\n`);
+    const key = record.key === null ? '' : `  ${terminal.style('cyan', formatBytes(record.key))}`;
+    const value = record.value === null ? terminal.style('dim', 'null') : formatBytes(record.value);
+    return output.write(`${position}${key}  ${value}\n`);
   };
 }
 
-function shown(bytes: Uint8Array): string {
-  return visible(textOf(bytes) ?? `0x${Buffer.from(bytes).toString('hex')}`);
+function formatBytes(bytes: Uint8Array): string {
+  return escapeControlChars(tryDecodeUtf8(bytes) ?? `0x${Buffer.from(bytes).toString('hex')}`);
 }

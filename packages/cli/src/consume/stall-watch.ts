@@ -6,42 +6,42 @@
 // Invariant: a stall is reported once. It is reported again only after the consumer has recovered.
 
 import type { Consumer } from '@moldau/client/consumer/consumer-api.ts';
-import { QUIET_MS } from '../command/slow-connection.ts';
+import { GRACE_PERIOD_MS } from '../command/slow-connection.ts';
 
-const LOOK_EVERY_MS = 250;
+const STALL_POLL_INTERVAL_MS = 250;
 
 export interface StallWatch extends Disposable {
   /** Aborted on timeout, with the consumer's error as the reason. */
   readonly signal: AbortSignal;
   /** Call this whenever records arrive from any partition. */
-  wentOn(): void;
+  recordProgress(): void;
 }
 
 export function watchStalls(
   consumer: Pick<Consumer, 'status'>,
-  patience: number,
+  timeoutMs: number,
   note: (text: string) => void,
 ): StallWatch {
-  const givenUp = new AbortController();
-  let well = performance.now();
-  let lastRecords = well;
-  let told = false;
+  const timedOut = new AbortController();
+  let lastHealthyAt = performance.now();
+  let lastRecordsAt = lastHealthyAt;
+  let reported = false;
   const timer = setInterval(() => {
     const { status } = consumer;
     const now = performance.now();
     // A stall without an error is normal, such as waiting for a transaction to end.
     if (status.state !== 'stalled' || status.error === undefined) {
-      well = now;
-      told = false;
-    } else if (now - Math.max(well, lastRecords) >= patience) givenUp.abort(status.error);
-    else if (!told && now - well >= QUIET_MS) {
-      told = true;
-      note(`Retrying, press Ctrl-C to stop: ${status.why}`);
+      lastHealthyAt = now;
+      reported = false;
+    } else if (now - Math.max(lastHealthyAt, lastRecordsAt) >= timeoutMs) timedOut.abort(status.error);
+    else if (!reported && now - lastHealthyAt >= GRACE_PERIOD_MS) {
+      reported = true;
+      note(`Retrying, press Ctrl-C to stop: ${status.reason}`);
     }
-  }, LOOK_EVERY_MS);
+  }, STALL_POLL_INTERVAL_MS);
   return {
-    signal: givenUp.signal,
-    wentOn: () => void (lastRecords = performance.now()),
+    signal: timedOut.signal,
+    recordProgress: () => void (lastRecordsAt = performance.now()),
     [Symbol.dispose]: () => clearInterval(timer),
   };
 }

@@ -18,7 +18,7 @@ const ADVICE =
   'Set the broker\'s advertised.listeners to an address that clients can reach, and restart it.';
 
 /** @param bootstrap the hosts of the bootstrap servers */
-export function advertisedFinding(broker: BrokerAddress, bootstrap: readonly string[]): Finding {
+export function checkAdvertisedAddress(broker: BrokerAddress, bootstrap: readonly string[]): Finding {
   const { id, host, port } = broker;
   const check = `address of broker ${id}`;
   const address = `${host}:${port}`;
@@ -47,7 +47,7 @@ export function advertisedFinding(broker: BrokerAddress, bootstrap: readonly str
 }
 
 /** Reports brokers that advertise the same address, so that requests for one reach the other. */
-export function sharedAddressFindings(brokers: readonly BrokerAddress[]): readonly Finding[] {
+export function checkDuplicateAddresses(brokers: readonly BrokerAddress[]): readonly Finding[] {
   const byAddress = Map.groupBy(brokers, ({ host, port }) => `${host}:${port}`);
   return [...byAddress]
     .filter(([, same]) => same.length > 1)

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { clockFinding, partitionFindings, storageFindings, spaceFindings } from './cluster-findings.ts';
+import { checkClockSkew, checkPartitions, checkStorage, checkFreeSpace } from './cluster-findings.ts';
 
 const partition = (number: number, leader: number, isr: readonly number[]) => ({
   partition: number,
@@ -18,7 +18,7 @@ const topic = (name: string, ...partitions: ReturnType<typeof partition>[]) => (
 });
 
 test('reports leaderless and under-replicated partitions', () => {
-  const found = partitionFindings([
+  const found = checkPartitions([
     topic('a', partition(0, 1, [1, 2]), partition(1, -1, [])),
     topic('b', partition(0, 1, [1])),
   ]);
@@ -29,13 +29,13 @@ test('reports leaderless and under-replicated partitions', () => {
   assert.match(found[0]!.detail, /1 of 3 partitions have no leader: a-1/);
   assert.match(found[1]!.detail, /b-0/);
   assert.deepEqual(
-    partitionFindings([topic('a', partition(0, 1, [1, 2]))]).map(({ verdict }) => verdict),
+    checkPartitions([topic('a', partition(0, 1, [1, 2]))]).map(({ verdict }) => verdict),
     ['ok'],
   );
 });
 
 test('reports offline partitions', () => {
-  const found = partitionFindings([
+  const found = checkPartitions([
     topic('a', { ...partition(0, 1, [1, 2]), offline: [1] }, partition(1, 1, [1, 2])),
   ]);
   const storage = found.find(({ check }) => check === 'storage');
@@ -44,22 +44,22 @@ test('reports offline partitions', () => {
 });
 
 test('reports record timestamps in the future', () => {
-  assert.equal(clockFinding(undefined, 0).verdict, 'ok');
-  assert.equal(clockFinding({ topic: 'a', timestamp: 50_000 }, 0).verdict, 'ok');
-  assert.match(clockFinding({ topic: 'a', timestamp: 3_600_000 }, 0).detail, /3600 s from the future/);
+  assert.equal(checkClockSkew(undefined, 0).verdict, 'ok');
+  assert.equal(checkClockSkew({ topic: 'a', timestamp: 50_000 }, 0).verdict, 'ok');
+  assert.match(checkClockSkew({ topic: 'a', timestamp: 3_600_000 }, 0).detail, /3600 s from the future/);
 });
 
 test('reports a full disk, but not storage of unknown size', () => {
   const verdicts = (usableBytes: number) =>
-    spaceFindings(1, [{ path: '/data', usableBytes }]).map(({ verdict }) => verdict);
+    checkFreeSpace(1, [{ path: '/data', usableBytes }]).map(({ verdict }) => verdict);
   assert.deepEqual([0, -1, 1e9].map(verdicts), [['failure'], [], []]);
 });
 
 test('storage is only reported as working if every broker was checked', () => {
   const logDir = { path: '/data', usableBytes: -1, error: undefined };
   const healthy = { broker: 0, error: undefined, logDirs: [logDir] };
-  const verdicts = (second: Parameters<typeof storageFindings>[0][number]): string[] =>
-    storageFindings([healthy, second]).map(({ verdict }) => verdict);
+  const verdicts = (second: Parameters<typeof checkStorage>[0][number]): string[] =>
+    checkStorage([healthy, second]).map(({ verdict }) => verdict);
   assert.deepEqual(verdicts(healthy), ['ok']);
   assert.deepEqual(verdicts({ ...healthy, logDirs: [logDir, { ...logDir, error: 56 }] }), ['failure']);
   assert.deepEqual(verdicts({ ...healthy, error: { code: 'TIMED_OUT', message: '' } }), ['failure']);

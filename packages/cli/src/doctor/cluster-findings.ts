@@ -1,66 +1,66 @@
 // Checks based on what the cluster reports: leaderless, offline and under-replicated partitions, storage
 // errors, full disks and clock skew.
 
-import { countOf } from '../output/number-text.ts';
+import { pluralize } from '../output/number-text.ts';
 import type { TopicInfo } from '@moldau/client/cluster/cluster.ts';
-import { isOutOfService } from '../topics/out-of-service.ts';
+import { isOffline } from '../topics/out-of-service.ts';
 import { failure, ok, skipped, warning, type Finding } from './finding.ts';
 
 /** A record timestamp further in the future than this indicates a wrong clock. */
 const CLOCK_TOLERANCE_MS = 60_000;
-const MOST_NAMES = 3;
+const MAX_NAMES = 3;
 /** After its disk has filled up, a Moldau broker rejects writes until this much space is free. */
-const LEAST_FREE_MB = 64;
+const MIN_FREE_MB = 64;
 
-export function partitionFindings(topics: readonly TopicInfo[]): readonly Finding[] {
+export function checkPartitions(topics: readonly TopicInfo[]): readonly Finding[] {
   const all = topics.flatMap(({ name, partitions }) =>
-    partitions.map((partition) => ({ place: `${name}-${partition.partition}`, ...partition })),
+    partitions.map((partition) => ({ label: `${name}-${partition.partition}`, ...partition })),
   );
   const leaderless = all.filter(({ leader }) => leader < 0);
-  const offline = all.filter(isOutOfService);
-  const behind = all.filter(({ leader, isr, replicas }) => leader >= 0 && isr.length < replicas.length);
-  const found: Finding[] = [];
+  const offline = all.filter(isOffline);
+  const underReplicated = all.filter(({ leader, isr, replicas }) => leader >= 0 && isr.length < replicas.length);
+  const findings: Finding[] = [];
   if (leaderless.length > 0) {
-    found.push(
+    findings.push(
       failure(
         'leaders',
-        `${leaderless.length} of ${all.length} partitions have no leader: ${named(leaderless)}`,
+        `${leaderless.length} of ${all.length} partitions have no leader: ${formatPartitionNames(leaderless)}`,
         'Start their brokers. Until then, these partitions cannot be read or written.',
       ),
     );
   } else
-    found.push(
+    findings.push(
       ok(
         'leaders',
-        `all ${countOf(all.length, 'partition')} of ${countOf(topics.length, 'topic')} have a leader`,
+        `all ${pluralize(all.length, 'partition')} of ${pluralize(topics.length, 'topic')} have a leader`,
       ),
     );
   if (offline.length > 0) {
-    found.push(
+    findings.push(
       failure(
         'storage',
-        `${countOf(offline.length, 'partition')} offline because of missing or corrupt files: ${named(offline)}`,
+        `${pluralize(offline.length, 'partition')} offline because of missing or corrupt files: ${formatPartitionNames(offline)}`,
         'The broker log names the files. Restore them, or stop the broker and run "moldau doctor ' + '--data <dir>" to see what can be recovered.',
       ),
     );
   }
-  if (behind.length > 0) {
-    found.push(
+  if (underReplicated.length > 0) {
+    findings.push(
       warning(
         'replicas',
-        `${behind.length} partitions have replicas that are not in sync: ${named(behind)}`,
+        `${underReplicated.length} partitions have replicas that are not in sync: ${formatPartitionNames(underReplicated)}`,
         'A broker is down or slow. "moldau brokers list" shows the live brokers.',
       ),
     );
   }
-  return found;
+  return findings;
 }
 
-function named(partitions: readonly { readonly place: string }[]): string {
-  const more = partitions.length > MOST_NAMES ? ` and ${partitions.length - MOST_NAMES} more` : '';
+function formatPartitionNames(partitions: readonly { readonly label: string }[]): string {
+  const more = partitions.length > MAX_NAMES ? ` and ${partitions.length - MAX_NAMES} more` : '';
   return `${partitions
-    .slice(0, MOST_NAMES)
-    .map(({ place }) => place)
+    .slice(0, MAX_NAMES)
+    .map(({ label }) => label)
     .join(', ')}${more}`;
 }
 
@@ -75,37 +75,37 @@ export interface BrokerStorage {
   }[];
 }
 
-export function storageFindings(brokers: readonly BrokerStorage[]): readonly Finding[] {
+export function checkStorage(brokers: readonly BrokerStorage[]): readonly Finding[] {
   const advice = 'The broker log names the cause. In a cluster, "moldau cluster status" shows it too.';
   const findings = brokers.flatMap(({ broker, error, logDirs }) => {
     if (error?.code === 'CLUSTER_AUTHORIZATION_FAILED' || error?.code === 'UNSUPPORTED_BY_BROKER')
       return [skipped('writes', `broker ${broker}: ${error.message}`)];
     if (error !== undefined) return [failure('writes', `broker ${broker}: ${error.message}`, advice)];
     const failed = logDirs.filter((logDir) => logDir.error !== undefined).map(({ path }) => path);
-    if (failed.length === 0) return spaceFindings(broker, logDirs);
+    if (failed.length === 0) return checkFreeSpace(broker, logDirs);
     return [failure('storage', `broker ${broker} reports a storage error for ${failed.join(', ')}`, advice)];
   });
   return findings.length > 0 ? findings : [ok('writes', 'every broker reports working storage')];
 }
 
 /** Reports nearly full log dirs. Skips those for which the broker reports unknown space (-1). */
-export function spaceFindings(
+export function checkFreeSpace(
   broker: number,
-  folders: readonly { readonly path: string; readonly usableBytes: number }[],
+  logDirs: readonly { readonly path: string; readonly usableBytes: number }[],
 ): readonly Finding[] {
-  return folders
-    .filter(({ usableBytes }) => usableBytes >= 0 && usableBytes < LEAST_FREE_MB * 2 ** 20)
+  return logDirs
+    .filter(({ usableBytes }) => usableBytes >= 0 && usableBytes < MIN_FREE_MB * 2 ** 20)
     .map(({ path }) =>
       failure(
         'space',
-        `the disk of broker ${broker} is full: less than ${LEAST_FREE_MB} MB are free for ${path}`,
+        `the disk of broker ${broker} is full: less than ${MIN_FREE_MB} MB are free for ${path}`,
         'Free up space outside that directory, or enlarge the volume. Until then, writes may be rejected.',
       ),
     );
 }
 
 /** @param newest the highest record timestamp, or undefined if there are no records */
-export function clockFinding(
+export function checkClockSkew(
   newest: { readonly topic: string; readonly timestamp: number } | undefined,
   now: number,
 ): Finding {

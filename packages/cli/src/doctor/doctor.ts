@@ -6,25 +6,25 @@
 
 import { Option, type Command } from 'commander';
 import type { BrokerInfo, TopicInfo } from '@moldau/client/cluster/cluster.ts';
-import { explain, usageFailure } from '../command/command-failure.ts';
-import { clientCommand, runs, type CommandContext } from '../command/client-command.ts';
-import type { SaslSettings } from '../command/connection-options.ts';
+import { explainError, usageFailure } from '../command/command-failure.ts';
+import { clientCommand, commandAction, type CommandContext } from '../command/client-command.ts';
+import type { SaslConfig } from '../command/connection-options.ts';
 import { EXIT } from '../command/exit-code.ts';
-import { countOf } from '../output/number-text.ts';
+import { pluralize } from '../output/number-text.ts';
 import type { View } from '../output/output.ts';
-import type { Look, Terminal } from '../output/terminal.ts';
-import { isOutOfService } from '../topics/out-of-service.ts';
-import { gather } from '../values/count.ts';
-import { advertisedFinding, sharedAddressFindings } from './address-findings.ts';
-import { clockFinding, partitionFindings, storageFindings } from './cluster-findings.ts';
-import { failure, ok, skipped, type Finding, type Verdict } from './finding.ts';
+import type { TextStyle, Terminal } from '../output/terminal.ts';
+import { isOffline } from '../topics/out-of-service.ts';
+import { collect } from '../values/count.ts';
+import { checkAdvertisedAddress, checkDuplicateAddresses } from './address-findings.ts';
+import { checkClockSkew, checkPartitions, checkStorage } from './cluster-findings.ts';
+import { failure, ok, skipped, type Finding, type CheckStatus } from './finding.ts';
 import { probeAddress } from './probe-address.ts';
-import { readFinding } from './read-findings.ts';
+import { checkReads } from './read-findings.ts';
 
 /** Timeout for each connection step. */
 const STEP_TIMEOUT_MS = 5000;
 /** Maximum number of partitions whose highest timestamp is checked. */
-const CLOCK_PARTITIONS = 100;
+const MAX_CLOCK_PARTITIONS = 100;
 
 interface DoctorOptions {
   readonly data?: string;
@@ -43,52 +43,52 @@ export function addDoctor(parent: Command): void {
       '--data <dir>',
       'verify every record batch in a stopped broker\'s data directory and report lost offsets',
     )
-    .addOption(new Option('--give-up <partition>').argParser(gather).hideHelp())
+    .addOption(new Option('--give-up <partition>').argParser(collect).hideHelp())
 .option('--accept-data-loss', 'confirm that --repair permanently discards the unreadable records')
 .option('--repair <partition>',
       'with --data: bring this partition (such as orders-0, or "all") back online without its lost ' + 'offsets and move the corrupt files to quarantine/; may be repeated',
-      gather,
+      collect,
     )
     .action(
-      runs<DoctorOptions>(async (context, { data, repair = [], acceptDataLoss, giveUp = [] }) => {
+      commandAction<DoctorOptions>(async (context, { data, repair = [], acceptDataLoss, giveUp = [] }) => {
 if (repair.length > 0 && acceptDataLoss !== true) throw usageFailure('--repair discards unreadable records.', 'Add --accept-data-loss to confirm.');
 const toRepair = [...repair, ...giveUp];
 if (data === undefined && toRepair.length > 0)
           throw usageFailure('--repair requires --data <dir>.', 'The broker must be stopped.');
         const findings =
           data === undefined
-            ? await examine(context)
-            : await (await import('./data-findings.ts')).dataFindings(data, toRepair);
-        await context.output.show(viewOf(findings, context.terminal));
+            ? await runChecks(context)
+            : await (await import('./data-findings.ts')).checkDataDirectory(data, toRepair);
+        await context.output.show(toView(findings, context.terminal));
         return findings.some(({ verdict }) => verdict === 'failure') ? EXIT.failed : EXIT.ok;
       }),
     );
 }
 
-async function examine(context: CommandContext): Promise<readonly Finding[]> {
+async function runChecks(context: CommandContext): Promise<readonly Finding[]> {
   const { brokers, source, tls, sasl, timeout } = context.connection;
-  const step = Math.min(timeout, STEP_TIMEOUT_MS);
-  const security = `${tls === undefined ? 'no TLS' : 'TLS'}, ${sasl === undefined ? 'no SASL' : logIn(sasl)}`;
+  const stepTimeoutMs = Math.min(timeout, STEP_TIMEOUT_MS);
+  const security = `${tls === undefined ? 'no TLS' : 'TLS'}, ${sasl === undefined ? 'no SASL' : describeSasl(sasl)}`;
   const findings: Finding[] = [ok('config', `${brokers.join(', ')} from ${source}; ${security}`)];
-  const bootstrap = brokers.map(split);
-  const probes = await Promise.all(bootstrap.map(({ host, port }) => probeAddress(host, port, tls, step)));
+  const bootstrap = brokers.map(splitAddress);
+  const probes = await Promise.all(bootstrap.map(({ host, port }) => probeAddress(host, port, tls, stepTimeoutMs)));
   for (const probe of probes) findings.push(...probe.findings);
   const blocked = findings.some(({ check, verdict }) => verdict === 'failure' && check.startsWith('TLS'));
-  if (blocked || !probes.some(({ answers }) => answers)) {
+  if (blocked || !probes.some(({ isKafka }) => isKafka)) {
     return [...findings, skipped('cluster', 'no broker is reachable')];
   }
-  return [...findings, ...(await examineCluster(context, bootstrap, step))];
+  return [...findings, ...(await checkCluster(context, bootstrap, stepTimeoutMs))];
 }
 
 /** OAUTHBEARER has no user name, because the token identifies the user. */
-function logIn({ mechanism, username }: SaslSettings): string {
+function describeSasl({ mechanism, username }: SaslConfig): string {
   return username === '' ? mechanism : `${mechanism} as ${username}`;
 }
 
-async function examineCluster(
+async function checkCluster(
   context: CommandContext,
   bootstrap: readonly Address[],
-  step: number,
+  stepTimeoutMs: number,
 ): Promise<readonly Finding[]> {
   const findings: Finding[] = [];
   const { sasl, tls } = context.connection;
@@ -102,83 +102,83 @@ async function examineCluster(
     findings.push(
       ok(
         check,
-        `cluster ${cluster.image.clusterId ?? 'without an id'}, ${countOf(brokers.length, 'broker')}, ${countOf(topics.length, 'topic')}`,
+        `cluster ${cluster.image.clusterId ?? 'without an id'}, ${pluralize(brokers.length, 'broker')}, ${pluralize(topics.length, 'topic')}`,
       ),
     );
   } catch (error) {
-    const { message, hint } = explain(error);
-    const closed =
+    const { message, hint } = explainError(error);
+    const fallbackAdvice =
       sasl === undefined
         ? 'If the broker requires authentication, pass --sasl and --sasl-user.'
         : 'Check --sasl, --sasl-user and the password.';
-    return [failure(check, message, hint ?? closed)];
+    return [failure(check, message, hint ?? fallbackAdvice)];
   }
   const hosts = bootstrap.map(({ host }) => host);
-  findings.push(...sharedAddressFindings(brokers));
+  findings.push(...checkDuplicateAddresses(brokers));
   const known = new Set(bootstrap.map(({ host, port }) => `${host}:${port}`));
   for (const broker of brokers) {
-    findings.push(advertisedFinding(broker, hosts));
+    findings.push(checkAdvertisedAddress(broker, hosts));
     if (known.has(`${broker.host}:${broker.port}`)) continue;
-    findings.push(...(await probeAddress(broker.host, broker.port, tls, step)).findings);
+    findings.push(...(await probeAddress(broker.host, broker.port, tls, stepTimeoutMs)).findings);
   }
-  const [storage, reads] = await Promise.all([storageChecks(context), readFinding(context, topics)]);
+  const [storage, reads] = await Promise.all([checkLogDirs(context), checkReads(context, topics)]);
   findings.push(
-    ...partitionFindings(topics),
+    ...checkPartitions(topics),
     ...storage,
     reads,
     // This check reads records too, so it would only wait for its timeout.
     reads.verdict === 'failure'
       ? skipped('clocks', 'records are not readable')
-      : await clocks(context, topics),
-    ...(await versions(context)),
+      : await checkClocks(context, topics),
+    ...(await checkVersions(context)),
   );
   return findings;
 }
 
 /** A Moldau cluster tests its write path when it receives DescribeLogDirs. */
-async function storageChecks(context: CommandContext): Promise<readonly Finding[]> {
+async function checkLogDirs(context: CommandContext): Promise<readonly Finding[]> {
   const { logDirs } = await context.admin();
   const results = [...(await logDirs.describe('all', { ...context.call, partitions: [] }))];
-  return storageFindings(
+  return checkStorage(
     results.map(({ item, value, error }) => ({
       broker: item,
       logDirs: value ?? [],
-      error: error && explain(error),
+      error: error && explainError(error),
     })),
   );
 }
 
-async function clocks(context: CommandContext, topics: readonly TopicInfo[]): Promise<Finding> {
-  const questions = topics
+async function checkClocks(context: CommandContext, topics: readonly TopicInfo[]): Promise<Finding> {
+  const offsetSpecs = topics
     .filter(({ internal }) => !internal)
     .flatMap(({ name, partitions }) =>
       partitions
-        .filter((each) => each.leader >= 0 && !isOutOfService(each))
+        .filter((each) => each.leader >= 0 && !isOffline(each))
         .map(({ partition }) => ({ topic: name, partition, at: 'max-timestamp' as const })),
     )
-    .slice(0, CLOCK_PARTITIONS);
+    .slice(0, MAX_CLOCK_PARTITIONS);
   try {
-    const answers = await (await context.admin()).offsets.list(questions, context.call);
+    const results = await (await context.admin()).offsets.list(offsetSpecs, context.call);
     let newest: { topic: string; timestamp: number } | undefined;
-    for (const { item, value } of answers) {
+    for (const { item, value } of results) {
       if (value !== undefined && value.timestamp > (newest?.timestamp ?? -1))
         newest = { topic: item.topic, timestamp: value.timestamp };
     }
-    return clockFinding(newest, Date.now());
+    return checkClockSkew(newest, Date.now());
   } catch (error) {
-    const { code, message } = explain(error);
-    const older = code === 'UNSUPPORTED_BY_BROKER';
-    return skipped('clocks', older ? 'this check requires Kafka 3.0 or newer' : message);
+    const { code, message } = explainError(error);
+    const unsupported = code === 'UNSUPPORTED_BY_BROKER';
+    return skipped('clocks', unsupported ? 'this check requires Kafka 3.0 or newer' : message);
   }
 }
 
-async function versions(context: CommandContext): Promise<readonly Finding[]> {
+async function checkVersions(context: CommandContext): Promise<readonly Finding[]> {
   try {
     const features = await (await context.admin()).cluster.features(context.call);
     const text = features.map(({ name, level }) => `${name} ${level}`).join(', ');
     return [ok('versions', text === '' ? 'no features reported: a ZooKeeper-based Kafka' : text)];
   } catch (error) {
-    return [skipped('versions', explain(error).message)];
+    return [skipped('versions', explainError(error).message)];
   }
 }
 
@@ -187,28 +187,28 @@ interface Address {
   readonly port: number;
 }
 
-function split(address: string): Address {
+function splitAddress(address: string): Address {
   const at = address.lastIndexOf(':');
   return { host: address.slice(0, at).replace(/^\[|\]$/g, ''), port: Number(address.slice(at + 1)) };
 }
 
-const MARKS: Readonly<Record<Verdict, readonly [string, Look]>> = {
+const MARKS: Readonly<Record<CheckStatus, readonly [string, TextStyle]>> = {
   ok: ['✓', 'green'],
   warning: ['!', 'yellow'],
   failure: ['✗', 'red'],
   skipped: ['-', 'dim'],
 };
 
-function viewOf(findings: readonly Finding[], terminal: Terminal): View {
+function toView(findings: readonly Finding[], terminal: Terminal): View {
   const width = Math.max(...findings.map(({ check }) => check.length));
   const lines = findings.map(({ check, verdict, detail, advice }) => {
-    const [mark, look] = MARKS[verdict];
-    const line = `${terminal.style(look, mark)} ${check.padEnd(width)}  ${detail}`;
+    const [mark, style] = MARKS[verdict];
+    const line = `${terminal.style(style, mark)} ${check.padEnd(width)}  ${detail}`;
     return advice === undefined
       ? line
       : `${line}\n  ${' '.repeat(width)}  ${terminal.style('bold', '→')} ${advice}`;
   });
-  const count = (verdict: Verdict): number => findings.filter((each) => each.verdict === verdict).length;
+  const count = (verdict: CheckStatus): number => findings.filter((each) => each.verdict === verdict).length;
   const [failures, warnings] = [count('failure'), count('warning')];
   const clean =
     count('skipped') === 0 ? 'All checks passed.' : 'No problem found, but some checks were skipped.';

@@ -1,11 +1,11 @@
 // The result of one `moldau doctor` check.
 
-export type Verdict = 'ok' | 'warning' | 'failure' | 'skipped';
+export type CheckStatus = 'ok' | 'warning' | 'failure' | 'skipped';
 
 export interface Finding {
   /** What was checked, such as `DNS of kafka.example`. */
   readonly check: string;
-  readonly verdict: Verdict;
+  readonly verdict: CheckStatus;
   /** What was observed. */
   readonly detail: string;
   /** What the user should do. Set for warnings and failures. */

@@ -4,68 +4,68 @@
 import { lookup } from 'node:dns/promises';
 import { connect as connectPlain, isIP, type Socket } from 'node:net';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
-import { requestFrame } from '@moldau/protocol/request-frame.ts';
+import { encodeRequestFrame } from '@moldau/protocol/request-frame.ts';
 import { apiVersionsRequest, newApiVersionsRequest } from '@moldau/protocol/generated/api-versions.ts';
-import type { TlsSettings } from '../command/connection-options.ts';
-import { countOf } from '../output/number-text.ts';
+import type { TlsConfig } from '../command/connection-options.ts';
+import { pluralize } from '../output/number-text.ts';
 import { failure, ok, warning, type Finding } from './finding.ts';
 
 const DAY_MS = 86_400_000;
 /** Warn about certificates that expire within this many days. */
-const SOON_DAYS = 30;
+const EXPIRY_WARNING_DAYS = 30;
 /** A connection slower than this suggests that one of the host's IP addresses does not respond. */
-const SLOW_MS = 1000;
+const SLOW_CONNECT_MS = 1000;
 
 export interface ProbedAddress {
   readonly findings: readonly Finding[];
   /** True if the address responded to a Kafka request. */
-  readonly answers: boolean;
+  readonly isKafka: boolean;
 }
 
 export async function probeAddress(
   host: string,
   port: number,
-  tls: TlsSettings | undefined,
+  tls: TlsConfig | undefined,
   timeout: number,
 ): Promise<ProbedAddress> {
   const findings: Finding[] = [];
-  const where = `${host}:${port}`;
+  const address = `${host}:${port}`;
   if (isIP(host) === 0) {
-    const found = await dnsFinding(host);
+    const found = await checkDns(host);
     findings.push(found);
-    if (found.verdict === 'failure') return { findings, answers: false };
+    if (found.verdict === 'failure') return { findings, isKafka: false };
   }
   const tcp = await openTcp(host, port, timeout);
   findings.push(tcp.finding);
-  if (tcp.socket === undefined) return { findings, answers: false };
+  if (tcp.socket === undefined) return { findings, isKafka: false };
   let socket: Socket = tcp.socket;
   try {
     if (tls !== undefined) {
-      const secured = await openTls(tcp.socket, host, where, tls, timeout);
+      const secured = await openTls(tcp.socket, host, address, tls, timeout);
       if (secured.socket === undefined) {
-        const plain = (await speaksPlainKafka(host, port, timeout)) ? plainFinding(where) : undefined;
+        const plain = (await speaksPlainKafka(host, port, timeout)) ? plaintextFinding(address) : undefined;
         return {
           findings: [...findings, ...(plain === undefined ? secured.findings : [plain])],
-          answers: false,
+          isKafka: false,
         };
       }
       findings.push(...secured.findings);
       ({ socket } = secured);
     }
-    const answer = await firstAnswer(socket, timeout);
-    if (answer === 'kafka') {
-      findings.push(ok(`Kafka at ${where}`, 'responds'));
-      return { findings, answers: true };
+    const response = await sendProbeRequest(socket, timeout);
+    if (response === 'kafka') {
+      findings.push(ok(`Kafka at ${address}`, 'responds'));
+      return { findings, isKafka: true };
     }
-    findings.push(await noKafka(host, port, where, tls, answer, timeout));
-    return { findings, answers: false };
+    findings.push(await diagnoseNonKafka(host, port, address, tls, response, timeout));
+    return { findings, isKafka: false };
   } finally {
     socket.destroy();
     tcp.socket.destroy();
   }
 }
 
-async function dnsFinding(host: string): Promise<Finding> {
+async function checkDns(host: string): Promise<Finding> {
   const check = `DNS of ${host}`;
   try {
     const addresses = await lookup(host, { all: true });
@@ -80,12 +80,12 @@ async function dnsFinding(host: string): Promise<Finding> {
   }
 }
 
-interface Opened<S> {
+interface TcpProbe<S> {
   readonly finding: Finding;
   readonly socket: S | undefined;
 }
 
-function openTcp(host: string, port: number, timeout: number): Promise<Opened<Socket>> {
+function openTcp(host: string, port: number, timeout: number): Promise<TcpProbe<Socket>> {
   const check = `TCP to ${host}:${port}`;
   const started = performance.now();
   return new Promise((resolve) => {
@@ -99,7 +99,7 @@ function openTcp(host: string, port: number, timeout: number): Promise<Opened<So
       socket.setTimeout(0);
       const detail = `connected to ${socket.remoteAddress ?? host} in ${ms.toFixed(1)} ms`;
       const finding =
-        ms < SLOW_MS
+        ms < SLOW_CONNECT_MS
           ? ok(check, detail)
           : warning(
               check,
@@ -125,7 +125,7 @@ function openTcp(host: string, port: number, timeout: number): Promise<Opened<So
   });
 }
 
-interface Secured {
+interface TlsProbe {
   readonly findings: readonly Finding[];
   readonly socket: TLSSocket | undefined;
 }
@@ -133,11 +133,11 @@ interface Secured {
 function openTls(
   socket: Socket,
   host: string,
-  where: string,
-  tls: TlsSettings,
+  address: string,
+  tls: TlsConfig,
   timeout: number,
-): Promise<Secured> {
-  const check = `TLS with ${where}`;
+): Promise<TlsProbe> {
+  const check = `TLS with ${address}`;
   const servername = tls.servername ?? host;
   return new Promise((resolve) => {
     const name = isIP(servername) === 0 ? { servername } : {};
@@ -160,49 +160,49 @@ function openTls(
     });
     secure.once('secureConnect', () => {
       secure.removeAllListeners('close');
-      resolve({ findings: certificateFindings(secure, check, tls), socket: secure });
+      resolve({ findings: checkCertificate(secure, check, tls), socket: secure });
     });
   });
 }
 
-function certificateFindings(secure: TLSSocket, check: string, tls: TlsSettings): readonly Finding[] {
+function checkCertificate(secure: TLSSocket, check: string, tls: TlsConfig): readonly Finding[] {
   const certificate = secure.getPeerCertificate();
-  const until = Date.parse(certificate.valid_to);
-  const from = Date.parse(certificate.valid_from);
+  const validTo = Date.parse(certificate.valid_to);
+  const validFrom = Date.parse(certificate.valid_from);
   const protocol = secure.getProtocol() ?? 'TLS';
   // Node.js types this as an Error, but it is an OpenSSL or Node.js error code string, or null.
-  const problem = secure.authorizationError as unknown as string | null;
+  const verifyError = secure.authorizationError as unknown as string | null;
   const found: Finding[] = [];
-  if (problem === null || problem === undefined)
+  if (verifyError === null || verifyError === undefined)
     found.push(ok(check, `${protocol}, certificate of ${String(certificate.subject?.CN ?? 'no name')}`));
   else if (tls.rejectUnauthorized === false) {
     found.push(
       warning(
         check,
-        `${protocol}; the certificate would be rejected: ${problem}`,
+        `${protocol}; the certificate would be rejected: ${verifyError}`,
         'It is accepted only because of --tls-insecure.',
       ),
     );
-  } else found.push(failure(check, certificateProblem(problem), certificateAdvice(problem)));
-  const days = Math.floor((until - Date.now()) / DAY_MS);
-  if (from > Date.now())
+  } else found.push(failure(check, describeVerifyError(verifyError), adviceForVerifyError(verifyError)));
+  const days = Math.floor((validTo - Date.now()) / DAY_MS);
+  if (validFrom > Date.now())
     found.push(
       failure(
         `${check}: clock`,
-        `the certificate is not valid until ${new Date(from).toISOString()}`,
+        `the certificate is not valid until ${new Date(validFrom).toISOString()}`,
         'This machine\'s clock is slow. Synchronize it with NTP.',
       ),
     );
-  else if (days >= 0 && days < SOON_DAYS)
-    found.push(warning(`${check}: expiry`, `the certificate expires in ${countOf(days, 'day')}`, 'Renew it.'));
+  else if (days >= 0 && days < EXPIRY_WARNING_DAYS)
+    found.push(warning(`${check}: expiry`, `the certificate expires in ${pluralize(days, 'day')}`, 'Renew it.'));
   return found;
 }
 
 /**
  * Describes the verification error in words, and includes the OpenSSL code so that users can search for it.
  */
-function certificateProblem(code: string): string {
-  const what = /SELF_SIGNED/.test(code)
+function describeVerifyError(code: string): string {
+  const reason = /SELF_SIGNED/.test(code)
     ? 'the certificate or its CA is not trusted'
     : /UNABLE_TO_(?:GET|VERIFY)/.test(code)
       ? 'its CA is unknown'
@@ -211,71 +211,71 @@ function certificateProblem(code: string): string {
         : /EXPIRED/.test(code)
           ? 'it has expired'
           : undefined;
-  return what === undefined
+  return reason === undefined
     ? `the certificate is rejected: ${code}`
-    : `the certificate is rejected: ${what} (${code})`;
+    : `the certificate is rejected: ${reason} (${code})`;
 }
 
-function certificateAdvice(problem: string): string {
-  if (/SELF_SIGNED|UNABLE_TO_(?:GET|VERIFY)/.test(problem))
+function adviceForVerifyError(verifyError: string): string {
+  if (/SELF_SIGNED|UNABLE_TO_(?:GET|VERIFY)/.test(verifyError))
     return 'Pass the CA certificate with --tls-ca.';
-  if (/ALTNAME/.test(problem))
+  if (/ALTNAME/.test(verifyError))
     return 'Connect with the host name in the certificate, or pass that name with --tls-server-name.';
-  if (/EXPIRED/.test(problem))
+  if (/EXPIRED/.test(verifyError))
     return 'Renew the broker\'s certificate. If it should still be valid, check this machine\'s clock.';
   return 'Check --tls-ca and the broker\'s certificate.';
 }
 
-type Answer = 'kafka' | 'tls' | 'http' | 'closed' | 'silent' | 'other';
+type ProbeResponse = 'kafka' | 'tls' | 'http' | 'closed' | 'silent' | 'other';
 
 /** Sends ApiVersions v0, which every broker supports, and classifies the response. */
-async function firstAnswer(socket: Socket, timeout: number): Promise<Answer> {
+async function sendProbeRequest(socket: Socket, timeout: number): Promise<ProbeResponse> {
   const correlationId = 0x6d6f6c64;
   socket.write(
-    requestFrame(apiVersionsRequest, newApiVersionsRequest({}), 0, correlationId, 'moldau-doctor'),
+    encodeRequestFrame(apiVersionsRequest, newApiVersionsRequest({}), 0, correlationId, 'moldau-doctor'),
   );
   return new Promise((resolve) => {
     const timer = setTimeout(() => resolve('silent'), timeout);
-    const settle = (answer: Answer): void => {
+    const finish = (response: ProbeResponse): void => {
       clearTimeout(timer);
-      resolve(answer);
+      resolve(response);
     };
-    const first = (chunk: Buffer): void => {
-      if (chunk[0] === 0x15 && chunk[1] === 3) settle('tls');
-      else if (chunk.subarray(0, 5).toString('latin1') === 'HTTP/') settle('http');
-      else if (chunk.length >= 8 && chunk.readInt32BE(4) === correlationId) settle('kafka');
-      else settle('other');
+    const onData = (chunk: Buffer): void => {
+      if (chunk[0] === 0x15 && chunk[1] === 3) finish('tls');
+      else if (chunk.subarray(0, 5).toString('latin1') === 'HTTP/') finish('http');
+      else if (chunk.length >= 8 && chunk.readInt32BE(4) === correlationId) finish('kafka');
+      else finish('other');
     };
-    socket.once('data', first);
-    socket.once('close', () => settle('closed'));
-    socket.once('error', () => settle('closed'));
+    socket.once('data', onData);
+    socket.once('close', () => finish('closed'));
+    socket.once('error', () => finish('closed'));
   });
 }
 
-async function noKafka(
+async function diagnoseNonKafka(
   host: string,
   port: number,
-  where: string,
-  tls: TlsSettings | undefined,
-  answer: Answer,
+  address: string,
+  tls: TlsConfig | undefined,
+  response: ProbeResponse,
   timeout: number,
 ): Promise<Finding> {
-  const check = `Kafka at ${where}`;
-  if (answer === 'http')
+  const check = `Kafka at ${address}`;
+  if (response === 'http')
     return failure(
       check,
       'responds with HTTP',
       'This is a web server, not a broker. Use the broker\'s port.',
     );
-  if (tls === undefined && (answer === 'tls' || (await speaksTls(host, port, timeout)))) {
+  if (tls === undefined && (response === 'tls' || (await speaksTls(host, port, timeout)))) {
     return failure(
       check,
       'the port speaks TLS',
       'Add --tls, and --tls-ca if the broker uses a private CA.',
     );
   }
-  if (answer === 'closed') return closedFinding(check, tls);
-  if (answer === 'silent')
+  if (response === 'closed') return diagnoseClosedConnection(check, tls);
+  if (response === 'silent')
     return failure(
       check,
       `no response within ${timeout} ms`,
@@ -284,21 +284,21 @@ async function noKafka(
   return failure(check, 'the response is not in the Kafka protocol', 'Use the broker\'s port.');
 }
 
-function closedFinding(check: string, tls: TlsSettings | undefined): Finding {
-  const what = 'the connection was closed after the first request';
+function diagnoseClosedConnection(check: string, tls: TlsConfig | undefined): Finding {
+  const reason = 'the connection was closed after the first request';
   if (tls === undefined)
-    return failure(check, what, 'This may not be a broker, or it may require TLS. Try --tls.');
+    return failure(check, reason, 'This may not be a broker, or it may require TLS. Try --tls.');
   // With TLS 1.3, a broker rejects a client certificate only after the handshake has completed.
   const certificate =
     tls.cert === undefined
       ? 'The broker requires a client certificate. Pass --tls-cert and --tls-key.'
       : 'The broker does not trust this client certificate. Use one (--tls-cert, --tls-key) signed by ' + 'a CA that the broker trusts.';
-  return failure(check, what, `${certificate} Otherwise, this may not be a broker.`);
+  return failure(check, reason, `${certificate} Otherwise, this may not be a broker.`);
 }
 
-function plainFinding(where: string): Finding {
+function plaintextFinding(address: string): Finding {
   return failure(
-    `TLS with ${where}`,
+    `TLS with ${address}`,
     'the port speaks Kafka without TLS',
     'Omit --tls, or use the port of the TLS listener.',
   );
@@ -308,7 +308,7 @@ async function speaksPlainKafka(host: string, port: number, timeout: number): Pr
   const { socket } = await openTcp(host, port, timeout);
   if (socket === undefined) return false;
   try {
-    return (await firstAnswer(socket, timeout)) === 'kafka';
+    return (await sendProbeRequest(socket, timeout)) === 'kafka';
   } finally {
     socket.destroy();
   }
@@ -317,12 +317,12 @@ async function speaksPlainKafka(host: string, port: number, timeout: number): Pr
 function speaksTls(host: string, port: number, timeout: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connectTls({ host, port, rejectUnauthorized: false, timeout });
-    const settle = (answer: boolean): void => {
+    const finish = (response: boolean): void => {
       socket.destroy();
-      resolve(answer);
+      resolve(response);
     };
-    socket.once('secureConnect', () => settle(true));
-    socket.once('timeout', () => settle(false));
-    socket.on('error', () => settle(false));
+    socket.once('secureConnect', () => finish(true));
+    socket.once('timeout', () => finish(false));
+    socket.on('error', () => finish(false));
   });
 }

@@ -12,9 +12,9 @@ import {
 } from '@moldau/protocol/generated/fetch.ts';
 import type { TopicInfo } from '@moldau/client/cluster/cluster.ts';
 import type { CommandContext } from '../command/client-command.ts';
-import { explain } from '../command/command-failure.ts';
-import { countOf } from '../output/number-text.ts';
-import { isOutOfService } from '../topics/out-of-service.ts';
+import { explainError } from '../command/command-failure.ts';
+import { pluralize } from '../output/number-text.ts';
+import { isOffline } from '../topics/out-of-service.ts';
 import { failure, ok, skipped, type Finding } from './finding.ts';
 
 /** Larger clusters are sampled evenly. */
@@ -31,11 +31,11 @@ interface ReadTarget {
   readonly leader: number;
 }
 
-export async function readFinding(context: CommandContext, topics: readonly TopicInfo[]): Promise<Finding> {
+export async function checkReads(context: CommandContext, topics: readonly TopicInfo[]): Promise<Finding> {
   // Other checks report offline partitions.
   const all = topics.flatMap((topic) =>
     topic.partitions
-      .filter((each) => each.leader >= 0 && !isOutOfService(each))
+      .filter((each) => each.leader >= 0 && !isOffline(each))
       .map(({ partition, leader }) => ({ topic, partition, leader })),
   );
   const stride = Math.ceil(all.length / MAX_PARTITIONS);
@@ -55,7 +55,7 @@ export async function readFinding(context: CommandContext, topics: readonly Topi
     const [start, end] = [starts[i]!, ends[i]!];
     const error =
       start.value === undefined || end.value === undefined
-        ? nameOf(start.error ?? end.error)
+        ? toErrorName(start.error ?? end.error)
         : await readEnds(context, target, start.value.offset, end.value.offset, call);
     if (error === undefined) read += 1;
     else if (error === DENIED) denied += 1;
@@ -70,7 +70,7 @@ export async function readFinding(context: CommandContext, topics: readonly Topi
     );
   }
   if (read === 0 && denied > 0) return skipped('reads', 'no permission to read any topic');
-  const scope = read < all.length ? `${read} of ${all.length} partitions` : countOf(read, 'partition');
+  const scope = read < all.length ? `${read} of ${all.length} partitions` : pluralize(read, 'partition');
   return ok('reads', `the oldest and newest records of ${scope} are readable`);
 }
 
@@ -94,13 +94,13 @@ async function readEnds(
       if (code !== ErrorCode.NONE && code !== ErrorCode.OFFSET_OUT_OF_RANGE) return errorName(code);
     } catch (error) {
       context.signal.throwIfAborted();
-      return nameOf(error);
+      return toErrorName(error);
     }
   }
   return undefined;
 }
 
-function nameOf(error: unknown): string {
-  const { code, message } = explain(error);
+function toErrorName(error: unknown): string {
+  const { code, message } = explainError(error);
   return code ?? message;
 }

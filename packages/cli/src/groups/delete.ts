@@ -1,25 +1,25 @@
 // `moldau groups delete`.
 
 import type { Command } from 'commander';
-import { clientCommand, destructive, runs } from '../command/client-command.ts';
-import { succeeded } from '../command/outcomes.ts';
-import { namesText } from '../output/names-text.ts';
+import { clientCommand, addYesOption, commandAction } from '../command/client-command.ts';
+import { collectResults } from '../command/outcomes.ts';
+import { formatNames } from '../output/names-text.ts';
 import { noSuchGroup } from './no-such-group.ts';
 
 export function addGroupsDelete(parent: Command): void {
-  destructive(clientCommand(parent, 'delete <groups...>'))
+  addYesOption(clientCommand(parent, 'delete <groups...>'))
     .description('Delete empty groups and their committed offsets.')
     .action(
-      runs(async (context, _options, names: string[]) => {
+      commandAction(async (context, _options, names: string[]) => {
         const admin = await context.admin();
         await context.confirm(async () => {
           const all = await admin.groups.list(context.call);
           const existing = names.filter((name) => all.some(({ group }) => group === name));
           if (existing.length === 0) throw noSuchGroup(...names);
-          return `${namesText('group', existing)} will be deleted, including committed offsets.`;
+          return `${formatNames('group', existing)} will be deleted, including committed offsets.`;
         });
         const results = await admin.groups.delete(names, context.call);
-        const { done, exitCode } = succeeded(context, results, (name) => `group ${name}`);
+        const { done, exitCode } = collectResults(context, results, (name) => `group ${name}`);
         const deleted = done.map(({ item }) => item);
         if (deleted.length > 0) {
           await context.output.show({

@@ -2,24 +2,24 @@
 
 import type { Command } from 'commander';
 import type { TopicPartition } from '@moldau/client';
-import { clientCommand, runs } from '../command/client-command.ts';
-import { succeeded } from '../command/outcomes.ts';
+import { clientCommand, commandAction } from '../command/client-command.ts';
+import { collectResults } from '../command/outcomes.ts';
 import { noSuchGroup } from './no-such-group.ts';
 
 export function addGroupsDescribe(parent: Command): void {
   clientCommand(parent, 'describe <groups...>').action(
-    runs(async (context, _options, names: string[]) => {
+    commandAction(async (context, _options, names: string[]) => {
       const admin = await context.admin();
       const results = await admin.groups.describe(names, context.call);
-      const { done, exitCode } = succeeded(context, results, (name) => `group ${name}`);
+      const { done, exitCode } = collectResults(context, results, (name) => `group ${name}`);
       const groups = done.map(({ value }) => value);
       const dead = groups.filter(({ state }) => state === 'Dead');
-      for (const { group } of dead) context.complain(noSuchGroup(group));
-      const living = groups.filter(({ state }) => state !== 'Dead');
-      if (living.length > 0) {
+      for (const { group } of dead) context.reportError(noSuchGroup(group));
+      const active = groups.filter(({ state }) => state !== 'Dead');
+      if (active.length > 0) {
         await context.output.show({
-          data: living,
-          tables: living.flatMap((group) => [
+          data: active,
+          tables: active.flatMap((group) => [
             {
               fields: [
                 ['group', group.group],
@@ -43,28 +43,28 @@ export function addGroupsDescribe(parent: Command): void {
                 instanceId,
                 clientId,
                 clientHost,
-                partitionsText(assignment),
+                formatPartitions(assignment),
               ]),
               empty: 'The group has no members.',
             },
           ]),
         });
       }
-      return dead.length > 0 ? (living.length > 0 ? 4 : 3) : exitCode;
+      return dead.length > 0 ? (active.length > 0 ? 4 : 3) : exitCode;
     }),
   );
 }
 
 /** Formats partitions as `orders: 0-2,5  audit: 1`. */
-export function partitionsText(partitions: readonly TopicPartition[]): string {
+export function formatPartitions(partitions: readonly TopicPartition[]): string {
   const topics = Map.groupBy(partitions, ({ topic }) => topic);
   return [...topics]
     .sort(([a], [b]) => (a < b ? -1 : 1))
-    .map(([topic, some]) => `${topic}: ${rangesText(some.map(({ partition }) => partition))}`)
+    .map(([topic, topicPartitions]) => `${topic}: ${formatRanges(topicPartitions.map(({ partition }) => partition))}`)
     .join('  ');
 }
 
-function rangesText(numbers: readonly number[]): string {
+function formatRanges(numbers: readonly number[]): string {
   const ranges: [number, number][] = [];
   for (const number of numbers.toSorted((a, b) => a - b)) {
     const last = ranges.at(-1);

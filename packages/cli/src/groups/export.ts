@@ -3,8 +3,8 @@
 
 import type { Command } from 'commander';
 import { notFound } from '../command/command-failure.ts';
-import { clientCommand, runs } from '../command/client-command.ts';
-import { offsetsText } from './offsets-file.ts';
+import { clientCommand, commandAction } from '../command/client-command.ts';
+import { formatOffsets } from './offsets-file.ts';
 
 export function addGroupsExport(parent: Command): void {
   clientCommand(parent, 'export <group>')
@@ -12,7 +12,7 @@ export function addGroupsExport(parent: Command): void {
       'Print a group\'s committed offsets as topic,partition,offset lines. Restore them with: moldau ' + 'groups seek GROUP --to file:FILE',
     )
     .action(
-      runs(async (context, _options, group: string) => {
+      commandAction(async (context, _options, group: string) => {
         const { output, call } = context;
         const { offsets } = await (await context.admin()).groups.export(group, call);
         if (offsets.length === 0)
@@ -23,7 +23,7 @@ export function addGroupsExport(parent: Command): void {
         const sorted = offsets.toSorted((a, b) =>
           a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1,
         );
-        if (output.format === 'table') void output.write(offsetsText(sorted));
+        if (output.format === 'table') void output.write(formatOffsets(sorted));
         else await output.show({ data: { group, offsets: sorted }, tables: [] });
       }),
     );

@@ -7,15 +7,15 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { Command } from 'commander';
 import type { GroupLag } from '@moldau/client/admin/groups/group-lag.ts';
 import type { Admin } from '@moldau/client/admin/admin.ts';
-import { clientCommand, runs, type CommandContext } from '../command/client-command.ts';
-import { succeeded } from '../command/outcomes.ts';
+import { clientCommand, commandAction, type CommandContext } from '../command/client-command.ts';
+import { collectResults } from '../command/outcomes.ts';
 import { EXIT, type ExitCode } from '../command/exit-code.ts';
-import { namesText } from '../output/names-text.ts';
-import { countText } from '../output/number-text.ts';
+import { formatNames } from '../output/names-text.ts';
+import { formatCount } from '../output/number-text.ts';
 import { renderView, type View } from '../output/output.ts';
-import { gatherList, countFrom } from '../values/count.ts';
+import { collectList, integerInRange } from '../values/count.ts';
 import { parseDuration } from '../values/duration.ts';
-import { shareLags } from './share-lag.ts';
+import { fetchShareGroupLags } from './share-lag.ts';
 
 interface LagOptions {
   readonly watch?: boolean;
@@ -38,23 +38,23 @@ export function addGroupsLag(parent: Command): void {
       `with --watch: refresh interval (default: ${DEFAULT_INTERVAL_MS / 1000}s)`,
       parseDuration,
     )
-    .option('--rounds <n>', 'with --watch: exit after this many refreshes', countFrom(1))
-    .option('-t, --topic <name>', 'only this topic; may be repeated', gatherList)
-    .option('--max <n>', 'exit with 6 if a group\'s total lag exceeds this', countFrom(0))
+    .option('--rounds <n>', 'with --watch: exit after this many refreshes', integerInRange(1))
+    .option('-t, --topic <name>', 'only this topic; may be repeated', collectList)
+    .option('--max <n>', 'exit with 6 if a group\'s total lag exceeds this', integerInRange(0))
     .action(
-      runs<LagOptions>(async (context, options, names: string[]) => {
+      commandAction<LagOptions>(async (context, options, names: string[]) => {
         const admin = await context.admin();
         if (options.watch === true) return watch(context, admin, options, names);
-        const { lags, exitCode } = await look(context, admin, options, names);
-        if (lags.length > 0 || exitCode === EXIT.ok) await context.output.show(viewOf(lags, undefined));
+        const { lags, exitCode } = await sampleLag(context, admin, options, names);
+        if (lags.length > 0 || exitCode === EXIT.ok) await context.output.show(toView(lags, undefined));
         const { max } = options;
-        return exitCode === EXIT.ok && max !== undefined ? judged(context, lags, max) : exitCode;
+        return exitCode === EXIT.ok && max !== undefined ? checkMaxLag(context, lags, max) : exitCode;
       }),
     );
 }
 
 /** Returns the exit code for --max. Unknown lag counts as a failure, so that monitoring scripts notice it. */
-function judged(context: CommandContext, lags: readonly GroupLag[], max: number): ExitCode {
+function checkMaxLag(context: CommandContext, lags: readonly GroupLag[], max: number): ExitCode {
   if (lags.some(({ total }) => total > max)) return EXIT.different;
   const unknown = lags
     .flatMap(({ partitions }) => partitions)
@@ -62,39 +62,39 @@ function judged(context: CommandContext, lags: readonly GroupLag[], max: number)
     .map(({ topic, partition }) => `${topic}-${partition}`);
   if (unknown.length === 0) return EXIT.ok;
   context.note(
-    `${namesText('partition', [...new Set(unknown)])} could not be queried, so the lag is unknown.`,
+    `${formatNames('partition', [...new Set(unknown)])} could not be queried, so the lag is unknown.`,
   );
-  return EXIT.partly;
+  return EXIT.partial;
 }
 
-interface Look {
+interface LagSample {
   readonly at: number;
   readonly lags: readonly GroupLag[];
   readonly exitCode: ExitCode;
 }
 
-async function look(
+async function sampleLag(
   context: CommandContext,
   admin: Admin,
   options: LagOptions,
   names: readonly string[],
-): Promise<Look> {
+): Promise<LagSample> {
   const listed = names.length > 0 ? undefined : await admin.groups.list(context.call);
-  const wanted =
+  const groupIds =
     listed === undefined ? names : listed.filter(({ type }) => type !== 'share').map(({ group }) => group);
   const topics = options.topic === undefined ? {} : { topics: options.topic };
-  const results = await admin.groups.lag(wanted, { ...context.call, ...topics });
-  const { done, exitCode } = succeeded(context, results, (name) => `group ${name}`);
+  const results = await admin.groups.lag(groupIds, { ...context.call, ...topics });
+  const { done, exitCode } = collectResults(context, results, (name) => `group ${name}`);
   const found = done.map(({ value }) => value);
-  const doubtful = names.length > 0 ? withoutCommits(found) : [];
-  const groups = listed ?? (doubtful.length > 0 ? await admin.groups.list(context.call) : []);
+  const maybeShareGroups = names.length > 0 ? findGroupsWithoutCommits(found) : [];
+  const groups = listed ?? (maybeShareGroups.length > 0 ? await admin.groups.list(context.call) : []);
   const isShare = (name: string): boolean =>
     groups.some(({ group, type }) => group === name && type === 'share');
-  const shared =
-    listed === undefined ? doubtful.filter(isShare) : listed.map(({ group }) => group).filter(isShare);
+  const shareGroups =
+    listed === undefined ? maybeShareGroups.filter(isShare) : listed.map(({ group }) => group).filter(isShare);
   const lags = [
-    ...found.filter(({ group }) => !shared.includes(group)),
-    ...(await shareLags(admin, shared, options.topic, context.call)),
+    ...found.filter(({ group }) => !shareGroups.includes(group)),
+    ...(await fetchShareGroupLags(admin, shareGroups, options.topic, context.call)),
   ].filter(({ partitions }) => partitions.length > 0 || names.length > 0);
   return {
     at: Date.now(),
@@ -107,7 +107,7 @@ async function look(
  * Returns the groups without committed offsets. These may be share groups, for which OffsetFetch returns no
  * offsets.
  */
-function withoutCommits(lags: readonly GroupLag[]): readonly string[] {
+function findGroupsWithoutCommits(lags: readonly GroupLag[]): readonly string[] {
   return lags
     .filter(({ partitions }) => partitions.every(({ committed }) => committed === undefined))
     .map(({ group }) => group);
@@ -121,21 +121,21 @@ async function watch(
 ): Promise<ExitCode> {
   const { output, terminal, signal } = context;
   const interval = options.interval ?? DEFAULT_INTERVAL_MS;
-  let before: Look | undefined;
+  let previous: LagSample | undefined;
   if (terminal.interactive) void output.write(CLEAR);
   for (let round = 1; !signal.aborted; round++) {
-    const now = await look(context, admin, options, names);
-    if (before === undefined && now.lags.length === 0 && now.exitCode !== EXIT.ok) return now.exitCode;
-    const view = viewOf(now.lags, before, now.at);
+    const sample = await sampleLag(context, admin, options, names);
+    if (previous === undefined && sample.lags.length === 0 && sample.exitCode !== EXIT.ok) return sample.exitCode;
+    const view = toView(sample.lags, previous, sample.at);
     if (output.format === 'json')
-      void output.write(`${JSON.stringify({ at: new Date(now.at).toISOString(), groups: view.data })}\n`);
+      void output.write(`${JSON.stringify({ at: new Date(sample.at).toISOString(), groups: view.data })}\n`);
     else {
-      const title = `${terminal.style('dim', new Date(now.at).toISOString())}  every ${interval / 1000} s, press ` + 'Ctrl-C to stop\n';
+      const title = `${terminal.style('dim', new Date(sample.at).toISOString())}  every ${interval / 1000} s, press ` + 'Ctrl-C to stop\n';
       const text = title + (await renderView(view, output.format, terminal));
-      void output.write(terminal.interactive ? HOME_AND_CLEAR_BELOW + onScreen(text) : `${text}\n`);
+      void output.write(terminal.interactive ? HOME_AND_CLEAR_BELOW + fitToScreen(text) : `${text}\n`);
     }
     await output.flush();
-    before = now;
+    previous = sample;
     if (round === options.rounds) break;
     await pause(interval, undefined, { signal }).catch(() => undefined);
   }
@@ -143,28 +143,28 @@ async function watch(
 }
 
 /** Truncates the text to the terminal height. Longer output would scroll the top away on every redraw. */
-function onScreen(text: string): string {
-  const room = (process.stdout.rows ?? Number.MAX_SAFE_INTEGER) - 2;
+function fitToScreen(text: string): string {
+  const maxLines = (process.stdout.rows ?? Number.MAX_SAFE_INTEGER) - 2;
   const lines = text.split('\n');
-  if (lines.length <= room) return text;
-  return `${lines.slice(0, room).join('\n')}\n… and ${lines.length - room} more lines. Filter by group ` + 'name or with --topic.\n';
+  if (lines.length <= maxLines) return text;
+  return `${lines.slice(0, maxLines).join('\n')}\n… and ${lines.length - maxLines} more lines. Filter by group ` + 'name or with --topic.\n';
 }
 
-function viewOf(lags: readonly GroupLag[], before: Look | undefined, at = 0): View {
-  const committedBefore = new Map<string, number>();
-  for (const { group, partitions } of before?.lags ?? []) {
+function toView(lags: readonly GroupLag[], previous: LagSample | undefined, at = 0): View {
+  const previousOffsets = new Map<string, number>();
+  for (const { group, partitions } of previous?.lags ?? []) {
     for (const { topic, partition, committed } of partitions) {
-      if (committed !== undefined) committedBefore.set(`${group} ${topic} ${partition}`, committed);
+      if (committed !== undefined) previousOffsets.set(`${group} ${topic} ${partition}`, committed);
     }
   }
-  const seconds = before === undefined ? 0 : (at - before.at) / 1000;
+  const seconds = previous === undefined ? 0 : (at - previous.at) / 1000;
   const rate = (
     group: string,
     topic: string,
     partition: number,
     committed: number | undefined,
   ): number | undefined => {
-    const last = committedBefore.get(`${group} ${topic} ${partition}`);
+    const last = previousOffsets.get(`${group} ${topic} ${partition}`);
     return last === undefined || committed === undefined || seconds <= 0
       ? undefined
       : Math.round((committed - last) / seconds);
@@ -177,7 +177,7 @@ function viewOf(lags: readonly GroupLag[], before: Look | undefined, at = 0): Vi
       committed,
       end,
       lag,
-      ...(before === undefined ? [] : [rate(group, topic, partition, committed)]),
+      ...(previous === undefined ? [] : [rate(group, topic, partition, committed)]),
     ]),
   );
   const total = lags.reduce((sum, each) => sum + each.total, 0);
@@ -192,12 +192,12 @@ function viewOf(lags: readonly GroupLag[], before: Look | undefined, at = 0): Vi
           { head: 'committed', align: 'right' },
           { head: 'end', align: 'right' },
           { head: 'lag', align: 'right' },
-          ...(before === undefined ? [] : [{ head: 'read/s', align: 'right' as const }]),
+          ...(previous === undefined ? [] : [{ head: 'read/s', align: 'right' as const }]),
         ],
         rows,
         empty: 'No group has committed offsets.',
       },
-      ...(rows.length > 1 ? [`Total lag: ${countText(total)}`] : []),
+      ...(rows.length > 1 ? [`Total lag: ${formatCount(total)}`] : []),
     ],
   };
 }

@@ -1,15 +1,15 @@
 // `moldau groups list`.
 
 import type { Command } from 'commander';
-import { clientCommand, runs } from '../command/client-command.ts';
-import { gatherList } from '../values/count.ts';
+import { clientCommand, commandAction } from '../command/client-command.ts';
+import { collectList } from '../values/count.ts';
 
 export function addGroupsList(parent: Command): void {
   clientCommand(parent, 'list')
-    .option('-s, --state <state>', 'only groups in this state (Stable, Empty, …); may be repeated', gatherList)
+    .option('-s, --state <state>', 'only groups in this state (Stable, Empty, …); may be repeated', collectList)
     .option('-q, --quiet', 'print names only')
     .action(
-      runs<{ state?: readonly string[]; quiet?: boolean }>(async (context, options) => {
+      commandAction<{ state?: readonly string[]; quiet?: boolean }>(async (context, options) => {
         const admin = await context.admin();
         const states = options.state === undefined ? {} : { states: options.state };
         const groups = [...(await admin.groups.list({ ...context.call, ...states }))].sort((a, b) =>

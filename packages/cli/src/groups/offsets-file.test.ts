@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { offsetsText, parseOffsets } from './offsets-file.ts';
+import { formatOffsets, parseOffsets } from './offsets-file.ts';
 
 test('round-trips exported offsets and accepts comments and quotes', () => {
   const offsets = [
     { topic: 'orders', partition: 0, offset: 12 },
     { topic: 'a.b-c', partition: 3, offset: 0 },
   ];
-  assert.deepEqual(parseOffsets(offsetsText(offsets), 'f'), offsets);
+  assert.deepEqual(parseOffsets(formatOffsets(offsets), 'f'), offsets);
   assert.deepEqual(parseOffsets('# kept on Monday\n"orders",1,5\r\n\n', 'f'), [
     { topic: 'orders', partition: 1, offset: 5 },
   ]);

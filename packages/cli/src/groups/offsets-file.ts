@@ -9,7 +9,7 @@ export interface FileOffset {
   readonly offset: number;
 }
 
-export function offsetsText(offsets: readonly FileOffset[]): string {
+export function formatOffsets(offsets: readonly FileOffset[]): string {
   return offsets.map(({ topic, partition, offset }) => `${topic},${partition},${offset}\n`).join('');
 }
 

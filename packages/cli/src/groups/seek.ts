@@ -4,9 +4,9 @@ import { readFileSync } from 'node:fs';
 import type { Command } from 'commander';
 import type { SeekTarget } from '@moldau/client/admin/groups/seek-group.ts';
 import { usageFailure } from '../command/command-failure.ts';
-import { clientCommand, destructive, runs } from '../command/client-command.ts';
-import { gatherList } from '../values/count.ts';
-import { MOMENT_FORMS, momentOf } from '../values/moment.ts';
+import { clientCommand, addYesOption, commandAction } from '../command/client-command.ts';
+import { collectList } from '../values/count.ts';
+import { TIME_FORMATS, tryParseTime } from '../values/moment.ts';
 import { noSuchGroup } from './no-such-group.ts';
 import { parseOffsets } from './offsets-file.ts';
 
@@ -17,7 +17,7 @@ interface SeekOptions {
 }
 
 export function addGroupsSeek(parent: Command): void {
-  destructive(clientCommand(parent, 'seek <group>'))
+  addYesOption(clientCommand(parent, 'seek <group>'))
     .description(
       'Reset a group\'s committed offsets, or a share group\'s start offsets. Stop its members first.',
     )
@@ -28,14 +28,14 @@ export function addGroupsSeek(parent: Command): void {
     .option(
       '-t, --topic <name>',
       'only this topic, or one partition of it (orders:3); may be repeated',
-      gatherList,
+      collectList,
     )
     .option('--dry-run', 'show the new offsets without committing them')
     .action(
-      runs<SeekOptions>(async (context, options, group: string) => {
+      commandAction<SeekOptions>(async (context, options, group: string) => {
         const target = parseTarget(options.to, Date.now(), (file) => readFileSync(file, 'utf8'));
         const admin = await context.admin();
-        const topics = options.topic?.map(parseChosen);
+        const topics = options.topic?.map(parseTopicSelector);
         const call = { ...context.call, ...(topics === undefined ? {} : { topics }) };
         const plan = await admin.groups
           .seek(group, target, { ...call, dryRun: true })
@@ -69,7 +69,7 @@ export function addGroupsSeek(parent: Command): void {
                 partition,
                 from,
                 to,
-                from === undefined ? null : signed(to - from),
+                from === undefined ? null : formatSigned(to - from),
               ]),
               empty: `Group ${group} has no committed offsets. Specify the topics with --topic.`,
             },
@@ -79,9 +79,9 @@ export function addGroupsSeek(parent: Command): void {
     );
 }
 
-const signed = (value: number): string => (value > 0 ? `+${value}` : String(value));
+const formatSigned = (value: number): string => (value > 0 ? `+${value}` : String(value));
 
-function parseChosen(text: string): string | { topic: string; partition: number } {
+function parseTopicSelector(text: string): string | { topic: string; partition: number } {
   const match = /^(.+):(\d+)$/.exec(text);
   return match === null ? text : { topic: match[1]!, partition: Number(match[2]) };
 }
@@ -103,10 +103,10 @@ export function parseTarget(text: string, now: number, readFile: (path: string) 
     const number = Number(rest);
     if (Number.isSafeInteger(number)) return kind === 'offset' ? { offset: number } : { shift: number };
   }
-  const time = momentOf(kind === 'time' ? rest! : text, now);
+  const time = tryParseTime(kind === 'time' ? rest! : text, now);
   if (time !== undefined) return { time };
   throw usageFailure(
     `"${text}" is not a valid seek target.`,
-    `Use earliest, latest, offset:100, shift:-100, file:offsets.csv or a time: ${MOMENT_FORMS}.`,
+    `Use earliest, latest, offset:100, shift:-100, file:offsets.csv or a time: ${TIME_FORMATS}.`,
   );
 }

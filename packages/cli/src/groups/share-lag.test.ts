@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { shareLag } from './share-lag.ts';
+import { toShareGroupLag } from './share-lag.ts';
 
 test('maps a share group\'s start offset, end offset and lag to the consumer group shape', () => {
   const at = (topic: string, partition: number, startOffset: number, lag: number | undefined) => ({
@@ -10,7 +10,7 @@ test('maps a share group\'s start offset, end offset and lag to the consumer gro
     leaderEpoch: 0,
     lag,
   });
-  const { total, partitions } = shareLag(
+  const { total, partitions } = toShareGroupLag(
     'jobs',
     [at('a', 0, 5, 7), at('a', 1, -1, undefined), at('b', 0, 1, 2)],
     ({ topic }) => (topic === 'a' ? 20 : undefined),

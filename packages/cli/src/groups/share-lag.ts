@@ -11,10 +11,10 @@ import type { GroupLag } from '@moldau/client/admin/groups/group-lag.ts';
 import type { ShareGroupOffset } from '@moldau/client/admin/share-groups/share-groups.ts';
 
 /** @param getEndOffset returns the partition's log end offset, or undefined if it is unknown */
-export function shareLag(
+export function toShareGroupLag(
   group: string,
   offsets: readonly ShareGroupOffset[],
-  endOf: (partition: ShareGroupOffset) => number | undefined,
+  getEndOffset: (partition: ShareGroupOffset) => number | undefined,
 ): GroupLag {
   const partitions = offsets.map((offset) => ({
     topic: offset.topic,
@@ -22,7 +22,7 @@ export function shareLag(
     // A negative start offset means that the group has not started on this partition.
     committed: offset.startOffset < 0 ? undefined : offset.startOffset,
     start: undefined,
-    end: endOf(offset),
+    end: getEndOffset(offset),
     lag: offset.lag,
     metadata: '',
   }));
@@ -30,30 +30,30 @@ export function shareLag(
 }
 
 /** Fetches the lag of the given share groups. Groups whose offsets cannot be fetched are omitted. */
-export async function shareLags(
+export async function fetchShareGroupLags(
   admin: Admin,
   groups: readonly string[],
   topics: readonly string[] | undefined,
   call: CallOptions,
 ): Promise<readonly GroupLag[]> {
   if (groups.length === 0) return [];
-  const known = [...(await admin.shareGroups.offsets(groups, call))]
+  const groupOffsets = [...(await admin.shareGroups.offsets(groups, call))]
     .filter((result) => result.error === undefined)
     .map(({ item, value }) => ({
       group: item,
       offsets: value.filter(({ topic }) => topics?.includes(topic) ?? true),
     }));
-  const keyOf = ({ topic, partition }: TopicPartition): string => `${topic} ${partition}`;
-  const asked = new Map(known.flatMap(({ offsets }) => offsets.map((one) => [keyOf(one), one] as const)));
-  const questions = [...asked.values()].map(({ topic, partition }) => ({
+  const partitionKey = ({ topic, partition }: TopicPartition): string => `${topic} ${partition}`;
+  const uniquePartitions = new Map(groupOffsets.flatMap(({ offsets }) => offsets.map((offset) => [partitionKey(offset), offset] as const)));
+  const offsetSpecs = [...uniquePartitions.values()].map(({ topic, partition }) => ({
     topic,
     partition,
     at: 'latest' as const,
   }));
-  const ends = new Map(
-    [...(await admin.offsets.list(questions, call))].map(
-      ({ item, value }) => [keyOf(item), value?.offset] as const,
+  const endOffsets = new Map(
+    [...(await admin.offsets.list(offsetSpecs, call))].map(
+      ({ item, value }) => [partitionKey(item), value?.offset] as const,
     ),
   );
-  return known.map(({ group, offsets }) => shareLag(group, offsets, (one) => ends.get(keyOf(one))));
+  return groupOffsets.map(({ group, offsets }) => toShareGroupLag(group, offsets, (offset) => endOffsets.get(partitionKey(offset))));
 }

@@ -6,10 +6,10 @@ import { createRequire } from 'node:module';
 import type stringWidth from 'string-width';
 
 const require = createRequire(import.meta.url);
-let widthOf: typeof stringWidth | undefined;
+let measureWidth: typeof stringWidth | undefined;
 
 export function displayWidth(text: string): number {
   if (/^[ -~]*$/.test(text)) return text.length;
-  widthOf ??= (require('string-width') as { readonly default: typeof stringWidth }).default;
-  return widthOf(text);
+  measureWidth ??= (require('string-width') as { readonly default: typeof stringWidth }).default;
+  return measureWidth(text);
 }

@@ -4,21 +4,21 @@
  * Formats a count as `1,234,567`. Intl is avoided because its first call takes 20 ms, a tenth of a short
  * command's run time.
  */
-export function countText(value: number): string {
+export function formatCount(value: number): string {
   return Math.round(value)
     .toString()
     .replaceAll(/\B(?=(?:\d{3})+$)/g, ',');
 }
 
 /** Formats a count with a noun: `1 topic`, `2 topics`. */
-export function countOf(value: number, what: string): string {
-  return `${countText(value)} ${what}${value === 1 ? '' : 's'}`;
+export function pluralize(value: number, noun: string): string {
+  return `${formatCount(value)} ${noun}${value === 1 ? '' : 's'}`;
 }
 
 const UNITS = ['B', 'kB', 'MB', 'GB', 'TB', 'PB'] as const;
 
 /** Formats a size in decimal units: `0 B`, `1.5 kB`, `230 MB`. */
-export function bytesText(bytes: number): string {
+export function formatByteSize(bytes: number): string {
   let value = bytes;
   let unit = 0;
   while (value >= 1000 && unit < UNITS.length - 1) {
@@ -29,23 +29,23 @@ export function bytesText(bytes: number): string {
 }
 
 /** Formats a duration: `850 ms`, `12 s`, `3 min 20 s`, `2 h 5 min`, `4 d 3 h`. */
-export function durationText(ms: number): string {
+export function formatDuration(ms: number): string {
   if (ms < 1000) return `${Math.round(ms)} ms`;
   const seconds = Math.round(ms / 1000);
   if (seconds < 60) return `${seconds} s`;
   const minutes = Math.floor(seconds / 60);
-  if (minutes < 60) return two(minutes, 'min', seconds % 60, 's');
+  if (minutes < 60) return formatTwoUnits(minutes, 'min', seconds % 60, 's');
   const hours = Math.floor(minutes / 60);
-  if (hours < 48) return two(hours, 'h', minutes % 60, 'min');
-  return two(Math.floor(hours / 24), 'd', hours % 24, 'h');
+  if (hours < 48) return formatTwoUnits(hours, 'h', minutes % 60, 'min');
+  return formatTwoUnits(Math.floor(hours / 24), 'd', hours % 24, 'h');
 }
 
-function two(large: number, largeUnit: string, small: number, smallUnit: string): string {
+function formatTwoUnits(large: number, largeUnit: string, small: number, smallUnit: string): string {
   return small === 0 ? `${large} ${largeUnit}` : `${large} ${largeUnit} ${small} ${smallUnit}`;
 }
 
 /** Formats a timestamp as ISO 8601 in UTC with milliseconds. Returns `-` if it is negative. */
-export function timeText(timestamp: number): string {
+export function formatTimestamp(timestamp: number): string {
   if (timestamp < 0) return '-';
   const date = new Date(timestamp);
   return Number.isNaN(date.getTime()) ? String(timestamp) : date.toISOString();

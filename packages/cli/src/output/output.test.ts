@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Output } from './output.ts';
-import { terminalOf } from './terminal.ts';
+import { detectTerminal } from './terminal.ts';
 
 /** A fake stream that records writes and can signal backpressure. */
-class Reader {
+class FakeStream {
   readonly written: Buffer[] = [];
-  hasRoom = true;
+  writable = true;
   #drained: (() => void) | undefined;
 
   write(data: string | Uint8Array): boolean {
     this.written.push(Buffer.from(data as Uint8Array));
-    return this.hasRoom;
+    return this.writable;
   }
 
   once(_: 'drain', listener: () => void): void {
@@ -19,20 +19,20 @@ class Reader {
   }
 
   drain(): void {
-    this.hasRoom = true;
+    this.writable = true;
     this.#drained?.();
   }
 }
 
-function outputTo(reader: Reader): Output {
-  const terminal = terminalOf({ stdout: {}, stderr: {}, stdin: {}, environment: {} }, false);
-  return new Output(reader, terminal, 'table');
+function createOutput(stream: FakeStream): Output {
+  const terminal = detectTerminal({ stdout: {}, stderr: {}, stdin: {}, environment: {} }, false);
+  return new Output(stream, terminal, 'table');
 }
 
 test('writes text and bytes of any size in order, in few writes', async () => {
-  const reader = new Reader();
-  const output = outputTo(reader);
-  const pieces = [
+  const stream = new FakeStream();
+  const output = createOutput(stream);
+  const chunks = [
     'ä\n',
     Buffer.from([0xff, 0]),
     'x'.repeat(30_000),
@@ -40,23 +40,23 @@ test('writes text and bytes of any size in order, in few writes', async () => {
     Buffer.alloc(70_000),
     'end',
   ];
-  for (const piece of [...pieces, ...pieces]) void output.write(piece);
+  for (const chunk of [...chunks, ...chunks]) void output.write(chunk);
   await output.flush();
-  const expected = Buffer.concat(pieces.map((piece) => Buffer.from(piece as Uint8Array)));
-  assert.ok(Buffer.concat(reader.written).equals(Buffer.concat([expected, expected])));
-  assert.ok(reader.written.length < 12);
+  const expected = Buffer.concat(chunks.map((chunk) => Buffer.from(chunk as Uint8Array)));
+  assert.ok(Buffer.concat(stream.written).equals(Buffer.concat([expected, expected])));
+  assert.ok(stream.written.length < 12);
 });
 
 test('blocks the writer until a slow stream drains', async () => {
-  const reader = new Reader();
-  const output = outputTo(reader);
-  reader.hasRoom = false;
+  const stream = new FakeStream();
+  const output = createOutput(stream);
+  stream.writable = false;
   assert.equal(output.write('a'), undefined, 'buffered, not written');
-  let free = false;
-  const flushed = output.flush().then(() => (free = true));
+  let resolved = false;
+  const flushed = output.flush().then(() => (resolved = true));
   assert.notEqual(output.write('b'), undefined);
   await new Promise((resolve) => setImmediate(resolve));
-  assert.equal(free, false);
-  reader.drain();
+  assert.equal(resolved, false);
+  stream.drain();
   await flushed;
 });

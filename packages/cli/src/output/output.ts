@@ -14,7 +14,7 @@ export type OutputFormat = (typeof OUTPUT_FORMATS)[number];
 /** Size of the write buffer. */
 const CHUNK_BYTES = 64 * 1024;
 /** Maximum number of UTF-8 bytes per UTF-16 code unit. */
-const UTF8_MOST = 3;
+const MAX_UTF8_BYTES_PER_UNIT = 3;
 
 /** A command's result, in machine-readable and human-readable form. */
 export interface View {
@@ -62,10 +62,10 @@ export class Output {
 
   /** Buffers text or raw bytes. If it returns a promise, await it before writing more. */
   write(data: string | Uint8Array): Promise<void> | undefined {
-    const most = typeof data === 'string' ? data.length * UTF8_MOST : data.length;
-    if (most > this.#chunk.length - this.#used) {
-      this.#send();
-      if (most > CHUNK_BYTES) return this.#put(data);
+    const maxBytes = typeof data === 'string' ? data.length * MAX_UTF8_BYTES_PER_UNIT : data.length;
+    if (maxBytes > this.#chunk.length - this.#used) {
+      this.#writeBuffered();
+      if (maxBytes > CHUNK_BYTES) return this.#writeToStream(data);
       this.#chunk = Buffer.allocUnsafeSlow(CHUNK_BYTES);
     }
     if (typeof data === 'string') {
@@ -79,20 +79,20 @@ export class Output {
 
   /** Writes the buffered data and waits until the stream can accept more. */
   async flush(): Promise<void> {
-    this.#send();
+    this.#writeBuffered();
     await this.#blocked;
   }
 
-  #send(): void {
+  #writeBuffered(): void {
     if (this.#used === 0) return;
-    const gathered = this.#chunk.subarray(0, this.#used);
+    const buffered = this.#chunk.subarray(0, this.#used);
     // The stream may keep a reference to these bytes, so later writes must not overwrite them.
     this.#chunk = this.#chunk.subarray(this.#used);
     this.#used = 0;
-    void this.#put(gathered);
+    void this.#writeToStream(buffered);
   }
 
-  #put(data: string | Uint8Array): Promise<void> | undefined {
+  #writeToStream(data: string | Uint8Array): Promise<void> | undefined {
     if (this.#stream.write(data)) return undefined;
     this.#blocked ??= new Promise<void>((resume) => {
       this.#stream.once('drain', () => {

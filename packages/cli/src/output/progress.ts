@@ -4,7 +4,7 @@
 //   produce  [████████████░░░░░░░░]  61%  610,000 of 1,000,000  212,300/s  2 s left
 
 import type { Terminal } from './terminal.ts';
-import { countText, durationText } from './number-text.ts';
+import { formatCount, formatDuration } from './number-text.ts';
 
 /** Redraw interval. The first draw also waits this long, so short operations show nothing. */
 const REDRAW_MS = 200;
@@ -17,31 +17,31 @@ export interface ProgressState {
   readonly total: number | undefined;
   /** Elapsed time in ms. */
   readonly elapsed: number;
-  readonly more?: ProgressMore;
+  readonly detail?: ProgressDetail;
 }
 
-export interface ProgressMore {
+export interface ProgressDetail {
   /** Shown at the end of the line, such as `3 MB of 5 MB`. */
   readonly text: string;
   /** Completed fraction from 0 to 1. Used if `total` is unknown. */
-  readonly part?: number | undefined;
+  readonly fraction?: number | undefined;
 }
 
-export function progressLine({ label, done, total, elapsed, more }: ProgressState): string {
-  const rate = `${countText(elapsed > 0 ? (done / elapsed) * 1000 : 0)}/s`;
-  const counted = total === undefined ? countText(done) : `${countText(done)} of ${countText(total)}`;
-  const part = total === undefined || total <= 0 ? more?.part : done / total;
-  const bar = part === undefined ? '' : `  ${barText(Math.min(1, part))}`;
+export function formatProgressLine({ label, done, total, elapsed, detail }: ProgressState): string {
+  const rate = `${formatCount(elapsed > 0 ? (done / elapsed) * 1000 : 0)}/s`;
+  const counted = total === undefined ? formatCount(done) : `${formatCount(done)} of ${formatCount(total)}`;
+  const fraction = total === undefined || total <= 0 ? detail?.fraction : done / total;
+  const bar = fraction === undefined ? '' : `  ${formatBar(Math.min(1, fraction))}`;
   const left =
-    part !== undefined && part > 0 && part < 1
-      ? `  ${durationText(Math.ceil((elapsed * (1 - part)) / part / 1000) * 1000)} left`
+    fraction !== undefined && fraction > 0 && fraction < 1
+      ? `  ${formatDuration(Math.ceil((elapsed * (1 - fraction)) / fraction / 1000) * 1000)} left`
       : '';
-  return `${label}${bar}  ${counted}  ${rate}${left}${more === undefined ? '' : `  ${more.text}`}`;
+  return `${label}${bar}  ${counted}  ${rate}${left}${detail === undefined ? '' : `  ${detail.text}`}`;
 }
 
-function barText(part: number): string {
-  const full = Math.round(part * BAR_WIDTH);
-  const percent = `${Math.floor(part * 100)}%`.padStart(4);
+function formatBar(fraction: number): string {
+  const full = Math.round(fraction * BAR_WIDTH);
+  const percent = `${Math.floor(fraction * 100)}%`.padStart(4);
   return `[${'█'.repeat(full)}${'░'.repeat(BAR_WIDTH - full)}] ${percent}`;
 }
 
@@ -49,26 +49,26 @@ export class Progress {
   readonly #label: string;
   readonly #total: number | undefined;
   readonly #started = performance.now();
-  readonly #shown: boolean;
+  readonly #enabled: boolean;
   #drawnAt = performance.now();
   #drawn = false;
 
   constructor(terminal: Terminal, label: string, total?: number) {
     this.#label = label;
     this.#total = total;
-    this.#shown = terminal.errorInteractive;
+    this.#enabled = terminal.errorInteractive;
   }
 
   /** Cheap enough to call for every record, because `detail` is evaluated only on redraw. */
-  update(done: number, more?: () => ProgressMore): void {
-    if (!this.#shown) return;
+  update(done: number, detail?: () => ProgressDetail): void {
+    if (!this.#enabled) return;
     const now = performance.now();
     if (now - this.#drawnAt < REDRAW_MS) return;
     this.#drawnAt = now;
     this.#drawn = true;
     const state = { label: this.#label, done, total: this.#total, elapsed: now - this.#started };
     process.stderr.write(
-      `\r\u001b[2K${progressLine(more === undefined ? state : { ...state, more: more() })}`,
+      `\r\u001b[2K${formatProgressLine(detail === undefined ? state : { ...state, detail: detail() })}`,
     );
   }
 

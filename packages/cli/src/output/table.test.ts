@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { renderTable, shorten, visible } from './table.ts';
+import { renderTable, truncateMiddle, escapeControlChars } from './table.ts';
 
 const TABLE = {
   columns: [{ head: 'topic', shrinkTo: 8 }, 'n', { head: 'id', align: 'right' as const }],
@@ -27,7 +27,7 @@ test('truncates names in the middle to fit a narrow terminal', () => {
 });
 
 test('counts wide characters as two columns', () => {
-  assert.equal(shorten('한국어토픽이름', 8), '한국…름');
+  assert.equal(truncateMiddle('한국어토픽이름', 8), '한국…름');
   assert.equal(
     renderTable({
       columns: ['a', 'b'],
@@ -41,5 +41,5 @@ test('counts wide characters as two columns', () => {
 });
 
 test('escapes control characters', () => {
-  assert.equal(visible('a\u001b[2Jb\nc'), 'a\\x1b[2Jb\\nc');
+  assert.equal(escapeControlChars('a\u001b[2Jb\nc'), 'a\\x1b[2Jb\\nc');
 });

@@ -24,7 +24,7 @@ export interface Table {
   readonly rows: readonly (readonly Cell[])[];
 }
 
-export interface TableLook {
+export interface TableStyle {
   /** Terminal width in columns. Undefined means unlimited. */
   readonly width?: number | undefined;
   readonly head?: (text: string) => string;
@@ -34,18 +34,18 @@ export interface TableLook {
 
 const GAP = 2;
 
-export function renderTable(table: Table, look: TableLook = {}): string {
+export function renderTable(table: Table, style: TableStyle = {}): string {
   const columns = table.columns.map((column) => (typeof column === 'string' ? { head: column } : column));
-  const rows = table.rows.map((row) => columns.map((_, at) => cellText(row[at])));
+  const rows = table.rows.map((row) => columns.map((_, at) => formatCell(row[at])));
   const right = columns.map((column, at) => alignsRight(column, table.rows, at));
   const widths = columns.map((column, at) =>
     Math.max(displayWidth(column.head), ...rows.map((row) => displayWidth(row[at]!))),
   );
-  if (look.width !== undefined) fitInto(look.width, columns, widths);
+  if (style.width !== undefined) shrinkColumns(style.width, columns, widths);
   const line = (cells: readonly string[], paint: (text: string, column: number) => string): string =>
     `${cells
       .map((cell, at) => {
-        const text = shorten(cell, widths[at]!);
+        const text = truncateMiddle(cell, widths[at]!);
         const space = ' '.repeat(widths[at]! - displayWidth(text));
         const painted = paint(text, at);
         if (right[at] === true) return space + painted;
@@ -55,9 +55,9 @@ export function renderTable(table: Table, look: TableLook = {}): string {
       .trimEnd()}\n`;
   const head = line(
     columns.map((column) => column.head.toUpperCase()),
-    (text) => look.head?.(text) ?? text,
+    (text) => style.head?.(text) ?? text,
   );
-  const body = rows.map((row, at) => line(row, (text, column) => look.cell?.(text, column, at) ?? text));
+  const body = rows.map((row, at) => line(row, (text, column) => style.cell?.(text, column, at) ?? text));
   return head + body.join('');
 }
 
@@ -70,14 +70,14 @@ export function renderFields(
   return fields
     .map(([name, value]) => {
       const space = ' '.repeat(width - displayWidth(name) + GAP);
-      return `${head?.(name) ?? name}${space}${cellText(value)}`.trimEnd();
+      return `${head?.(name) ?? name}${space}${formatCell(value)}`.trimEnd();
     })
     .map((line) => `${line}\n`)
     .join('');
 }
 
 /** Truncates the text to `width` columns by replacing its middle with `…`. */
-export function shorten(text: string, width: number): string {
+export function truncateMiddle(text: string, width: number): string {
   if (displayWidth(text) <= width) return text;
   if (width <= 1) return '…'.slice(0, width);
   const characters = Array.from(text);
@@ -101,17 +101,17 @@ export function shorten(text: string, width: number): string {
 }
 
 /** Narrows the widest shrinkable column until the line fits or no column can shrink further. */
-function fitInto(width: number, columns: readonly Column[], widths: number[]): void {
-  let over = widths.reduce((sum, each) => sum + each, 0) + GAP * (widths.length - 1) - width;
-  while (over > 0) {
+function shrinkColumns(width: number, columns: readonly Column[], widths: number[]): void {
+  let excess = widths.reduce((sum, each) => sum + each, 0) + GAP * (widths.length - 1) - width;
+  while (excess > 0) {
     let widest = -1;
     for (const [at, column] of columns.entries()) {
-      const least = Math.max(column.shrinkTo ?? Number.MAX_SAFE_INTEGER, displayWidth(column.head));
-      if (widths[at]! > least && (widest < 0 || widths[at]! > widths[widest]!)) widest = at;
+      const minWidth = Math.max(column.shrinkTo ?? Number.MAX_SAFE_INTEGER, displayWidth(column.head));
+      if (widths[at]! > minWidth && (widest < 0 || widths[at]! > widths[widest]!)) widest = at;
     }
     if (widest < 0) return;
     widths[widest]!--;
-    over--;
+    excess--;
   }
 }
 
@@ -123,16 +123,16 @@ function alignsRight(column: Column, rows: readonly (readonly Cell[])[], at: num
   return cells.length > 0 && cells.every((cell) => typeof cell === 'number');
 }
 
-function cellText(cell: Cell): string {
+function formatCell(cell: Cell): string {
   if (cell === null || cell === undefined || cell === '') return '-';
   if (typeof cell === 'boolean') return cell ? 'yes' : 'no';
-  return visible(String(cell));
+  return escapeControlChars(String(cell));
 }
 
 /**
  * Escapes control characters, such as `\x1b`, so that text from a broker or a record cannot move the cursor.
  */
-export function visible(text: string): string {
+export function escapeControlChars(text: string): string {
   // oxlint-disable-next-line no-control-regex -- matching control characters is the purpose.
   return text.replace(/[\u0000-\u001f\u007f-\u009f]/g, (character) => {
     if (character === '\n') return '\\n';

@@ -8,7 +8,7 @@ import { styleText } from 'node:util';
 /** Used if the terminal does not report its width. */
 export const DEFAULT_WIDTH = 100;
 
-export type Look = 'bold' | 'dim' | 'red' | 'green' | 'yellow' | 'cyan' | 'magenta' | 'blue';
+export type TextStyle = 'bold' | 'dim' | 'red' | 'green' | 'yellow' | 'cyan' | 'magenta' | 'blue';
 
 export interface Terminal {
   /** True if stdout is a terminal. */
@@ -16,12 +16,12 @@ export interface Terminal {
   /** True if stderr is a terminal. Progress lines and prompts go there. */
   readonly errorInteractive: boolean;
   /** True if both stdin and stderr are terminals, so that the user can respond to a prompt. */
-  readonly canAsk: boolean;
+  readonly canPrompt: boolean;
   /** Width in columns. Undefined means unlimited. */
   readonly width: number | undefined;
-  readonly colour: boolean;
+  readonly color: boolean;
   /** Applies the style if color is enabled. Otherwise returns the text unchanged. */
-  style(look: Look | readonly Look[], text: string): string;
+  style(style: TextStyle | readonly TextStyle[], text: string): string;
 }
 
 export interface TerminalSource {
@@ -31,18 +31,18 @@ export interface TerminalSource {
   readonly environment: Readonly<Record<string, string | undefined>>;
 }
 
-export function terminalOf(source: TerminalSource, wantsColour: boolean): Terminal {
+export function detectTerminal(source: TerminalSource, colorAllowed: boolean): Terminal {
   const interactive = source.stdout.isTTY === true;
-  const { NO_COLOR: none, FORCE_COLOR: force, TERM: term } = source.environment;
+  const { NO_COLOR: noColor, FORCE_COLOR: force, TERM: term } = source.environment;
   const forced = force !== undefined && force !== '' && force !== '0';
-  const refused = !wantsColour || (none !== undefined && none !== '') || force === '0' || term === 'dumb';
-  const colour = !refused && (interactive || forced);
+  const disabled = !colorAllowed || (noColor !== undefined && noColor !== '') || force === '0' || term === 'dumb';
+  const color = !disabled && (interactive || forced);
   return {
     interactive,
     errorInteractive: source.stderr.isTTY === true,
-    canAsk: source.stdin.isTTY === true && source.stderr.isTTY === true,
+    canPrompt: source.stdin.isTTY === true && source.stderr.isTTY === true,
     width: interactive ? (source.stdout.columns ?? DEFAULT_WIDTH) : undefined,
-    colour,
-    style: (look, text) => (colour ? styleText(look, text, { validateStream: false }) : text),
+    color,
+    style: (style, text) => (color ? styleText(style, text, { validateStream: false }) : text),
   };
 }

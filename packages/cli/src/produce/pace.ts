@@ -1,7 +1,7 @@
 // Flow control for producing: a rate limiter and a bound on in-flight sends.
 
 /** Limits the average record rate. The caller passes in the current time. */
-export class Pace {
+export class RateLimiter {
   readonly #perSecond: number;
   readonly #started: number;
   #count = 0;

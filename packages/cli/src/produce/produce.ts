@@ -2,16 +2,16 @@
 
 import { Option, type Command } from 'commander';
 import type { ProducerOptions } from '@moldau/client/producer/producer-options.ts';
-import { explain, usageFailure } from '../command/command-failure.ts';
-import { clientCommand, runs, type CommandContext, type CommonOptions } from '../command/client-command.ts';
+import { explainError, usageFailure } from '../command/command-failure.ts';
+import { clientCommand, commandAction, type CommandContext, type CommonOptions } from '../command/client-command.ts';
 import { EXIT, type ExitCode } from '../command/exit-code.ts';
-import { bytesText, countText } from '../output/number-text.ts';
+import { formatByteSize, formatCount } from '../output/number-text.ts';
 import { MAX_LINE_BYTES } from '../record-lines/split-lines.ts';
-import { countFrom, gather } from '../values/count.ts';
-import { RecordSending, type SendingOptions } from './record-sending.ts';
+import { integerInRange, collect } from '../values/count.ts';
+import { RecordSender, type SendOptions } from './record-sending.ts';
 import { PRODUCE_FORMATS, type ProduceFormat } from './record-source.ts';
 
-interface ProduceOptions extends CommonOptions, SendingOptions {
+interface ProduceOptions extends CommonOptions, SendOptions {
   readonly compression: NonNullable<ProducerOptions['compression']> & string;
   readonly acks: 'all' | '1' | '0';
   readonly quiet?: boolean;
@@ -33,12 +33,12 @@ export function addProduce(parent: Command): void {
     )
     .option('-K, --key-separator <text>', 'split each line into key and value at this separator, such as :')
     .option('-k, --key <key>', 'default key for records that have none')
-    .option('-H, --header <name=value>', 'add a header to every record; may be repeated', gather)
-    .option('-p, --partition <n>', 'produce all records to this partition', countFrom(0))
+    .option('-H, --header <name=value>', 'add a header to every record; may be repeated', collect)
+    .option('-p, --partition <n>', 'produce all records to this partition', integerInRange(0))
     .option('--ignore-partition', 'ignore the partitions in JSON lines and partition by key')
     .option('--tombstones', 'send an empty value as null, which deletes the key from a compacted topic')
-    .option('-n, --count <n>', 'exit after this many records', countFrom(1))
-    .option('--rate <n>', 'maximum records per second', countFrom(1))
+    .option('-n, --count <n>', 'exit after this many records', integerInRange(1))
+    .option('--rate <n>', 'maximum records per second', integerInRange(1))
     .addOption(
       new Option('-z, --compression <codec>', 'compression codec')
         .choices(['none', 'gzip', 'snappy', 'lz4', 'zstd'])
@@ -60,29 +60,29 @@ export function addProduce(parent: Command): void {
         '  moldau consume orders --exit -o json | moldau produce copy -F json',
     )
     .action(
-      runs<ProduceOptions>(async (context, options, topic: string | undefined, files: string[]) => {
-        const to = topicAndFiles(topic, files, options.format);
-        return produce(context, options, to.topic, to.files);
+      commandAction<ProduceOptions>(async (context, options, topic: string | undefined, files: string[]) => {
+        const operands = splitOperands(topic, files, options.format);
+        return produce(context, options, operands.topic, operands.files);
       }),
     );
 }
 
-const NAME_OF_A_FILE = /[/\\]|\.(?:jsonl?|ndjson)$/;
+const FILE_NAME_PATTERN = /[/\\]|\.(?:jsonl?|ndjson)$/;
 
 /**
  * Splits the operands into a topic and files. The first operand is the topic, except with -F json if it looks
  * like a file name.
  */
-export function topicAndFiles(
+export function splitOperands(
   first: string | undefined,
-  others: readonly string[],
+  rest: readonly string[],
   format: ProduceFormat,
 ): { readonly topic: string | undefined; readonly files: readonly string[] } {
-  if (format === 'json' && first !== undefined && NAME_OF_A_FILE.test(first))
-    return { topic: undefined, files: [first, ...others] };
+  if (format === 'json' && first !== undefined && FILE_NAME_PATTERN.test(first))
+    return { topic: undefined, files: [first, ...rest] };
   if (first === undefined && format !== 'json')
     throw usageFailure('No topic was specified. It can be omitted only with -F json.');
-  return { topic: first, files: others };
+  return { topic: first, files: rest };
 }
 
 async function produce(
@@ -103,12 +103,12 @@ async function produce(
   });
   if (files.length === 0 && process.stdin.isTTY) context.note('Enter one record per line. Press Ctrl-D to finish.');
   const started = performance.now();
-  const { stored, bytes, failure } = await new RecordSending(context, options, producer, files).run(topic);
+  const { stored, bytes, failure } = await new RecordSender(context, options, producer, files).run(topic);
   if (options.quiet !== true || failure !== undefined)
     await summarize(context, options, stored, bytes, performance.now() - started);
   if (failure === undefined) return context.signal.aborted ? EXIT.interrupted : EXIT.ok;
-  context.complain(failure.error, failure.where);
-  return stored > 0 ? EXIT.partly : explain(failure.error).exitCode;
+  context.reportError(failure.error, failure.where);
+  return stored > 0 ? EXIT.partial : explainError(failure.error).exitCode;
 }
 
 async function summarize(
@@ -127,8 +127,8 @@ async function summarize(
     });
     return;
   }
-  const rate = ms > 1000 ? `, ${countText(Math.round((stored / ms) * 1000))}/s` : '';
+  const rate = ms > 1000 ? `, ${formatCount(Math.round((stored / ms) * 1000))}/s` : '';
   context.note(
-    `${countText(stored)} record${stored === 1 ? '' : 's'} stored${bytes === undefined ? '' : ` (${bytesText(bytes)})`} in ${(ms / 1000).toFixed(1)} s${rate}`,
+    `${formatCount(stored)} record${stored === 1 ? '' : 's'} stored${bytes === undefined ? '' : ` (${formatByteSize(bytes)})`} in ${(ms / 1000).toFixed(1)} s${rate}`,
   );
 }

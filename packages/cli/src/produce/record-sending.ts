@@ -13,15 +13,15 @@ import type { Producer, StoredRecord } from '@moldau/client';
 import { CommandFailure, usageFailure } from '../command/command-failure.ts';
 import type { CommandContext } from '../command/client-command.ts';
 import { EXIT } from '../command/exit-code.ts';
-import { bytesText } from '../output/number-text.ts';
-import { Progress, type ProgressMore } from '../output/progress.ts';
-import { bytesOf, type HeaderBytes, type RecordInput } from '../record-lines/record-bytes.ts';
-import { Pace } from './pace.ts';
-import { RecordSource, totalBytes, type ProduceFormat } from './record-source.ts';
+import { formatByteSize } from '../output/number-text.ts';
+import { Progress, type ProgressDetail } from '../output/progress.ts';
+import { encodeUtf8, type HeaderBytes, type RecordInput } from '../record-lines/record-bytes.ts';
+import { RateLimiter } from './pace.ts';
+import { RecordSource, totalFileBytes, type ProduceFormat } from './record-source.ts';
 import { SendWindow } from './send-window.ts';
-import { untilEnd } from './until-end.ts';
+import { waitOrAbort } from './until-end.ts';
 
-export interface SendingOptions {
+export interface SendOptions {
   readonly format: ProduceFormat;
   readonly keySeparator?: string;
   readonly key?: string;
@@ -37,7 +37,7 @@ export interface SendingOptions {
   readonly verbose?: boolean;
 }
 
-export interface SendingOutcome {
+export interface SendOutcome {
   readonly stored: number;
   /**
    * Total size of keys and values. Undefined if some records failed, because sizes are not tracked per
@@ -48,18 +48,18 @@ export interface SendingOutcome {
   readonly failure: { readonly error: unknown; readonly where: string | undefined } | undefined;
 }
 
-export class RecordSending {
+export class RecordSender {
   readonly #context: CommandContext;
-  readonly #options: SendingOptions;
+  readonly #options: SendOptions;
   readonly #producer: Producer;
   readonly #source: RecordSource;
   readonly #window: SendWindow<StoredRecord>;
-  readonly #pace: Pace | undefined;
+  readonly #rateLimiter: RateLimiter | undefined;
   readonly #progress: Progress;
-  readonly #formed: (record: RecordInput) => ToSend;
+  readonly #toOutgoing: (record: RecordInput) => OutgoingRecord;
   /** Total size of the input files. Undefined if it is unknown. */
   readonly #total: number | undefined;
-  readonly #end: AbortSignal;
+  readonly #stopSignal: AbortSignal;
   #stored = 0;
   #sent = 0;
   #sentBytes = 0;
@@ -68,36 +68,36 @@ export class RecordSending {
   /** run() closes `producer`. */
   constructor(
     context: CommandContext,
-    options: SendingOptions,
+    options: SendOptions,
     producer: Producer,
     files: readonly string[],
   ) {
     this.#context = context;
     this.#options = options;
     this.#producer = producer;
-    this.#total = totalBytes(files);
+    this.#total = totalFileBytes(files);
     // Do not draw progress over a line that the user is typing.
-    const typed = files.length === 0 && process.stdin.isTTY;
-    const terminal = typed ? { ...context.terminal, errorInteractive: false } : context.terminal;
+    const isTyping = files.length === 0 && process.stdin.isTTY;
+    const terminal = isTyping ? { ...context.terminal, errorInteractive: false } : context.terminal;
     this.#progress = new Progress(terminal, 'produce', options.count);
     const failed = new AbortController();
-    this.#end = AbortSignal.any([context.signal, failed.signal]);
+    this.#stopSignal = AbortSignal.any([context.signal, failed.signal]);
     this.#window = new SendWindow(
-      (record) => this.#isStored(record),
+      (record) => this.#onStored(record),
       () => failed.abort(),
     );
-    this.#pace = options.rate === undefined ? undefined : new Pace(options.rate, performance.now());
-    this.#formed = formOf(options);
+    this.#rateLimiter = options.rate === undefined ? undefined : new RateLimiter(options.rate, performance.now());
+    this.#toOutgoing = createRecordMapper(options);
     this.#source = new RecordSource(files, {
       format: options.format,
       keySeparator: options.keySeparator,
       tombstones: options.tombstones === true,
-      headers: headersOf(options.header ?? []),
+      headers: parseHeaders(options.header ?? []),
       onBadLine:
         options.skipBadLines === true
-          ? (where, problem) => context.complain(new CommandFailure(EXIT.failed, `${problem}.`), where)
+          ? (where, problem) => context.reportError(new CommandFailure(EXIT.failed, `${problem}.`), where)
           : undefined,
-      signal: this.#end,
+      signal: this.#stopSignal,
       onRead: (size) => {
         this.#readBytes += size;
       },
@@ -105,75 +105,75 @@ export class RecordSending {
   }
 
   /** @param topic the topic for all records, or undefined if each record names its own */
-  async run(topic: string | undefined): Promise<SendingOutcome> {
-    let broken: { readonly error: unknown; readonly where: undefined } | undefined;
+  async run(topic: string | undefined): Promise<SendOutcome> {
+    let fatal: { readonly error: unknown; readonly where: undefined } | undefined;
     try {
       await this.#sendAll(topic);
     } catch (error) {
-      broken = { error, where: undefined };
+      fatal = { error, where: undefined };
     }
-    await untilEnd(this.#window.idle(), this.#context.signal);
+    await waitOrAbort(this.#window.idle(), this.#context.signal);
     this.#progress.clear();
     await this.#producer.close().catch((error: unknown) => {
-      broken ??= { error, where: undefined };
+      fatal ??= { error, where: undefined };
     });
     await this.#window.idle();
-    const refused = await this.#window.failure();
+    const rejected = await this.#window.failure();
     return {
       stored: this.#stored,
       bytes: this.#stored === this.#sent ? this.#sentBytes : undefined,
-      failure: broken ?? (refused && { error: refused.error, where: this.#source.where(refused.place) }),
+      failure: fatal ?? (rejected && { error: rejected.error, where: this.#source.describeLine(rejected.lineNumber) }),
     };
   }
 
   async #sendAll(topic: string | undefined): Promise<void> {
-    const end = this.#end;
-    let place = 0;
-    for await (const lines of this.#source.pieces()) {
+    const stopSignal = this.#stopSignal;
+    let lineNumber = 0;
+    for await (const lines of this.#source.readLines()) {
       for (const line of lines) {
-        const record = this.#source.record(line, ++place);
+        const record = this.#source.parseRecord(line, ++lineNumber);
         if (record === undefined) continue;
-        const wait = this.#pace?.next(performance.now()) ?? 0;
-        if (wait > 0) await pause(wait, undefined, { signal: end }).catch(() => undefined);
-        const held = this.#send(topic ?? record.topic, record, place);
-        if (held !== undefined) await untilEnd(held, end);
+        const wait = this.#rateLimiter?.next(performance.now()) ?? 0;
+        if (wait > 0) await pause(wait, undefined, { signal: stopSignal }).catch(() => undefined);
+        const backpressure = this.#send(topic ?? record.topic, record, lineNumber);
+        if (backpressure !== undefined) await waitOrAbort(backpressure, stopSignal);
         // The stop signal can only have fired if this iteration awaited something.
-        if (this.#sent === this.#options.count || ((wait > 0 || held !== undefined) && end.aborted)) return;
+        if (this.#sent === this.#options.count || ((wait > 0 || backpressure !== undefined) && stopSignal.aborted)) return;
       }
-      if (end.aborted) return;
+      if (stopSignal.aborted) return;
     }
   }
 
   /** If it returns a promise, await it before sending the next record. */
-  #send(topic: string | undefined, record: RecordInput, place: number): Promise<void> | undefined {
+  #send(topic: string | undefined, record: RecordInput, lineNumber: number): Promise<void> | undefined {
     if (topic === undefined)
       throw usageFailure(
-        `${this.#source.where(place)} names no topic.`,
+        `${this.#source.describeLine(lineNumber)} names no topic.`,
         'Pass a topic on the command line, or include "topic" in every line.',
       );
     const size = (record.key?.length ?? 0) + (record.value?.length ?? 0);
-    const held = this.#window.add(this.#producer.send(topic, this.#formed(record)), size, place);
+    const backpressure = this.#window.add(this.#producer.send(topic, this.#toOutgoing(record)), size, lineNumber);
     this.#sentBytes += size;
-    this.#progress.update(++this.#sent, this.#soFar);
-    return held;
+    this.#progress.update(++this.#sent, this.#progressDetail);
+    return backpressure;
   }
 
-  readonly #soFar = (): ProgressMore =>
+  readonly #progressDetail = (): ProgressDetail =>
     this.#total === undefined
-      ? { text: bytesText(this.#sentBytes) }
+      ? { text: formatByteSize(this.#sentBytes) }
       : {
-          text: `${bytesText(this.#readBytes)} of ${bytesText(this.#total)}`,
-          part: this.#readBytes / this.#total,
+          text: `${formatByteSize(this.#readBytes)} of ${formatByteSize(this.#total)}`,
+          fraction: this.#readBytes / this.#total,
         };
 
-  #isStored(record: StoredRecord): void {
+  #onStored(record: StoredRecord): void {
     this.#stored++;
     const { output } = this.#context;
-    if (this.#options.verbose === true) void output.write(storedLine(record, output.format));
+    if (this.#options.verbose === true) void output.write(formatStoredRecord(record, output.format));
   }
 }
 
-interface ToSend {
+interface OutgoingRecord {
   readonly key: Uint8Array | null;
   readonly value: Uint8Array | null;
   readonly headers: readonly HeaderBytes[];
@@ -182,11 +182,11 @@ interface ToSend {
 }
 
 /** Returns a function that applies --key, --partition and --ignore-partition to a record. */
-function formOf(options: SendingOptions): (record: RecordInput) => ToSend {
-  const keyOfAll = options.key === undefined ? null : bytesOf(options.key);
+function createRecordMapper(options: SendOptions): (record: RecordInput) => OutgoingRecord {
+  const defaultKey = options.key === undefined ? null : encodeUtf8(options.key);
   return (record) => {
     const { value, headers, timestamp } = record;
-    const key = record.key ?? keyOfAll;
+    const key = record.key ?? defaultKey;
     const partition = options.partition ?? (options.ignorePartition === true ? undefined : record.partition);
     if (partition === undefined && timestamp === undefined) return { key, value, headers };
     return {
@@ -199,15 +199,15 @@ function formOf(options: SendingOptions): (record: RecordInput) => ToSend {
   };
 }
 
-function headersOf(given: readonly string[]): readonly HeaderBytes[] {
-  return given.map((text) => {
+function parseHeaders(args: readonly string[]): readonly HeaderBytes[] {
+  return args.map((text) => {
     const at = text.indexOf('=');
     if (at < 0) throw usageFailure(`The header "${text}" is not of the form name=value.`);
-    return [text.slice(0, at), bytesOf(text.slice(at + 1))] as const;
+    return [text.slice(0, at), encodeUtf8(text.slice(at + 1))] as const;
   });
 }
 
-function storedLine(record: StoredRecord, format: string): string {
+function formatStoredRecord(record: StoredRecord, format: string): string {
   if (format === 'json') return `${JSON.stringify(record)}\n`;
   // A JSON object is a valid YAML flow mapping, so this prints one item of a YAML sequence.
   if (format === 'yaml') return `- ${JSON.stringify(record)}\n`;

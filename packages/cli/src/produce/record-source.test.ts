@@ -3,13 +3,13 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { RecordSource, totalBytes, type ProduceFormat } from './record-source.ts';
+import { RecordSource, totalFileBytes, type ProduceFormat } from './record-source.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'moldau-source-'));
-after(() => rmSync(folder, { recursive: true }));
+const directory = mkdtempSync(join(tmpdir(), 'moldau-source-'));
+after(() => rmSync(directory, { recursive: true }));
 
 function file(name: string, content: string | Uint8Array): string {
-  const path = join(folder, name);
+  const path = join(directory, name);
   writeFileSync(path, content);
   return path;
 }
@@ -26,15 +26,15 @@ async function read(format: ProduceFormat, files: readonly string[]): Promise<st
     onRead: () => {},
     onBadLine: (where, problem) => void found.push(`${where}! ${problem}`),
   });
-  let place = 0;
-  for await (const lines of source.pieces()) {
+  let lineNumber = 0;
+  for await (const lines of source.readLines()) {
     for (const line of lines) {
-      const record = source.record(line, ++place);
+      const record = source.parseRecord(line, ++lineNumber);
       if (record !== undefined)
-        found.push(`${source.where(place)}: ${Buffer.from(record.value ?? []).toString()}`);
+        found.push(`${source.describeLine(lineNumber)}: ${Buffer.from(record.value ?? []).toString()}`);
     }
   }
-  return found.map((each) => each.replace(`${folder}/`, ''));
+  return found.map((each) => each.replace(`${directory}/`, ''));
 }
 
 test('reports the file and line number across several files', async () => {
@@ -53,9 +53,9 @@ test('skips but counts blank JSON lines, and rejects invalid UTF-8', async () =>
 });
 
 test('hints at standard input when a file does not exist', () => {
-  assert.throws(() => totalBytes(['hello']), { hint: /echo hello \| moldau produce/ });
+  assert.throws(() => totalFileBytes(['hello']), { hint: /echo hello \| moldau produce/ });
 });
 
 test('rejects a directory as input', () => {
-  assert.throws(() => totalBytes([folder]), /is a directory/);
+  assert.throws(() => totalFileBytes([directory]), /is a directory/);
 });

@@ -12,9 +12,9 @@ import { readFile } from 'node:fs/promises';
 import type { Readable } from 'node:stream';
 import { usageFailure } from '../command/command-failure.ts';
 import { LineError, parseJsonLine } from '../record-lines/json-line.ts';
-import { textOf, type HeaderBytes, type RecordInput } from '../record-lines/record-bytes.ts';
+import { tryDecodeUtf8, type HeaderBytes, type RecordInput } from '../record-lines/record-bytes.ts';
 import { splitLines } from '../record-lines/split-lines.ts';
-import { textLineParser } from '../record-lines/text-line.ts';
+import { createTextLineParser } from '../record-lines/text-line.ts';
 
 export const PRODUCE_FORMATS = ['lines', 'json', 'files'] as const;
 export type ProduceFormat = (typeof PRODUCE_FORMATS)[number];
@@ -36,11 +36,11 @@ export interface SourceOptions {
 const VALUE_HINT = 'To send a value, use standard input: echo hello | moldau produce TOPIC';
 
 /** Returns the total size of the files, or undefined for standard input and pipes. */
-export function totalBytes(files: readonly string[]): number | undefined {
+export function totalFileBytes(files: readonly string[]): number | undefined {
   if (files.length === 0) return undefined;
   let sum = 0;
   for (const file of files) {
-    const stats = file === '-' ? undefined : statOf(file);
+    const stats = file === '-' ? undefined : statFile(file);
     if (stats?.isDirectory() === true) throw usageFailure(`${file} is a directory, not a file.`, VALUE_HINT);
     if (stats?.isFile() !== true) return undefined;
     sum += stats.size;
@@ -48,15 +48,15 @@ export function totalBytes(files: readonly string[]): number | undefined {
   return sum;
 }
 
-function statOf(file: string): Stats {
+function statFile(file: string): Stats {
   try {
     return statSync(file);
   } catch (error) {
-    throw unreadable(error);
+    throw toReadFailure(error);
   }
 }
 
-function unreadable(error: unknown): Error {
+function toReadFailure(error: unknown): Error {
   const { code, message } = error as NodeJS.ErrnoException;
   const hint = code === 'ENOENT' ? VALUE_HINT : undefined;
   return usageFailure(`Cannot read the file: ${message}`, hint);
@@ -67,20 +67,20 @@ export class RecordSource {
   readonly #options: SourceOptions;
   readonly #parse: (line: Buffer) => RecordInput;
   /** The files opened so far, each with the number of lines read before it. */
-  readonly #begun: { readonly name: string; readonly before: number }[] = [];
-  #read = 0;
+  readonly #openedFiles: { readonly name: string; readonly before: number }[] = [];
+  #linesRead = 0;
 
   constructor(files: readonly string[], options: SourceOptions) {
     this.#options = options;
     this.#files = files.length === 0 ? ['-'] : files;
     if (options.format === 'json') {
-      this.#parse = (line) => withHeaders(parseJsonLine(utf8(line)), options.headers);
+      this.#parse = (line) => withHeaders(parseJsonLine(decodeStrictUtf8(line)), options.headers);
     } else if (options.format === 'lines') {
-      this.#parse = textLineParser(options);
+      this.#parse = createTextLineParser(options);
     } else {
       if (files.length === 0)
         throw usageFailure('--format files requires at least one file. Each file becomes the value of one record.');
-      this.#parse = textLineParser({ ...options, keySeparator: undefined, tombstones: false });
+      this.#parse = createTextLineParser({ ...options, keySeparator: undefined, tombstones: false });
     }
   }
 
@@ -88,52 +88,52 @@ export class RecordSource {
    * Yields batches of lines, or whole files. Line numbers start at 1 and continue across files. @throws
    * CommandFailure
    */
-  async *pieces(): AsyncGenerator<readonly Buffer[], void, void> {
+  async *readLines(): AsyncGenerator<readonly Buffer[], void, void> {
     for (const file of this.#files) {
-      this.#begun.push({ name: file === '-' ? 'standard input' : file, before: this.#read });
+      this.#openedFiles.push({ name: file === '-' ? 'standard input' : file, before: this.#linesRead });
       if (this.#options.format === 'files') {
-        this.#read++;
-        yield [await whole(file)];
+        this.#linesRead++;
+        yield [await readWholeFile(file)];
         continue;
       }
       const stream: Readable = file === '-' ? process.stdin : createReadStream(file);
-      for await (const lines of splitLines(chunks(stream, this.#options))) {
+      for await (const lines of splitLines(readChunks(stream, this.#options))) {
         // Discard a partial line if reading was aborted.
         if (this.#options.signal.aborted) return;
-        this.#read += lines.length;
+        this.#linesRead += lines.length;
         yield lines;
       }
     }
   }
 
   /** Returns undefined for a skipped line. @throws CommandFailure that names the invalid line */
-  record(line: Buffer, place: number): RecordInput | undefined {
+  parseRecord(line: Buffer, lineNumber: number): RecordInput | undefined {
     const { format, onBadLine } = this.#options;
     if (format === 'json' && isBlank(line)) return undefined;
     try {
       return this.#parse(line);
     } catch (error) {
       if (!(error instanceof LineError)) throw error;
-      const where = this.where(place);
+      const describeLine = this.describeLine(lineNumber);
       if (onBadLine === undefined)
         throw usageFailure(
-          `${where} is not a valid record: ${error.message}.`,
+          `${describeLine} is not a valid record: ${error.message}.`,
           'Use --skip-bad-lines to skip invalid lines.',
         );
-      onBadLine(where, error.message);
+      onBadLine(describeLine, error.message);
       return undefined;
     }
   }
 
   /** Returns the file name and line number, for messages. */
-  where(place: number): string {
-    const { name, before } = this.#begun.findLast((file) => file.before < place)!;
-    return this.#options.format === 'files' ? name : `${name}, line ${place - before}`;
+  describeLine(lineNumber: number): string {
+    const { name, before } = this.#openedFiles.findLast((file) => file.before < lineNumber)!;
+    return this.#options.format === 'files' ? name : `${name}, line ${lineNumber - before}`;
   }
 }
 
 /** Yields the stream's chunks until it ends or the signal aborts. */
-async function* chunks(
+async function* readChunks(
   stream: Readable,
   { signal, onRead }: SourceOptions,
 ): AsyncGenerator<Buffer, void, void> {
@@ -152,17 +152,17 @@ async function* chunks(
   }
 }
 
-async function whole(file: string): Promise<Buffer> {
+async function readWholeFile(file: string): Promise<Buffer> {
   try {
     return await readFile(file);
   } catch (error) {
-    throw unreadable(error);
+    throw toReadFailure(error);
   }
 }
 
 /** @throws LineError if the line is not valid UTF-8, because decoding it would change its bytes */
-function utf8(line: Buffer): string {
-  const text = textOf(line);
+function decodeStrictUtf8(line: Buffer): string {
+  const text = tryDecodeUtf8(line);
   if (text === undefined) throw new LineError('invalid UTF-8');
   return text;
 }

@@ -4,10 +4,10 @@ import { SendWindow } from './send-window.ts';
 
 test('reports successful sends, and the earliest failed send regardless of completion order', async () => {
   const sent: string[] = [];
-  let told = 0;
+  let failureCalls = 0;
   const window = new SendWindow<string>(
-    (what) => void sent.push(what),
-    () => told++,
+    (value) => void sent.push(value),
+    () => failureCalls++,
   );
   let failLater: (error: Error) => void;
   void window.add(Promise.resolve('a'), 1, 10);
@@ -18,9 +18,9 @@ test('reports successful sends, and the earliest failed send regardless of compl
   failLater!(new Error('first'));
   await window.idle();
   assert.deepEqual(sent, ['a', 'b']);
-  assert.equal(told, 1, 'onFailure is called only once');
+  assert.equal(failureCalls, 1, 'onFailure is called only once');
   const failure = await window.failure();
-  assert.equal(failure?.place, 11);
+  assert.equal(failure?.lineNumber, 11);
   assert.match(String(failure?.error), /first/);
 });
 
@@ -34,30 +34,30 @@ test('reports the send that caused a failure, not one that failed with it', asyn
 });
 
 test('blocks the sender at the in-flight limit until half of the sends complete', async () => {
-  await heldBack(1, 2000);
+  await assertBackpressure(1, 2000);
 });
 
 test('blocks the sender at the byte limit until half of the sends complete', async () => {
-  await heldBack(5_000_000, 2);
+  await assertBackpressure(5_000_000, 2);
 });
 
-async function heldBack(bytes: number, atLeast: number): Promise<void> {
+async function assertBackpressure(bytes: number, atLeast: number): Promise<void> {
   const window = new SendWindow<void>(() => {});
   const release: (() => void)[] = [];
-  let held: Promise<void> | undefined;
-  while (held === undefined) {
-    held = window.add(new Promise<void>((resolve) => release.push(resolve)), bytes, release.length);
+  let backpressure: Promise<void> | undefined;
+  while (backpressure === undefined) {
+    backpressure = window.add(new Promise<void>((resolve) => release.push(resolve)), bytes, release.length);
   }
   assert.ok(release.length >= atLeast);
-  let free = false;
-  void held.then(() => {
-    free = true;
+  let resumed = false;
+  void backpressure.then(() => {
+    resumed = true;
   });
   const half = Math.floor(release.length / 2);
   for (const resolve of release.slice(0, half - 1)) resolve();
   await new Promise((resolve) => setImmediate(resolve));
-  assert.equal(free, false);
+  assert.equal(resumed, false);
   for (const resolve of release.slice(half - 1)) resolve();
-  await held;
+  await backpressure;
   await window.idle();
 }

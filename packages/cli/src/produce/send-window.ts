@@ -8,38 +8,38 @@
 // - A slice is released once all its sends have succeeded.
 
 /** Maximum number of unacknowledged sends. */
-const MAX_WAITING = 20_000;
+const MAX_IN_FLIGHT = 20_000;
 /** Maximum total size of unacknowledged sends. A larger record is sent on its own. */
-const MAX_WAITING_BYTES = 32 * 1024 * 1024;
+const MAX_IN_FLIGHT_BYTES = 32 * 1024 * 1024;
 const SLICE_SENDS = 1024;
 const SLICE_BYTES = 1024 * 1024;
 
 export interface SendFailure {
-  readonly place: number;
+  readonly lineNumber: number;
   readonly error: unknown;
 }
 
 interface Slice<Sent> {
   readonly sends: Promise<Sent>[];
-  readonly places: number[];
+  readonly lineNumbers: number[];
   bytes: number;
-  settled: number;
-  readonly stored: (sent: Sent) => void;
-  readonly refused: () => void;
+  completed: number;
+  readonly onSuccess: (sent: Sent) => void;
+  readonly onError: () => void;
 }
 
 export class SendWindow<Sent> {
-  readonly #done: (sent: Sent) => void;
+  readonly #onSent: (sent: Sent) => void;
   readonly #onFailure: () => void;
   readonly #failed = new Set<Slice<Sent>>();
   #slice: Slice<Sent> | undefined;
-  #waiting = 0;
+  #inFlight = 0;
   #bytes = 0;
   #wake: (() => void) | undefined;
 
   /** `onFailure` is called once, at the first failure. */
-  constructor(done: (sent: Sent) => void, onFailure: () => void = () => {}) {
-    this.#done = done;
+  constructor(onSent: (sent: Sent) => void, onFailure: () => void = () => {}) {
+    this.#onSent = onSent;
     this.#onFailure = onFailure;
   }
 
@@ -51,23 +51,23 @@ export class SendWindow<Sent> {
    * Tracks a send. If it returns a promise, await it before sending more. `lineNumber` identifies the send in
    * failure().
    */
-  add(send: Promise<Sent>, bytes: number, place: number): Promise<void> | undefined {
+  add(send: Promise<Sent>, bytes: number, lineNumber: number): Promise<void> | undefined {
     let slice = this.#slice;
     if (slice === undefined || slice.sends.length === SLICE_SENDS || slice.bytes >= SLICE_BYTES)
       slice = this.#slice = this.#newSlice();
     slice.sends.push(send);
-    slice.places.push(place);
+    slice.lineNumbers.push(lineNumber);
     slice.bytes += bytes;
     this.#bytes += bytes;
-    this.#waiting++;
-    send.then(slice.stored, slice.refused);
-    if (this.#waiting < MAX_WAITING && this.#bytes < MAX_WAITING_BYTES) return undefined;
-    return this.#until(() => this.#waiting <= MAX_WAITING / 2 && this.#bytes <= MAX_WAITING_BYTES / 2);
+    this.#inFlight++;
+    send.then(slice.onSuccess, slice.onError);
+    if (this.#inFlight < MAX_IN_FLIGHT && this.#bytes < MAX_IN_FLIGHT_BYTES) return undefined;
+    return this.#waitUntil(() => this.#inFlight <= MAX_IN_FLIGHT / 2 && this.#bytes <= MAX_IN_FLIGHT_BYTES / 2);
   }
 
   /** Resolves when no send is in flight. */
   idle(): Promise<void> {
-    return this.#until(() => this.#waiting === 0);
+    return this.#waitUntil(() => this.#inFlight === 0);
   }
 
   /**
@@ -76,12 +76,12 @@ export class SendWindow<Sent> {
    */
   async failure(): Promise<SendFailure | undefined> {
     const failures: SendFailure[] = [];
-    for (const { sends, places } of this.#failed) {
+    for (const { sends, lineNumbers } of this.#failed) {
       for (const [at, result] of (await Promise.allSettled(sends)).entries()) {
-        if (result.status === 'rejected') failures.push({ place: places[at]!, error: result.reason });
+        if (result.status === 'rejected') failures.push({ lineNumber: lineNumbers[at]!, error: result.reason });
       }
     }
-    failures.sort((a, b) => a.place - b.place);
+    failures.sort((a, b) => a.lineNumber - b.lineNumber);
     const [first] = failures;
     if (!(first?.error instanceof Error)) return first;
     const { cause } = first.error;
@@ -91,26 +91,26 @@ export class SendWindow<Sent> {
   #newSlice(): Slice<Sent> {
     const slice: Slice<Sent> = {
       sends: [],
-      places: [],
+      lineNumbers: [],
       bytes: 0,
-      settled: 0,
-      stored: (sent) => {
-        this.#done(sent);
-        this.#settled(slice);
+      completed: 0,
+      onSuccess: (sent) => {
+        this.#onSent(sent);
+        this.#onCompleted(slice);
       },
-      refused: () => {
+      onError: () => {
         const first = this.#failed.size === 0;
         this.#failed.add(slice);
         if (first) this.#onFailure();
-        this.#settled(slice);
+        this.#onCompleted(slice);
       },
     };
     return slice;
   }
 
-  #settled(slice: Slice<Sent>): void {
-    this.#waiting--;
-    if (++slice.settled === slice.sends.length) {
+  #onCompleted(slice: Slice<Sent>): void {
+    this.#inFlight--;
+    if (++slice.completed === slice.sends.length) {
       this.#bytes -= slice.bytes;
       // The slice's bytes have been released, so it must not accept more sends.
       if (slice === this.#slice) this.#slice = undefined;
@@ -120,8 +120,8 @@ export class SendWindow<Sent> {
     wake?.();
   }
 
-  async #until(reached: () => boolean): Promise<void> {
-    while (!reached()) {
+  async #waitUntil(condition: () => boolean): Promise<void> {
+    while (!condition()) {
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
       });

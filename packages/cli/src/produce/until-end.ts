@@ -1,12 +1,12 @@
 /** Resolves when `promise` resolves or the signal aborts. Aborting does not cancel the underlying work. */
-export function untilEnd(wait: Promise<void>, signal: AbortSignal): Promise<void> {
+export function waitOrAbort(promise: Promise<void>, signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
-    const end = (): void => {
-      signal.removeEventListener('abort', end);
+    const finish = (): void => {
+      signal.removeEventListener('abort', finish);
       resolve();
     };
-    signal.addEventListener('abort', end);
-    if (signal.aborted) end();
-    void wait.then(end);
+    signal.addEventListener('abort', finish);
+    if (signal.aborted) finish();
+    void promise.then(finish);
   });
 }

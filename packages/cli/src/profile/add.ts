@@ -4,7 +4,7 @@ import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import { usageFailure } from '../command/command-failure.ts';
 import { addConnectionOptions, type ConnectionOptions } from '../command/connection-options.ts';
-import { localCommand, runs } from '../command/client-command.ts';
+import { localCommand, commandAction } from '../command/client-command.ts';
 import type { Profile, ProfileSasl, ProfileTls } from './profile.ts';
 import { profilesPath, readProfiles, writeProfiles } from './profile-store.ts';
 
@@ -20,20 +20,20 @@ export function addProfileAdd(parent: Command): void {
       '\nExample:\n  moldau profile add prod --brokers a:9093,b:9093 --tls --sasl scram-sha-512 --sasl-user me --sasl-password-env PROD_PASSWORD',
     )
     .action(
-      runs<ConnectionOptions & { use?: boolean }>(async (context, options, name: string) => {
+      commandAction<ConnectionOptions & { use?: boolean }>(async (context, options, name: string) => {
         if (!/^[\w.-]{1,100}$/.test(name))
           throw usageFailure('A profile name may contain only letters, digits, ".", "_" and "-".');
         const file = readProfiles();
-        const used = options.use === true || file.use === undefined ? name : file.use;
-        writeProfiles({ use: used, profiles: { ...file.profiles, [name]: profileOf(options) } });
+        const defaultName = options.use === true || file.use === undefined ? name : file.use;
+        writeProfiles({ use: defaultName, profiles: { ...file.profiles, [name]: toProfile(options) } });
         if (options.saslPassword !== undefined) {
           context.note(
             `The password is stored in plain text in ${profilesPath()}. Use --sasl-password-env or ` + '--sasl-password-file to avoid this.',
           );
         }
-        const use = used === name ? ' and is the default' : '';
+        const use = defaultName === name ? ' and is the default' : '';
         await context.output.show({
-          data: { profile: name, use: used, file: profilesPath() },
+          data: { profile: name, use: defaultName, file: profilesPath() },
           tables: [`Profile ${name} is saved in ${profilesPath()}${use}.`],
         });
       }),
@@ -41,7 +41,7 @@ export function addProfileAdd(parent: Command): void {
 }
 
 /** @throws CommandFailure */
-export function profileOf(options: ConnectionOptions): Profile {
+export function toProfile(options: ConnectionOptions): Profile {
   if (options.brokers === undefined)
     throw usageFailure('A profile needs --brokers.', 'For example --brokers localhost:9092.');
   const tls = withoutUndefined<ProfileTls>({

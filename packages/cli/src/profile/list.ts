@@ -1,13 +1,13 @@
 // `moldau profile list`.
 
 import type { Command } from 'commander';
-import { localCommand, runs } from '../command/client-command.ts';
+import { localCommand, commandAction } from '../command/client-command.ts';
 import { withoutSecrets } from './profile.ts';
 import { readProfiles } from './profile-store.ts';
 
 export function addProfileList(parent: Command): void {
   localCommand(parent, 'list').action(
-    runs(async ({ output }) => {
+    commandAction(async ({ output }) => {
       const { use, profiles } = readProfiles();
       const all = Object.entries(profiles).sort(([a], [b]) => (a < b ? -1 : 1));
       await output.show({

@@ -4,10 +4,10 @@ import { mkdirSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { usageFailure } from '../command/command-failure.ts';
-import { writeOwnersFile } from '../values/owners-file.ts';
+import { writePrivateFile } from '../values/owners-file.ts';
 import type { Profile, ProfileFile } from './profile.ts';
 
-const FOLDER_MODE = 0o700;
+const DIRECTORY_MODE = 0o700;
 
 /**
  * Returns `$MOLDAU_CONFIG`, or `moldau/profiles.json` in the user's config directory (XDG, or APPDATA on
@@ -16,15 +16,15 @@ const FOLDER_MODE = 0o700;
 export function profilesPath(
   environment: Readonly<Record<string, string | undefined>> = process.env,
 ): string {
-  const { MOLDAU_CONFIG: own, XDG_CONFIG_HOME: xdg, APPDATA: windows } = environment;
-  if (own !== undefined && own !== '') return own;
-  const folder =
+  const { MOLDAU_CONFIG: explicitPath, XDG_CONFIG_HOME: xdg, APPDATA: windows } = environment;
+  if (explicitPath !== undefined && explicitPath !== '') return explicitPath;
+  const directory =
     xdg !== undefined && xdg !== ''
       ? xdg
       : process.platform === 'win32' && windows !== undefined
         ? windows
         : join(environment.HOME ?? homedir(), '.config');
-  return join(folder, 'moldau', 'profiles.json');
+  return join(directory, 'moldau', 'profiles.json');
 }
 
 /** Returns no profiles if the file does not exist. @throws CommandFailure if it is unreadable or invalid */
@@ -37,7 +37,7 @@ export function readProfiles(path: string = profilesPath()): ProfileFile {
     throw usageFailure(`Cannot read the profiles: ${(error as Error).message}`);
   }
   try {
-    return checked(JSON.parse(text));
+    return validateProfileFile(JSON.parse(text));
   } catch (error) {
     throw usageFailure(
       `The profiles file ${path} is invalid: ${(error as Error).message}`,
@@ -47,11 +47,11 @@ export function readProfiles(path: string = profilesPath()): ProfileFile {
 }
 
 export function writeProfiles(file: ProfileFile, path: string = profilesPath()): void {
-  mkdirSync(dirname(path), { recursive: true, mode: FOLDER_MODE });
-  writeOwnersFile(path, `${JSON.stringify(file, null, 2)}\n`);
+  mkdirSync(dirname(path), { recursive: true, mode: DIRECTORY_MODE });
+  writePrivateFile(path, `${JSON.stringify(file, null, 2)}\n`);
 }
 
-function checked(value: unknown): ProfileFile {
+function validateProfileFile(value: unknown): ProfileFile {
   if (typeof value !== 'object' || value === null) throw new Error('expected a JSON object');
   const { use, profiles } = value as { use?: unknown; profiles?: unknown };
   if (use !== undefined && typeof use !== 'string') throw new Error('"use" must be a string');

@@ -2,12 +2,12 @@
 
 import type { Command } from 'commander';
 import { notFound } from '../command/command-failure.ts';
-import { localCommand, runs } from '../command/client-command.ts';
+import { localCommand, commandAction } from '../command/client-command.ts';
 import { readProfiles, writeProfiles } from './profile-store.ts';
 
 export function addProfileRemove(parent: Command): void {
   localCommand(parent, 'remove <name>').action(
-    runs(async ({ output }, _options, name: string) => {
+    commandAction(async ({ output }, _options, name: string) => {
       const { use, profiles } = readProfiles();
       if (profiles[name] === undefined) {
         throw notFound(`There is no profile ${name}.`, '"moldau profile list" lists the profiles.');

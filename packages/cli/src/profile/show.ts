@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander';
 import { usageFailure, notFound } from '../command/command-failure.ts';
-import { localCommand, runs } from '../command/client-command.ts';
+import { localCommand, commandAction } from '../command/client-command.ts';
 import { withoutSecrets } from './profile.ts';
 import { readProfiles } from './profile-store.ts';
 
@@ -10,7 +10,7 @@ export function addProfileShow(parent: Command): void {
   localCommand(parent, 'show [name]')
     .description('Show the named profile, or the default profile, without its password.')
     .action(
-      runs(async ({ output }, _options, named: string | undefined) => {
+      commandAction(async ({ output }, _options, named: string | undefined) => {
         const { use, profiles } = readProfiles();
         const name = named ?? use;
         if (name === undefined) throw usageFailure('There is no default profile. Specify a name.');
@@ -36,7 +36,7 @@ export function addProfileShow(parent: Command): void {
                 ],
                 ['sasl', sasl?.mechanism],
                 ['user', sasl?.user],
-                ['password from', passwordFrom(sasl)],
+                ['password from', describePasswordSource(sasl)],
               ],
             },
           ],
@@ -45,7 +45,7 @@ export function addProfileShow(parent: Command): void {
     );
 }
 
-function passwordFrom(sasl: ReturnType<typeof withoutSecrets>['sasl']): string | undefined {
+function describePasswordSource(sasl: ReturnType<typeof withoutSecrets>['sasl']): string | undefined {
   if (sasl === undefined) return undefined;
   if (sasl.password !== undefined) return 'this profile';
   if (sasl.passwordFile !== undefined) return `file ${sasl.passwordFile}`;

@@ -2,14 +2,14 @@
 
 import type { Command } from 'commander';
 import { notFound } from '../command/command-failure.ts';
-import { localCommand, runs } from '../command/client-command.ts';
+import { localCommand, commandAction } from '../command/client-command.ts';
 import { readProfiles, writeProfiles } from './profile-store.ts';
 
 export function addProfileUse(parent: Command): void {
   localCommand(parent, 'use [name]')
     .description('Set the default profile. Without a name, clear the default.')
     .action(
-      runs(async ({ output }, _options, name: string | undefined) => {
+      commandAction(async ({ output }, _options, name: string | undefined) => {
         const { profiles } = readProfiles();
         if (name !== undefined && profiles[name] === undefined) {
           throw notFound(`There is no profile ${name}.`, '"moldau profile list" lists the profiles.');

@@ -10,17 +10,17 @@ export interface EntityOptions {
   readonly ip?: string;
 }
 
-export const DEFAULT_WORD = '<default>';
+export const DEFAULT_ENTITY = '<default>';
 
 export function addEntityOptions(command: Command): Command {
   return command
-    .option('-u, --user <name>', `a user, or "${DEFAULT_WORD}"`)
-    .option('-i, --client <id>', `a client id, or "${DEFAULT_WORD}"`)
-    .option('--ip <address>', `an IP address, or "${DEFAULT_WORD}"`);
+    .option('-u, --user <name>', `a user, or "${DEFAULT_ENTITY}"`)
+    .option('-i, --client <id>', `a client id, or "${DEFAULT_ENTITY}"`)
+    .option('--ip <address>', `an IP address, or "${DEFAULT_ENTITY}"`);
 }
 
-export function entityOf({ user, client, ip }: EntityOptions): QuotaEntity {
-  const name = (text: string): string | null => (text === DEFAULT_WORD ? null : text);
+export function toQuotaEntity({ user, client, ip }: EntityOptions): QuotaEntity {
+  const name = (text: string): string | null => (text === DEFAULT_ENTITY ? null : text);
   return {
     ...(user === undefined ? {} : { user: name(user) }),
     ...(client === undefined ? {} : { 'client-id': name(client) }),
@@ -28,9 +28,9 @@ export function entityOf({ user, client, ip }: EntityOptions): QuotaEntity {
   };
 }
 
-export function entityText(entity: QuotaEntity): string {
+export function formatEntity(entity: QuotaEntity): string {
   return Object.entries(entity)
     .filter(([, name]) => name !== undefined)
-    .map(([kind, name]) => `${kind} ${(name as string | null) ?? DEFAULT_WORD}`)
+    .map(([kind, name]) => `${kind} ${(name as string | null) ?? DEFAULT_ENTITY}`)
     .join(', ');
 }

@@ -2,24 +2,24 @@
 
 import type { Command } from 'commander';
 import { usageFailure } from '../command/command-failure.ts';
-import { clientCommand, runs } from '../command/client-command.ts';
-import { gatherList, gatherPairs } from '../values/count.ts';
-import { addEntityOptions, entityOf, entityText, type EntityOptions } from './quota-entity.ts';
+import { clientCommand, commandAction } from '../command/client-command.ts';
+import { collectList, collectPairs } from '../values/count.ts';
+import { addEntityOptions, toQuotaEntity, formatEntity, type EntityOptions } from './quota-entity.ts';
 
 export function addQuotasSet(parent: Command): void {
   addEntityOptions(clientCommand(parent, 'set'))
     .option(
       '-q, --quota <name=value>',
       'producer_byte_rate, consumer_byte_rate, request_percentage, controller_mutation_rate, connection_creation_rate; may be repeated',
-      gatherPairs,
+      collectPairs,
     )
-    .option('--remove <name>', 'remove a quota; may be repeated', gatherList)
+    .option('--remove <name>', 'remove a quota; may be repeated', collectList)
     .option('--dry-run', 'validate without changing anything')
     .addHelpText('after', '\nExample:\n  moldau quotas set --user alice --quota producer_byte_rate=1000000')
     .action(
-      runs<EntityOptions & { quota?: Record<string, string>; remove?: readonly string[]; dryRun?: boolean }>(
+      commandAction<EntityOptions & { quota?: Record<string, string>; remove?: readonly string[]; dryRun?: boolean }>(
         async (context, options) => {
-          const entity = entityOf(options);
+          const entity = toQuotaEntity(options);
           if (Object.keys(entity).length === 0)
             throw usageFailure('No entity was specified. Pass --user, --client or --ip.');
           const { quota = {}, remove = [] } = options;
@@ -38,7 +38,7 @@ export function addQuotasSet(parent: Command): void {
           ).quotas.alter({ entity, set, remove }, { ...context.call, validateOnly: options.dryRun === true });
           await context.output.show({
             data: { entity, set, remove },
-            tables: [`${entityText(entity)} ${options.dryRun === true ? 'could be changed' : 'changed'}`],
+            tables: [`${formatEntity(entity)} ${options.dryRun === true ? 'could be changed' : 'changed'}`],
           });
         },
       ),

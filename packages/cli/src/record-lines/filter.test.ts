@@ -1,25 +1,25 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { allOf, parseFilter } from './filter.ts';
-import { bytesOf, type RecordBytes } from './record-bytes.ts';
+import { encodeUtf8, type RecordBytes } from './record-bytes.ts';
 
 const RECORD: RecordBytes = {
   topic: 'orders',
   partition: 3,
   offset: 42,
   timestamp: 1000,
-  key: bytesOf('o-1'),
-  value: bytesOf('{"total":12,"user":{"name":"ann"},"paid":true}'),
+  key: encodeUtf8('o-1'),
+  value: encodeUtf8('{"total":12,"user":{"name":"ann"},"paid":true}'),
   headers: [
-    ['trace', bytesOf('ab')],
+    ['trace', encodeUtf8('ab')],
     ['retry', null],
-    ['step', bytesOf('1')],
-    ['step', bytesOf('2')],
+    ['step', encodeUtf8('1')],
+    ['step', encodeUtf8('2')],
   ],
 };
 
 test('matches records that satisfy the condition', () => {
-  const holding = [
+  const matching = [
     'key=o-1',
     'key~^o-',
     'key!=x',
@@ -43,7 +43,7 @@ test('matches records that satisfy the condition', () => {
     'timestamp<2000',
     'topic=orders',
   ];
-  for (const text of holding) assert.equal(parseFilter(text)(RECORD), true, text);
+  for (const text of matching) assert.equal(parseFilter(text)(RECORD), true, text);
 });
 
 test('does not match records that violate the condition', () => {
@@ -62,7 +62,7 @@ test('does not match records that violate the condition', () => {
 });
 
 test('handles null keys and non-JSON values', () => {
-  const record = { ...RECORD, key: null, value: bytesOf('plain') };
+  const record = { ...RECORD, key: null, value: encodeUtf8('plain') };
   assert.equal(parseFilter('key')(record), false);
   assert.equal(parseFilter('key!=a')(record), true);
   assert.equal(parseFilter('json.a=1')(record), false);
@@ -85,7 +85,7 @@ test('rejects invalid filters', () => {
 });
 
 test('compares large ids by their digits and decimals by their value', () => {
-  const record = { ...RECORD, value: bytesOf('{"id":9007199254740993123,"price":10.0}') };
+  const record = { ...RECORD, value: encodeUtf8('{"id":9007199254740993123,"price":10.0}') };
   const filters = [
     'json.id=9007199254740993123',
     'json.id=9007199254740993124',

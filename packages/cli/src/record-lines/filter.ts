@@ -11,17 +11,17 @@
 // For a repeated header, a condition matches if any value matches. With != and !~, every value must differ.
 
 import { usageFailure } from '../command/command-failure.ts';
-import { approximate, fieldAt, parsedValue } from './json-field.ts';
-import { textOf, type RecordBytes } from './record-bytes.ts';
+import { approximate, fieldAt, tryParseJsonValue } from './json-field.ts';
+import { tryDecodeUtf8, type RecordBytes } from './record-bytes.ts';
 
 export type Filter = (record: RecordBytes) => boolean;
 
-const FORM =
+const FILTER_PATTERN =
   /^(key|value|partition|offset|timestamp|topic|header\.[^=!~<>]+|json\.[^=!~<>]+)(?:(!=|!~|>=|<=|=|~|>|<)(.*))?$/s;
 
 /** @throws CommandFailure */
 export function parseFilter(text: string): Filter {
-  const match = FORM.exec(text.trim());
+  const match = FILTER_PATTERN.exec(text.trim());
   if (match === null) {
     throw usageFailure(
       `The filter "${text}" is invalid.`,
@@ -29,12 +29,12 @@ export function parseFilter(text: string): Filter {
     );
   }
   const [, subject, operator, operand = ''] = match;
-  const holds = conditionOf(operator, operand, text);
+  const matches = createPredicate(operator, operand, text);
   if (subject!.startsWith('header.')) {
-    return headerFilter(subject!.slice('header.'.length).trim(), holds, operator?.startsWith('!') === true);
+    return headerFilter(subject!.slice('header.'.length).trim(), matches, operator?.startsWith('!') === true);
   }
-  const field = fieldOf(subject!);
-  return (record) => holds(field(record));
+  const field = createFieldGetter(subject!);
+  return (record) => matches(field(record));
 }
 
 export function allOf(filters: readonly Filter[]): Filter {
@@ -43,20 +43,20 @@ export function allOf(filters: readonly Filter[]): Filter {
 
 type Field = string | number | undefined;
 
-function headerFilter(name: string, holds: (field: Field) => boolean, negated: boolean): Filter {
+function headerFilter(name: string, matches: (field: Field) => boolean, negated: boolean): Filter {
   return ({ headers }) => {
     const values = headers.filter(([each]) => each === name);
-    if (values.length === 0) return holds(undefined);
-    const test = ([, value]: (typeof values)[number]): boolean => holds(asText(value ?? new Uint8Array(0)));
+    if (values.length === 0) return matches(undefined);
+    const test = ([, value]: (typeof values)[number]): boolean => matches(asText(value ?? new Uint8Array(0)));
     return negated ? values.every(test) : values.some(test);
   };
 }
 
-function fieldOf(subject: string): (record: RecordBytes) => Field {
+function createFieldGetter(subject: string): (record: RecordBytes) => Field {
   if (subject.startsWith('json.')) {
     const path = subject.slice('json.'.length).trim();
     return (record) => {
-      const value = fieldAt(parsedValue(record.value), path);
+      const value = fieldAt(tryParseJsonValue(record.value), path);
       const number = approximate(value);
       // A larger number is compared by its digits, because neighbouring ids round to the same double.
       if (typeof number === 'number' && Math.abs(number) <= Number.MAX_SAFE_INTEGER) return number;
@@ -74,13 +74,13 @@ function fieldOf(subject: string): (record: RecordBytes) => Field {
 
 /** Bytes that are not valid UTF-8 are compared as latin1. */
 function asText(bytes: Uint8Array): string {
-  return textOf(bytes) ?? Buffer.from(bytes).toString('latin1');
+  return tryDecodeUtf8(bytes) ?? Buffer.from(bytes).toString('latin1');
 }
 
-function conditionOf(
+function createPredicate(
   operator: string | undefined,
   operand: string,
-  whole: string,
+  filterText: string,
 ): (field: Field) => boolean {
   switch (operator) {
     case undefined:
@@ -90,15 +90,15 @@ function conditionOf(
     case '!=':
       return (field) => field === undefined || !equal(field, operand);
     case '~': {
-      const pattern = expressionOf(operand, whole);
+      const pattern = compilePattern(operand, filterText);
       return (field) => field !== undefined && pattern.test(String(field));
     }
     case '!~': {
-      const pattern = expressionOf(operand, whole);
+      const pattern = compilePattern(operand, filterText);
       return (field) => field === undefined || !pattern.test(String(field));
     }
     default:
-      return comparison(operator, operand, whole);
+      return createComparison(operator, operand, filterText);
   }
 }
 
@@ -106,18 +106,18 @@ function equal(field: string | number, operand: string): boolean {
   return typeof field === 'number' ? operand.trim() !== '' && field === Number(operand) : field === operand;
 }
 
-function expressionOf(operand: string, whole: string): RegExp {
+function compilePattern(operand: string, filterText: string): RegExp {
   try {
     return new RegExp(operand, 'u');
   } catch (error) {
-    throw usageFailure(`The filter "${whole}" has an invalid regular expression: ${(error as Error).message}`);
+    throw usageFailure(`The filter "${filterText}" has an invalid regular expression: ${(error as Error).message}`);
   }
 }
 
-function comparison(operator: string, operand: string, whole: string): (field: Field) => boolean {
+function createComparison(operator: string, operand: string, filterText: string): (field: Field) => boolean {
   const limit = Number(operand);
   if (operand.trim() === '' || Number.isNaN(limit)) {
-    throw usageFailure(`The filter "${whole}" compares with "${operand}", which is not a number.`);
+    throw usageFailure(`The filter "${filterText}" compares with "${operand}", which is not a number.`);
   }
   const compare: Readonly<Record<string, (value: number) => boolean>> = {
     '>': (value) => value > limit,
@@ -125,6 +125,6 @@ function comparison(operator: string, operand: string, whole: string): (field: F
     '<': (value) => value < limit,
     '<=': (value) => value <= limit,
   };
-  const holds = compare[operator]!;
-  return (field) => field !== undefined && String(field).trim() !== '' && holds(Number(field));
+  const matches = compare[operator]!;
+  return (field) => field !== undefined && String(field).trim() !== '' && matches(Number(field));
 }

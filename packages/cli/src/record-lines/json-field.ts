@@ -3,7 +3,7 @@
 // Invariants: JSON.stringify() of a parsed value has the same digits as the input.
 
 import { checkJsonLimits } from '@moldau/client/serde/json.ts';
-import { textOf } from './record-bytes.ts';
+import { tryDecodeUtf8 } from './record-bytes.ts';
 
 /** Node 24 has these, but TypeScript's library does not declare them yet. */
 const { rawJSON, isRawJSON } = JSON as unknown as {
@@ -32,8 +32,8 @@ export function approximate(value: unknown): unknown {
 }
 
 /** Returns undefined if the bytes are not JSON, or exceed the limits. */
-export function parsedValue(value: Uint8Array | null): unknown {
-  const text = value === null ? undefined : textOf(value);
+export function tryParseJsonValue(value: Uint8Array | null): unknown {
+  const text = value === null ? undefined : tryDecodeUtf8(value);
   if (text === undefined) return undefined;
   try {
     return parseExactJson(text);

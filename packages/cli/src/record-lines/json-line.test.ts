@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { describe, it, test } from 'node:test';
 import fc from 'fast-check';
-import { LineError, jsonRecord, parseJsonLine } from './json-line.ts';
-import { bytesOf, type RecordBytes } from './record-bytes.ts';
+import { LineError, toJsonRecord, parseJsonLine } from './json-line.ts';
+import { encodeUtf8, type RecordBytes } from './record-bytes.ts';
 
 /**
  * Arbitrary bytes and text, including values that are easily mangled: byte order marks, NUL and line endings.
  */
 const bytes = fc.oneof(
   fc.uint8Array({ maxLength: 40 }),
-  fc.string({ unit: 'binary' }).map((text) => bytesOf(text)),
-  fc.constantFrom(bytesOf('\uFEFFx'), bytesOf('{"base64":"AA=="}'), bytesOf('a\nb\r\n'), new Uint8Array(0)),
+  fc.string({ unit: 'binary' }).map((text) => encodeUtf8(text)),
+  fc.constantFrom(encodeUtf8('\uFEFFx'), encodeUtf8('{"base64":"AA=="}'), encodeUtf8('a\nb\r\n'), new Uint8Array(0)),
 );
 const nullableBytes = fc.option(bytes, { nil: null });
 const record: fc.Arbitrary<RecordBytes> = fc.record({
@@ -26,19 +26,19 @@ const record: fc.Arbitrary<RecordBytes> = fc.record({
 test('round-trips any record through a single line without changing bytes', () => {
   fc.assert(
     fc.property(record, (written) => {
-      const line = JSON.stringify(jsonRecord(written));
+      const line = JSON.stringify(toJsonRecord(written));
       assert.ok(!line.includes('\n'));
       const read = parseJsonLine(line);
-      const plain = (each: Uint8Array | null): string | null =>
+      const toHex = (each: Uint8Array | null): string | null =>
         each === null ? null : Buffer.from(each).toString('hex');
       assert.equal(read.topic, written.topic);
       assert.equal(read.partition, written.partition);
       assert.equal(read.timestamp ?? -1, written.timestamp);
-      assert.equal(plain(read.key), plain(written.key));
-      assert.equal(plain(read.value), plain(written.value));
+      assert.equal(toHex(read.key), toHex(written.key));
+      assert.equal(toHex(read.value), toHex(written.value));
       assert.deepEqual(
-        read.headers.map(([name, value]) => [name, plain(value)]),
-        written.headers.map(([name, value]) => [name, plain(value)]),
+        read.headers.map(([name, value]) => [name, toHex(value)]),
+        written.headers.map(([name, value]) => [name, toHex(value)]),
       );
     }),
   );
@@ -66,7 +66,7 @@ describe('hand-written lines', () => {
   });
 
   it('are rejected with a specific error if invalid', () => {
-    const refused: readonly (readonly [string, RegExp])[] = [
+    const invalidLines: readonly (readonly [string, RegExp])[] = [
       ['plain', /invalid JSON/],
       ['[1]', /expected a JSON object/],
       ['{"total":12}', /"total" is not a record field.*--format lines/],
@@ -75,7 +75,7 @@ describe('hand-written lines', () => {
       ['{"headers":[["a"]]}', /header 0 is not/],
       ['{"timestamp":"soon"}', /"timestamp" is not a valid time/],
     ];
-    for (const [line, expected] of refused) {
+    for (const [line, expected] of invalidLines) {
       assert.throws(
         () => parseJsonLine(line),
         (error) => error instanceof LineError && expected.test(error.message),
@@ -87,6 +87,6 @@ describe('hand-written lines', () => {
 
 test('keeps the digits of the numbers in a nested value, and rejects one that is nested too deeply', () => {
   const value = '{"id":9007199254740993123,"price":10.0,"rate":1.12345678901234567890}';
-  assert.deepEqual(parseJsonLine(`{"value":${value}}`).value, bytesOf(value));
+  assert.deepEqual(parseJsonLine(`{"value":${value}}`).value, encodeUtf8(value));
   assert.throws(() => parseJsonLine(`{"value":${'['.repeat(50_000)}${']'.repeat(50_000)}}`), LineError);
 });

@@ -13,7 +13,7 @@
 // Invariant: writing a record and reading it back preserves every byte.
 
 import { approximate, parseExactJson } from './json-field.ts';
-import { bytesOf, textOf, type HeaderBytes, type RecordBytes, type RecordInput } from './record-bytes.ts';
+import { encodeUtf8, tryDecodeUtf8, type HeaderBytes, type RecordBytes, type RecordInput } from './record-bytes.ts';
 
 /** The JSON encoding of bytes. */
 export type JsonBytes = string | null | { readonly base64: string };
@@ -28,25 +28,25 @@ export interface JsonRecord {
   readonly headers?: readonly (readonly [string, JsonBytes])[];
 }
 
-export function jsonRecord(record: RecordBytes): JsonRecord {
+export function toJsonRecord(record: RecordBytes): JsonRecord {
   const { topic, partition, offset, timestamp, key, value, headers } = record;
   return {
     topic,
     partition,
     offset,
     ...(timestamp < 0 ? {} : { timestamp }),
-    key: jsonBytes(key),
-    value: jsonBytes(value),
+    key: toJsonBytes(key),
+    value: toJsonBytes(value),
     ...(headers.length === 0
       ? {}
-      : { headers: headers.map(([name, bytes]) => [name, jsonBytes(bytes)] as const) }),
+      : { headers: headers.map(([name, bytes]) => [name, toJsonBytes(bytes)] as const) }),
   };
 }
 
-function jsonBytes(bytes: Uint8Array | null): JsonBytes {
+function toJsonBytes(bytes: Uint8Array | null): JsonBytes {
   if (bytes === null) return null;
   return (
-    textOf(bytes) ?? { base64: Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('base64') }
+    tryDecodeUtf8(bytes) ?? { base64: Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('base64') }
   );
 }
 
@@ -79,23 +79,23 @@ export function parseJsonLine(line: string): RecordInput {
     throw new LineError('"topic" must be a string');
   return {
     topic: fields.topic,
-    partition: wholeNumber(approximate(fields.partition), 'partition'),
-    timestamp: timestampOf(approximate(fields.timestamp)),
+    partition: parseNonNegativeInteger(approximate(fields.partition), 'partition'),
+    timestamp: parseTimestamp(approximate(fields.timestamp)),
     key: parseBytes(fields.key, 'key'),
     value: parseBytes(fields.value, 'value'),
     headers: parseHeaders(fields.headers),
   };
 }
 
-function wholeNumber(value: unknown, name: string): number | undefined {
+function parseNonNegativeInteger(value: unknown, name: string): number | undefined {
   if (value === undefined || value === null) return undefined;
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0) return value;
   throw new LineError(`"${name}" must be a non-negative integer`);
 }
 
 /** Accepts a Unix timestamp in ms or an ISO 8601 string. */
-function timestampOf(value: unknown): number | undefined {
-  if (typeof value !== 'string') return wholeNumber(value, 'timestamp');
+function parseTimestamp(value: unknown): number | undefined {
+  if (typeof value !== 'string') return parseNonNegativeInteger(value, 'timestamp');
   const timestamp = Date.parse(value);
   if (Number.isNaN(timestamp) || timestamp < 0) throw new LineError('"timestamp" is not a valid time');
   return timestamp;
@@ -103,12 +103,12 @@ function timestampOf(value: unknown): number | undefined {
 
 function parseBytes(value: unknown, name: string): Uint8Array | null {
   if (value === undefined || value === null) return null;
-  if (typeof value === 'string') return bytesOf(value);
+  if (typeof value === 'string') return encodeUtf8(value);
   if (typeof value === 'object' && !Array.isArray(value)) {
     const { base64, ...rest } = value as { base64?: unknown };
     if (typeof base64 === 'string' && Object.keys(rest).length === 0) return decodeBase64(base64, name);
   }
-  return bytesOf(JSON.stringify(value));
+  return encodeUtf8(JSON.stringify(value));
 }
 
 function decodeBase64(text: string, name: string): Uint8Array {

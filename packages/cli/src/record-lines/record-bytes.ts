@@ -24,18 +24,18 @@ export interface RecordInput {
 }
 
 // ignoreBOM keeps a byte order mark in the text, so that re-encoding yields the same bytes.
-const strict = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+const strictDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const encoder = new TextEncoder();
 
 /** Returns undefined if the bytes are not valid UTF-8. */
-export function textOf(bytes: Uint8Array): string | undefined {
+export function tryDecodeUtf8(bytes: Uint8Array): string | undefined {
   try {
-    return strict.decode(bytes);
+    return strictDecoder.decode(bytes);
   } catch {
     return undefined;
   }
 }
 
-export function bytesOf(text: string): Uint8Array {
+export function encodeUtf8(text: string): Uint8Array {
   return encoder.encode(text);
 }

@@ -8,8 +8,8 @@ async function lines(chunks: readonly Buffer[], maxBytes?: number): Promise<stri
   async function* source(): AsyncGenerator<Buffer> {
     yield* chunks;
   }
-  for await (const some of splitLines(source(), maxBytes)) {
-    for (const line of some) found.push(line.toString('latin1'));
+  for await (const batch of splitLines(source(), maxBytes)) {
+    for (const line of batch) found.push(line.toString('latin1'));
   }
   return found;
 }
@@ -19,12 +19,12 @@ test('yields the same lines for any chunk boundaries', async () => {
     fc.asyncProperty(
       fc.array(fc.stringMatching(/^[a-c\xff]{0,5}$/), { maxLength: 8 }),
       fc.array(fc.integer({ min: 1, max: 4 }), { minLength: 1, maxLength: 10 }),
-      async (texts, cuts) => {
-        const whole = Buffer.from(texts.map((text) => `${text}\n`).join(''), 'latin1');
+      async (texts, chunkSizes) => {
+        const input = Buffer.from(texts.map((text) => `${text}\n`).join(''), 'latin1');
         const chunks: Buffer[] = [];
-        for (let at = 0, cut = 0; at < whole.length; cut++) {
-          const size = cuts[cut % cuts.length]!;
-          chunks.push(whole.subarray(at, at + size));
+        for (let at = 0, cut = 0; at < input.length; cut++) {
+          const size = chunkSizes[cut % chunkSizes.length]!;
+          chunks.push(input.subarray(at, at + size));
           at += size;
         }
         assert.deepEqual(await lines(chunks), texts);

@@ -14,36 +14,36 @@ export async function* splitLines(
   source: AsyncIterable<Buffer>,
   maxBytes: number = MAX_LINE_BYTES,
 ): AsyncGenerator<readonly Buffer[], void, void> {
-  let begun: Buffer[] = [];
-  let begunBytes = 0;
+  let partial: Buffer[] = [];
+  let partialBytes = 0;
   for await (const chunk of source) {
     const lines: Buffer[] = [];
     let from = 0;
     for (let at = chunk.indexOf(LINE_FEED); at >= 0; at = chunk.indexOf(LINE_FEED, from)) {
-      if (begun.length === 0) {
+      if (partial.length === 0) {
         lines.push(chunk.subarray(from, at > from && chunk[at - 1] === CARRIAGE_RETURN ? at - 1 : at));
       } else {
-        lines.push(withoutReturn(Buffer.concat([...begun, chunk.subarray(from, at)])));
-        begun = [];
-        begunBytes = 0;
+        lines.push(stripCarriageReturn(Buffer.concat([...partial, chunk.subarray(from, at)])));
+        partial = [];
+        partialBytes = 0;
       }
       from = at + 1;
     }
     if (from < chunk.length) {
-      begun.push(chunk.subarray(from));
-      begunBytes += chunk.length - from;
+      partial.push(chunk.subarray(from));
+      partialBytes += chunk.length - from;
     }
     if (lines.length > 0) yield lines;
-    if (begunBytes > maxBytes) {
+    if (partialBytes > maxBytes) {
       throw new CommandFailure(
         EXIT.failed,
         `An input line is longer than ${maxBytes} bytes. Check that the input has one record per line.`,
       );
     }
   }
-  if (begun.length > 0) yield [withoutReturn(Buffer.concat(begun))];
+  if (partial.length > 0) yield [stripCarriageReturn(Buffer.concat(partial))];
 }
 
-function withoutReturn(line: Buffer): Buffer {
+function stripCarriageReturn(line: Buffer): Buffer {
   return line.at(-1) === CARRIAGE_RETURN ? line.subarray(0, -1) : line;
 }

@@ -10,10 +10,10 @@
 // Invariant: keys and values are written byte for byte, except that control characters are escaped on a
 // terminal.
 
-import { fieldAt, parsedValue } from './json-field.ts';
+import { fieldAt, tryParseJsonValue } from './json-field.ts';
 import type { RecordBytes } from './record-bytes.ts';
-import { textOf } from './record-bytes.ts';
-import { timeText } from '../output/number-text.ts';
+import { tryDecodeUtf8 } from './record-bytes.ts';
+import { formatTimestamp } from '../output/number-text.ts';
 import { usageFailure } from '../command/command-failure.ts';
 
 /** Renders one placeholder for a record. */
@@ -25,7 +25,7 @@ export interface TemplateOptions {
   /** The text to print for null. Default: the empty string. */
   readonly nullText?: string;
   /** Sanitizes record text before it is written to a terminal. */
-  readonly clean?: (text: string) => string;
+  readonly sanitize?: (text: string) => string;
 }
 
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', t: '\t', r: '\r', '0': '\0', '\\': '\\' };
@@ -34,21 +34,21 @@ const ESCAPES: Readonly<Record<string, string>> = { n: '\n', t: '\t', r: '\r', '
 export function parseTemplate(text: string, options: TemplateOptions = {}): Template {
   const parts: (string | Part)[] = [];
   const pattern = /\\(.)|%\{([^}]*)\}|%(.)|([^\\%]+)|(.)/gs;
-  for (const [whole, escape, long, letter, plain] of text.matchAll(pattern)) {
-    if (escape !== undefined) parts.push(ESCAPES[escape] ?? whole);
-    else if (long !== undefined) parts.push(longPart(long, options));
+  for (const [token, escape, long, letter, plain] of text.matchAll(pattern)) {
+    if (escape !== undefined) parts.push(ESCAPES[escape] ?? token);
+    else if (long !== undefined) parts.push(parseNamedPlaceholder(long, options));
     else if (letter === '%') parts.push('%');
-    else if (letter !== undefined) parts.push(letterPart(letter, options));
-    else parts.push(plain ?? whole);
+    else if (letter !== undefined) parts.push(parseLetterPlaceholder(letter, options));
+    else parts.push(plain ?? token);
   }
   return (record) => {
-    const pieces = parts.map((part) => (typeof part === 'string' ? part : part(record)));
-    if (pieces.every((piece) => typeof piece === 'string')) return Buffer.from(pieces.join(''));
-    return Buffer.concat(pieces.map((piece) => (typeof piece === 'string' ? Buffer.from(piece) : piece)));
+    const rendered = parts.map((part) => (typeof part === 'string' ? part : part(record)));
+    if (rendered.every((value) => typeof value === 'string')) return Buffer.from(rendered.join(''));
+    return Buffer.concat(rendered.map((value) => (typeof value === 'string' ? Buffer.from(value) : value)));
   };
 }
 
-function letterPart(letter: string, options: TemplateOptions): Part {
+function parseLetterPlaceholder(letter: string, options: TemplateOptions): Part {
   switch (letter) {
     case 't':
       return (record) => record.topic;
@@ -59,15 +59,15 @@ function letterPart(letter: string, options: TemplateOptions): Part {
     case 'T':
       return (record) => String(record.timestamp);
     case 'k':
-      return (record) => shown(record.key, options);
+      return (record) => renderBytes(record.key, options);
     case 's':
-      return (record) => shown(record.value, options);
+      return (record) => renderBytes(record.value, options);
     case 'K':
       return (record) => String(record.key?.length ?? -1);
     case 'S':
       return (record) => String(record.value?.length ?? -1);
     case 'h':
-      return (record) => headersText(record, options);
+      return (record) => formatHeaders(record, options);
     default:
       throw usageFailure(
         `The template has an unknown placeholder %${letter}.`,
@@ -76,25 +76,25 @@ function letterPart(letter: string, options: TemplateOptions): Part {
   }
 }
 
-function longPart(name: string, options: TemplateOptions): Part {
+function parseNamedPlaceholder(name: string, options: TemplateOptions): Part {
   const colon = name.indexOf(':');
   const [kind, rest] = colon < 0 ? [name, ''] : [name.slice(0, colon), name.slice(colon + 1)];
-  if (kind === 'time' && rest === '') return (record) => timeText(record.timestamp);
+  if (kind === 'time' && rest === '') return (record) => formatTimestamp(record.timestamp);
   if (kind === 'header' && rest !== '') {
-    return (record) => shown(record.headers.findLast(([header]) => header === rest)?.[1] ?? null, options);
+    return (record) => renderBytes(record.headers.findLast(([header]) => header === rest)?.[1] ?? null, options);
   }
   if (kind === 'json' && rest !== '') {
     return (record) => {
-      const field = fieldAt(parsedValue(record.value), rest);
+      const field = fieldAt(tryParseJsonValue(record.value), rest);
       if (field === undefined) return options.nullText ?? '';
       const text = typeof field === 'string' ? field : JSON.stringify(field);
-      return options.clean?.(text) ?? text;
+      return options.sanitize?.(text) ?? text;
     };
   }
   if ((kind === 'key' || kind === 'value') && (rest === 'hex' || rest === 'base64' || rest === '')) {
     return (record) => {
       const bytes = record[kind];
-      if (bytes === null || rest === '') return shown(bytes, options);
+      if (bytes === null || rest === '') return renderBytes(bytes, options);
       return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString(rest);
     };
   }
@@ -104,17 +104,17 @@ function longPart(name: string, options: TemplateOptions): Part {
   );
 }
 
-function headersText(record: RecordBytes, options: TemplateOptions): string {
+function formatHeaders(record: RecordBytes, options: TemplateOptions): string {
   const text = record.headers
     .map(
       ([name, value]) =>
-        `${name}=${value === null ? (options.nullText ?? '') : (textOf(value) ?? Buffer.from(value).toString('hex'))}`,
+        `${name}=${value === null ? (options.nullText ?? '') : (tryDecodeUtf8(value) ?? Buffer.from(value).toString('hex'))}`,
     )
     .join(',');
-  return options.clean?.(text) ?? text;
+  return options.sanitize?.(text) ?? text;
 }
 
-function shown(bytes: Uint8Array | null, { nullText = '', clean }: TemplateOptions): string | Uint8Array {
+function renderBytes(bytes: Uint8Array | null, { nullText = '', sanitize }: TemplateOptions): string | Uint8Array {
   if (bytes === null) return nullText;
-  return clean === undefined ? bytes : clean(textOf(bytes) ?? Buffer.from(bytes).toString('latin1'));
+  return sanitize === undefined ? bytes : sanitize(tryDecodeUtf8(bytes) ?? Buffer.from(bytes).toString('latin1'));
 }

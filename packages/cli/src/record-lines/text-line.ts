@@ -5,7 +5,7 @@
 import { LineError } from './json-line.ts';
 import type { HeaderBytes, RecordInput } from './record-bytes.ts';
 
-export interface TextLineForm {
+export interface TextLineOptions {
   /** If undefined, records have no key. */
   readonly keySeparator: string | undefined;
   readonly tombstones: boolean;
@@ -13,21 +13,21 @@ export interface TextLineForm {
 }
 
 /** Creates a line parser. It works on bytes, so encodings other than UTF-8 are preserved. */
-export function textLineParser(form: TextLineForm): (line: Buffer) => RecordInput {
-  const separator = form.keySeparator === undefined ? undefined : Buffer.from(form.keySeparator);
+export function createTextLineParser(options: TextLineOptions): (line: Buffer) => RecordInput {
+  const separator = options.keySeparator === undefined ? undefined : Buffer.from(options.keySeparator);
   const record = (key: Uint8Array | null, value: Uint8Array): RecordInput => ({
     topic: undefined,
     partition: undefined,
     timestamp: undefined,
     key,
-    value: form.tombstones && value.length === 0 ? null : value,
-    headers: form.headers,
+    value: options.tombstones && value.length === 0 ? null : value,
+    headers: options.headers,
   });
   if (separator === undefined) return (line) => record(null, line);
   return (line) => {
     const at = line.indexOf(separator);
     if (at < 0) {
-      throw new LineError(`there is no "${form.keySeparator}" between key and value (--key-separator)`);
+      throw new LineError(`there is no "${options.keySeparator}" between key and value (--key-separator)`);
     }
     return record(line.subarray(0, at), line.subarray(at + separator.length));
   };

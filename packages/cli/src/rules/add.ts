@@ -3,13 +3,13 @@
 import type { Command } from 'commander';
 import type { Acl } from '@moldau/client/admin/security/acls.ts';
 import { usageFailure } from '../command/command-failure.ts';
-import { clientCommand, runs } from '../command/client-command.ts';
-import { succeeded } from '../command/outcomes.ts';
-import { principalFrom, rulesFrom } from './phrase.ts';
-import { addRuleOptions, operationsOf, resourceOf, rulesTable, type RuleOptions } from './rule-options.ts';
+import { clientCommand, commandAction } from '../command/client-command.ts';
+import { collectResults } from '../command/outcomes.ts';
+import { parsePrincipal, parseAclSentence } from './phrase.ts';
+import { addAclOptions, parseOperations, parseAclResource, createAclTable, type AclOptions } from './rule-options.ts';
 
-export function addRulesAdd(parent: Command): void {
-  addRuleOptions(clientCommand(parent, 'add [sentence...]'))
+export function addAclsAdd(parent: Command): void {
+  addAclOptions(clientCommand(parent, 'add [sentence...]'))
     .description('Add ACLs, written as a sentence or with options. They take effect immediately.')
     .addHelpText(
       'after',
@@ -24,35 +24,35 @@ export function addRulesAdd(parent: Command): void {
       ].join('\n'),
     )
     .action(
-      runs<RuleOptions>(async (context, options, words: string[]) => {
-        const acls = words.length > 0 ? rulesFrom(words) : rulesOf(options);
-        const { done, exitCode } = succeeded(
+      commandAction<AclOptions>(async (context, options, words: string[]) => {
+        const acls = words.length > 0 ? parseAclSentence(words) : aclsFromOptions(options);
+        const { done, exitCode } = collectResults(
           context,
           await (await context.admin()).acls.create(acls, context.call),
           ({ operation }) => `operation ${operation}`,
         );
         const added = done.map(({ item }) => item as Required<Acl>);
-        if (added.length > 0) await context.output.show({ data: added, tables: [rulesTable(added, '')] });
+        if (added.length > 0) await context.output.show({ data: added, tables: [createAclTable(added, '')] });
         return exitCode;
       }),
     );
 }
 
 /** @throws CommandFailure */
-function rulesOf(options: RuleOptions): readonly Required<Acl>[] {
-  const resource = resourceOf(options);
-  const operations = operationsOf(options);
+function aclsFromOptions(options: AclOptions): readonly Required<Acl>[] {
+  const resource = parseAclResource(options);
+  const operations = parseOperations(options);
   if (resource === undefined)
     throw usageFailure(
       'No resource was specified.',
       'Write a sentence, such as "moldau acls add alice may read topic orders", or pass --topic, ' + '--group, --transactional-id or --cluster.',
     );
-  refusePattern(resource.resourceName, options);
+  rejectTrailingWildcard(resource.resourceName, options);
   if (options.principal === undefined)
     throw usageFailure('No principal was specified. Pass --principal User:NAME.');
   if (operations.length === 0) throw usageFailure('No operation was specified. Pass --operation.');
   const { host = '*', prefixed, deny } = options;
-  const principal = principalFrom(options.principal);
+  const principal = parsePrincipal(options.principal);
   return operations.map((operation) => ({
     ...resource,
     pattern: prefixed === true ? 'prefixed' : 'literal',
@@ -64,13 +64,13 @@ function rulesOf(options: RuleOptions): readonly Required<Acl>[] {
 }
 
 /** In options, as in Kafka, `orders-*` is a literal name. Such an ACL would match nothing. */
-function refusePattern(name: string, { prefixed }: RuleOptions): void {
+function rejectTrailingWildcard(name: string, { prefixed }: AclOptions): void {
   if (name === '*' || !name.endsWith('*')) return;
-  const beginning = name.slice(0, -1);
+  const prefix = name.slice(0, -1);
   throw usageFailure(
     `Options do not support wildcards: "${name}" would be a literal name.`,
     prefixed === true
-      ? `To match names that start with "${beginning}", omit the *.`
-      : `To match names that start with "${beginning}", pass ${beginning} with --prefixed.`,
+      ? `To match names that start with "${prefix}", omit the *.`
+      : `To match names that start with "${prefix}", pass ${prefix} with --prefixed.`,
   );
 }

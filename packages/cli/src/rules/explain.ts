@@ -10,13 +10,13 @@ import {
   ResourceType,
   type AclBinding,
 } from '@moldau/broker/image/acl-binding.ts';
-import { Authorizer, type Decision } from '@moldau/broker/security/acls/authorizer.ts';
+import { Authorizer, type AuthorizationDecision } from '@moldau/broker/security/acls/authorizer.ts';
 import type { Acl, AclResourceType } from '@moldau/client/admin/security/acls.ts';
 import type { Admin } from '@moldau/client/admin/admin.ts';
 import { usageFailure } from '../command/command-failure.ts';
-import { clientCommand, runs, type CommandContext } from '../command/client-command.ts';
-import { nameOfPrincipal, phraseOf, principalFrom } from './phrase.ts';
-import { addAboutOptions, resourceOf, type AboutOptions, type AclResource } from './rule-options.ts';
+import { clientCommand, commandAction, type CommandContext } from '../command/client-command.ts';
+import { formatPrincipal, formatAclSentence, parsePrincipal } from './phrase.ts';
+import { addAclResourceOptions, parseAclResource, type AclResourceOptions, type AclResource } from './rule-options.ts';
 
 /** The operations that apply to each resource type. */
 const OPERATIONS: Readonly<Partial<Record<AclResourceType, readonly string[]>>> = {
@@ -36,36 +36,36 @@ const OPERATIONS: Readonly<Partial<Record<AclResourceType, readonly string[]>>> 
   user: ['create-tokens', 'describe-tokens'],
 };
 
-interface ExplainOptions extends AboutOptions {
+interface ExplainOptions extends AclResourceOptions {
   readonly user?: string;
   readonly from?: string;
 }
 
 /** One row of the output. */
-export interface Explained {
+export interface AclExplanation {
   readonly user: string;
   readonly operation: string;
   readonly allowed: boolean;
   readonly because: string;
 }
 
-export function addRulesExplain(parent: Command): void {
-  addAboutOptions(clientCommand(parent, 'explain'))
+export function addAclsExplain(parent: Command): void {
+  addAclResourceOptions(clientCommand(parent, 'explain'))
     .description(
       'Show which operations are allowed on a topic, a group or the cluster, and which ACL decides ' + 'each. Without --user, show every principal that has an ACL.',
     )
     .option('--user <name>', 'evaluate for this user')
     .option('--from <address>', 'evaluate for connections from this address')
     .action(
-      runs<ExplainOptions>(async (context, options) => {
-        const resource = resourceOf(options);
+      commandAction<ExplainOptions>(async (context, options) => {
+        const resource = parseAclResource(options);
         if (resource === undefined)
           throw usageFailure('No resource was specified. Pass --topic, --group, --transactional-id or --cluster.');
         const admin = await context.admin();
-        const [acls, policy] = [await admin.acls.list({}, context.call), await policyOf(admin, context)];
-        const explained = explainRules(acls, policy, resource, options);
+        const [acls, policy] = [await admin.acls.list({}, context.call), await fetchPolicy(admin, context)];
+        const explanations = explainAcls(acls, policy, resource, options);
         await context.output.show({
-          data: explained,
+          data: explanations,
           tables: [
             {
               columns: [
@@ -74,7 +74,7 @@ export function addRulesExplain(parent: Command): void {
                 'may',
                 { head: 'because', shrinkTo: 30 },
               ],
-              rows: explained.map(({ user, operation, allowed, because }) => [
+              rows: explanations.map(({ user, operation, allowed, because }) => [
                 user,
                 operation,
                 allowed ? 'yes' : 'no',
@@ -89,24 +89,24 @@ export function addRulesExplain(parent: Command): void {
 }
 
 /** The broker configs that affect authorization. */
-export interface Policy {
+export interface AuthorizerPolicy {
   readonly superUsers: ReadonlySet<string>;
   readonly allowEveryoneIfNoAclFound: boolean;
 }
 
-async function policyOf(admin: Admin, context: CommandContext): Promise<Policy> {
+async function fetchPolicy(admin: Admin, context: CommandContext): Promise<AuthorizerPolicy> {
   const { brokers } = await admin.cluster.describe(context.call);
   const name = String(brokers[0]?.id ?? 0);
-  const settings = await admin.configs.describe({ type: 'broker', name }, context.call);
-  const valueOf = (key: string): string => settings.get(key)?.value ?? '';
+  const config = await admin.configs.describe({ type: 'broker', name }, context.call);
+  const getValue = (key: string): string => config.get(key)?.value ?? '';
   return {
     superUsers: new Set(
-      valueOf('super.users')
+      getValue('super.users')
         .split(';')
         .map((each) => each.trim())
         .filter((each) => each !== ''),
     ),
-    allowEveryoneIfNoAclFound: valueOf('allow.everyone.if.no.acl.found') === 'true',
+    allowEveryoneIfNoAclFound: getValue('allow.everyone.if.no.acl.found') === 'true',
   };
 }
 
@@ -114,38 +114,38 @@ async function policyOf(admin: Admin, context: CommandContext): Promise<Policy> 
  * Evaluates every operation on the resource, for `user` or for all principals that have an ACL on this
  * resource type.
  */
-export function explainRules(
+export function explainAcls(
   acls: readonly Required<Acl>[],
-  policy: Policy,
+  policy: AuthorizerPolicy,
   { resourceType, resourceName }: AclResource,
   { user, from }: { readonly user?: string; readonly from?: string },
-): readonly Explained[] {
-  const bindings = new Map(acls.map((acl) => [aclKey(bindingOf(acl)), acl]));
+): readonly AclExplanation[] {
+  const bindings = new Map(acls.map((acl) => [aclKey(toAclBinding(acl)), acl]));
   const authorizer = new Authorizer({
-    acls: new Map(acls.map((acl) => [aclKey(bindingOf(acl)), bindingOf(acl)])),
+    acls: new Map(acls.map((acl) => [aclKey(toAclBinding(acl)), toAclBinding(acl)])),
     ...policy,
   });
   const named = acls.filter((acl) => acl.resourceType === resourceType).map(({ principal }) => principal);
   const principals =
-    user === undefined ? [...new Set([...policy.superUsers, ...named])].sort() : [principalFrom(user)];
-  const isAboutAddresses = from === undefined && acls.some(({ host }) => host !== '*');
-  const reason = ({ by }: Decision): string => {
-    if (typeof by === 'object') return phraseOf(bindings.get(aclKey(by)) as Required<Acl>);
-    if (by === 'super-user') return 'a super user (super.users)';
-    if (by === 'no-rule-allows-it')
-      return isAboutAddresses ? 'no ACL allows it from all hosts (see --from)' : 'no ACL allows it';
+    user === undefined ? [...new Set([...policy.superUsers, ...named])].sort() : [parsePrincipal(user)];
+  const hasHostSpecificAcls = from === undefined && acls.some(({ host }) => host !== '*');
+  const reason = ({ reason }: AuthorizationDecision): string => {
+    if (typeof reason === 'object') return formatAclSentence(bindings.get(aclKey(reason)) as Required<Acl>);
+    if (reason === 'super-user') return 'a super user (super.users)';
+    if (reason === 'no-allow-acl')
+      return hasHostSpecificAcls ? 'no ACL allows it from all hosts (see --from)' : 'no ACL allows it';
     return `no ACL matches the ${resourceType} (allow.everyone.if.no.acl.found=${policy.allowEveryoneIfNoAclFound})`;
   };
   return principals.flatMap((principal) =>
     (OPERATIONS[resourceType] ?? []).map((operation) => {
       const decision = authorizer.decide(
         { principal, host: from ?? '' },
-        code(AclOperation, operation),
-        code(ResourceType, resourceType),
+        lookupCode(AclOperation, operation),
+        lookupCode(ResourceType, resourceType),
         resourceName,
       );
       return {
-        user: nameOfPrincipal(principal),
+        user: formatPrincipal(principal),
         operation,
         allowed: decision.allowed,
         because: reason(decision),
@@ -155,18 +155,18 @@ export function explainRules(
 }
 
 /** Looks up a code by its CLI name: `alter-configs` is ALTER_CONFIGS. */
-function code(codes: Readonly<Record<string, number>>, name: string): number {
+function lookupCode(codes: Readonly<Record<string, number>>, name: string): number {
   return codes[name.toUpperCase().replaceAll('-', '_')] ?? 0;
 }
 
-function bindingOf(acl: Required<Acl>): AclBinding {
+function toAclBinding(acl: Required<Acl>): AclBinding {
   return {
-    resourceType: code(ResourceType, acl.resourceType),
+    resourceType: lookupCode(ResourceType, acl.resourceType),
     resourceName: acl.resourceName,
-    patternType: code(PatternType, acl.pattern),
+    patternType: lookupCode(PatternType, acl.pattern),
     principal: acl.principal,
     host: acl.host,
-    operation: code(AclOperation, acl.operation),
-    permissionType: code(PermissionType, acl.permission),
+    operation: lookupCode(AclOperation, acl.operation),
+    permissionType: lookupCode(PermissionType, acl.permission),
   };
 }

@@ -3,9 +3,9 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import type { Acl } from '@moldau/client/admin/security/acls.ts';
 import { ACL_OPERATIONS } from '@moldau/client/admin/security/operations.ts';
-import { phraseOf, rulesFrom } from './phrase.ts';
+import { formatAclSentence, parseAclSentence } from './phrase.ts';
 
-const RULE: Required<Acl> = {
+const ACL: Required<Acl> = {
   resourceType: 'topic',
   resourceName: 'orders',
   pattern: 'literal',
@@ -16,15 +16,15 @@ const RULE: Required<Acl> = {
 };
 
 test('parses a sentence given as one argument or several', () => {
-  assert.deepEqual(rulesFrom(['alice may read topic orders']), [RULE]);
-  assert.deepEqual(rulesFrom('alice may read from the topic orders'.replace('from ', '').split(' ')), [RULE]);
-  assert.deepEqual(rulesFrom(['alice', 'may', 'read,write', 'topics', 'orders-*']), [
-    { ...RULE, resourceName: 'orders-', pattern: 'prefixed' },
-    { ...RULE, resourceName: 'orders-', pattern: 'prefixed', operation: 'write' },
+  assert.deepEqual(parseAclSentence(['alice may read topic orders']), [ACL]);
+  assert.deepEqual(parseAclSentence('alice may read from the topic orders'.replace('from ', '').split(' ')), [ACL]);
+  assert.deepEqual(parseAclSentence(['alice', 'may', 'read,write', 'topics', 'orders-*']), [
+    { ...ACL, resourceName: 'orders-', pattern: 'prefixed' },
+    { ...ACL, resourceName: 'orders-', pattern: 'prefixed', operation: 'write' },
   ]);
-  assert.deepEqual(rulesFrom(['everyone may not do anything with group g from 10.0.0.7']), [
+  assert.deepEqual(parseAclSentence(['everyone may not do anything with group g from 10.0.0.7']), [
     {
-      ...RULE,
+      ...ACL,
       principal: 'User:*',
       resourceType: 'group',
       resourceName: 'g',
@@ -33,9 +33,9 @@ test('parses a sentence given as one argument or several', () => {
       host: '10.0.0.7',
     },
   ]);
-  assert.deepEqual(rulesFrom(['carol may alter cluster']), [
+  assert.deepEqual(parseAclSentence(['carol may alter cluster']), [
     {
-      ...RULE,
+      ...ACL,
       principal: 'User:carol',
       resourceType: 'cluster',
       resourceName: 'kafka-cluster',
@@ -45,7 +45,7 @@ test('parses a sentence given as one argument or several', () => {
 });
 
 test('rejects an invalid sentence and names the missing part', () => {
-  for (const [sentence, why] of [
+  for (const [sentence, expected] of [
     ['alice reads topic orders', /is not a valid ACL/],
     ['alice may read orders', /no resource type/],
     ['alice may topic orders', /has no operation/],
@@ -55,12 +55,12 @@ test('rejects an invalid sentence and names the missing part', () => {
     ['alice may read topic a from', /one address/],
     ['alice may alter cluster x', /takes no name/],
   ] as const)
-    assert.throws(() => rulesFrom([sentence]), why, sentence);
+    assert.throws(() => parseAclSentence([sentence]), expected, sentence);
 });
 
 test('a formatted ACL parses back to the same ACL', () => {
   const name = fc.stringMatching(/^[a-z0-9._-]{1,8}$/).filter((text) => text !== 'everyone');
-  const rule = fc.record<Required<Acl>>(
+  const anyAcl = fc.record<Required<Acl>>(
     {
       resourceType: fc.constantFrom('topic', 'group', 'transactional-id', 'user', 'delegation-token'),
       resourceName: name,
@@ -75,5 +75,5 @@ test('a formatted ACL parses back to the same ACL', () => {
     },
     { noNullPrototype: true },
   );
-  fc.assert(fc.property(rule, (acl) => assert.deepEqual(rulesFrom([phraseOf(acl)]), [acl])));
+  fc.assert(fc.property(anyAcl, (acl) => assert.deepEqual(parseAclSentence([formatAclSentence(acl)]), [acl])));
 });

@@ -15,7 +15,7 @@ import type { Acl, AclOperation, AclResourceType } from '@moldau/client/admin/se
 import { ACL_OPERATIONS } from '@moldau/client/admin/security/operations.ts';
 import { usageFailure } from '../command/command-failure.ts';
 
-const KINDS: readonly AclResourceType[] = [
+const RESOURCE_TYPES: readonly AclResourceType[] = [
   'topic',
   'group',
   'transactional-id',
@@ -29,38 +29,38 @@ const EVERYONE_PRINCIPAL = 'User:*';
 const ANYTHING = 'anything';
 /** Words that make a sentence readable and are otherwise ignored. */
 const FILLERS: ReadonlySet<string> = new Set(['do', 'with', 'the', 'to', 'on', 'and', 'of']);
-const FORM =
+const SYNTAX_HINT =
   'Syntax: PRINCIPAL may [not] OPERATIONS TYPE NAME [from HOST], such as: alice may read,write ' + 'topic orders-*';
 
 /** Parses a sentence into one ACL per operation. @throws CommandFailure */
-export function rulesFrom(words: readonly string[]): readonly Required<Acl>[] {
-  const [who, may, ...rest] = words.join(' ').split(/\s+/);
-  if (who === undefined || who === '' || may?.toLowerCase() !== 'may')
-    throw usageFailure(`"${words.join(' ')}" is not a valid ACL.`, FORM);
+export function parseAclSentence(words: readonly string[]): readonly Required<Acl>[] {
+  const [principal, may, ...rest] = words.join(' ').split(/\s+/);
+  if (principal === undefined || principal === '' || may?.toLowerCase() !== 'may')
+    throw usageFailure(`"${words.join(' ')}" is not a valid ACL.`, SYNTAX_HINT);
   const denies = rest[0]?.toLowerCase() === 'not';
-  const said = denies ? rest.slice(1) : rest;
-  const at = said.findIndex((word) => kindOf(word) !== undefined);
-  if (at < 0) throw usageFailure(`The ACL has no resource type. Valid types: ${KINDS.join(', ')}.`, FORM);
-  const resourceType = kindOf(said[at] as string) as AclResourceType;
-  const operations = said
+  const tokens = denies ? rest.slice(1) : rest;
+  const at = tokens.findIndex((word) => parseResourceType(word) !== undefined);
+  if (at < 0) throw usageFailure(`The ACL has no resource type. Valid types: ${RESOURCE_TYPES.join(', ')}.`, SYNTAX_HINT);
+  const resourceType = parseResourceType(tokens[at] as string) as AclResourceType;
+  const operations = tokens
     .slice(0, at)
     .filter((word) => !FILLERS.has(word.toLowerCase()))
     .flatMap((word) => word.split(','))
     .filter((word) => word !== '')
-    .map(operationFrom);
-  if (operations.length === 0) throw usageFailure('The ACL has no operation.', FORM);
-  const { name, host } = placeOf(said.slice(at + 1), resourceType);
+    .map(parseOperation);
+  if (operations.length === 0) throw usageFailure('The ACL has no operation.', SYNTAX_HINT);
+  const { name, host } = parseNameAndHost(tokens.slice(at + 1), resourceType);
   return operations.map((operation) => ({
     resourceType,
     ...name,
-    principal: principalFrom(who),
+    principal: parsePrincipal(principal),
     host,
     operation,
     permission: denies ? 'deny' : 'allow',
   }));
 }
 
-function placeOf(
+function parseNameAndHost(
   words: readonly string[],
   resourceType: AclResourceType,
 ): { readonly name: Pick<Required<Acl>, 'resourceName' | 'pattern'>; readonly host: string } {
@@ -68,33 +68,33 @@ function placeOf(
   const names = from < 0 ? words : words.slice(0, from);
   const hosts = from < 0 ? [] : words.slice(from + 1);
   if (hosts.length > 1 || (from >= 0 && hosts.length === 0))
-    throw usageFailure('"from" must be followed by exactly one address.', FORM);
+    throw usageFailure('"from" must be followed by exactly one address.', SYNTAX_HINT);
   const host = hosts[0] === undefined || hosts[0] === 'anywhere' ? '*' : hosts[0];
   if (resourceType === 'cluster') {
     if (names.length > 0 && names[0] !== CLUSTER_NAME)
-      throw usageFailure('The cluster resource takes no name.', FORM);
+      throw usageFailure('The cluster resource takes no name.', SYNTAX_HINT);
     return { name: { resourceName: CLUSTER_NAME, pattern: 'literal' }, host };
   }
   const [name] = names;
   if (name === undefined || names.length > 1)
-    throw usageFailure(`Expected one ${resourceType} name, a prefix (orders-*) or *.`, FORM);
-  const begins = name !== '*' && name.endsWith('*');
+    throw usageFailure(`Expected one ${resourceType} name, a prefix (orders-*) or *.`, SYNTAX_HINT);
+  const isPrefix = name !== '*' && name.endsWith('*');
   return {
     name: {
-      resourceName: begins ? name.slice(0, -1) : name,
-      pattern: begins ? 'prefixed' : 'literal',
+      resourceName: isPrefix ? name.slice(0, -1) : name,
+      pattern: isPrefix ? 'prefixed' : 'literal',
     },
     host,
   };
 }
 
-function kindOf(word: string): AclResourceType | undefined {
+function parseResourceType(word: string): AclResourceType | undefined {
   const plain = word.toLowerCase();
-  return KINDS.find((kind) => kind === plain || `${kind}s` === plain);
+  return RESOURCE_TYPES.find((kind) => kind === plain || `${kind}s` === plain);
 }
 
 /** @throws CommandFailure */
-export function operationFrom(text: string): AclOperation {
+export function parseOperation(text: string): AclOperation {
   const plain = text.toLowerCase().replaceAll('_', '-');
   if (plain === ANYTHING) return 'all';
   const operation = ACL_OPERATIONS.find((each) => each === plain || each.replaceAll('-', '') === plain);
@@ -104,37 +104,37 @@ export function operationFrom(text: string): AclOperation {
 }
 
 /** Adds the `User:` type to a bare name, and maps `everyone` to `User:*`. */
-export function principalFrom(text: string): string {
+export function parsePrincipal(text: string): string {
   if (text === EVERYONE) return EVERYONE_PRINCIPAL;
   return text.includes(':') ? text : `User:${text}`;
 }
 
 /** Returns the shortest name that parsePrincipal() maps back to this principal. */
-export function nameOfPrincipal(principal: string): string {
+export function formatPrincipal(principal: string): string {
   if (principal === EVERYONE_PRINCIPAL) return EVERYONE;
   const name = principal.replace(/^User:/, '');
   return name.includes(':') || name === EVERYONE ? principal : name;
 }
 
 /** Returns the parts of the sentence that describes the ACL. */
-export function wordsOf(acl: Required<Acl>): {
-  readonly who: string;
+export function toSentenceParts(acl: Required<Acl>): {
+  readonly principal: string;
   readonly may: string;
-  readonly what: string;
+  readonly resource: string;
   readonly from: string;
 } {
   const not = acl.permission === 'deny' ? 'not ' : '';
   const operation = acl.operation === 'all' ? `do ${ANYTHING} with` : acl.operation;
   const name = acl.resourceType === 'cluster' ? '' : ` ${acl.resourceName}`;
   return {
-    who: nameOfPrincipal(acl.principal),
+    principal: formatPrincipal(acl.principal),
     may: `${not}${operation}`,
-    what: `${acl.resourceType}${name}${acl.pattern === 'prefixed' ? '*' : ''}`,
+    resource: `${acl.resourceType}${name}${acl.pattern === 'prefixed' ? '*' : ''}`,
     from: acl.host === '*' ? 'anywhere' : acl.host,
   };
 }
 
-export function phraseOf(acl: Required<Acl>): string {
-  const { who, may, what, from } = wordsOf(acl);
-  return `${who} may ${may} ${what}${acl.host === '*' ? '' : ` from ${from}`}`;
+export function formatAclSentence(acl: Required<Acl>): string {
+  const { principal, may, resource, from } = toSentenceParts(acl);
+  return `${principal} may ${may} ${resource}${acl.host === '*' ? '' : ` from ${from}`}`;
 }

@@ -3,16 +3,16 @@
 import type { Command } from 'commander';
 import type { AclFilter } from '@moldau/client/admin/security/acls.ts';
 import { usageFailure } from '../command/command-failure.ts';
-import { clientCommand, destructive, runs } from '../command/client-command.ts';
-import { rulesFrom } from './phrase.ts';
-import { addRuleOptions, filterOf, rulesTable, type RuleOptions } from './rule-options.ts';
+import { clientCommand, addYesOption, commandAction } from '../command/client-command.ts';
+import { parseAclSentence } from './phrase.ts';
+import { addAclOptions, toAclFilter, createAclTable, type AclOptions } from './rule-options.ts';
 
-export function addRulesRemove(parent: Command): void {
-  addRuleOptions(destructive(clientCommand(parent, 'remove [sentence...]')))
+export function addAclsRemove(parent: Command): void {
+  addAclOptions(addYesOption(clientCommand(parent, 'remove [sentence...]')))
     .option('--all', 'remove all ACLs')
     .action(
-      runs<RuleOptions & { all?: boolean }>(async (context, options, words: string[]) => {
-        const filters: readonly AclFilter[] = words.length > 0 ? rulesFrom(words) : [filterOf(options)];
+      commandAction<AclOptions & { all?: boolean }>(async (context, options, words: string[]) => {
+        const filters: readonly AclFilter[] = words.length > 0 ? parseAclSentence(words) : [toAclFilter(options)];
         if (filters.some((filter) => Object.keys(filter).length === 0) && options.all !== true)
           throw usageFailure('No ACLs were specified. Pass a sentence, at least one filter option, or --all.');
         const { acls } = await context.admin();
@@ -26,7 +26,7 @@ export function addRulesRemove(parent: Command): void {
         await context.output.show({
           data: removed,
           tables: [
-            rulesTable(removed, 'No ACLs match.'),
+            createAclTable(removed, 'No ACLs match.'),
             ...(removed.length > 0 ? [`${removed.length} removed.`] : []),
           ],
         });

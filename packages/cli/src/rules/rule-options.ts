@@ -6,11 +6,11 @@ import type { Acl, AclOperation, AclResourceType } from '@moldau/client/admin/se
 import { ACL_OPERATIONS } from '@moldau/client/admin/security/operations.ts';
 import { usageFailure } from '../command/command-failure.ts';
 import type { TableView } from '../output/output.ts';
-import { gatherList } from '../values/count.ts';
-import { CLUSTER_NAME, operationFrom, principalFrom, wordsOf } from './phrase.ts';
+import { collectList } from '../values/count.ts';
+import { CLUSTER_NAME, parseOperation, parsePrincipal, toSentenceParts } from './phrase.ts';
 
 /** The options that select a resource. */
-export interface AboutOptions {
+export interface AclResourceOptions {
   readonly topic?: string;
   readonly group?: string;
   readonly transactionalId?: string;
@@ -19,7 +19,7 @@ export interface AboutOptions {
   readonly resourceUser?: string;
 }
 
-export interface RuleOptions extends AboutOptions {
+export interface AclOptions extends AclResourceOptions {
   readonly prefixed?: boolean;
   readonly principal?: string;
   readonly host?: string;
@@ -27,7 +27,7 @@ export interface RuleOptions extends AboutOptions {
   readonly deny?: boolean;
 }
 
-export function addAboutOptions(command: Command): Command {
+export function addAclResourceOptions(command: Command): Command {
   return command
     .option('--topic <name>', 'a topic resource; * for all topics')
     .option('--group <name>', 'a group resource')
@@ -37,12 +37,12 @@ export function addAboutOptions(command: Command): Command {
     .option('--resource-user <name>', 'a user resource (the owner of delegation tokens)');
 }
 
-export function addRuleOptions(command: Command): Command {
-  return addAboutOptions(command)
+export function addAclOptions(command: Command): Command {
+  return addAclResourceOptions(command)
     .option('--prefixed', 'treat the resource name as a prefix')
     .option('--principal <principal>', 'the principal, such as User:alice; User:* for all users')
     .option('--host <address>', 'the client\'s IP address')
-    .option('--operation <name>', `${ACL_OPERATIONS.join(', ')}; may be repeated`, gatherList)
+    .option('--operation <name>', `${ACL_OPERATIONS.join(', ')}; may be repeated`, collectList)
     .addOption(new Option('--deny', 'deny instead of allow'));
 }
 
@@ -52,7 +52,7 @@ export interface AclResource {
 }
 
 /** Returns undefined if no resource is specified. @throws CommandFailure if more than one is */
-export function resourceOf(options: AboutOptions): AclResource | undefined {
+export function parseAclResource(options: AclResourceOptions): AclResource | undefined {
   const named: AclResource[] = [];
   const add = (resourceType: AclResourceType, resourceName: string | undefined): void => {
     if (resourceName !== undefined) named.push({ resourceType, resourceName });
@@ -71,30 +71,30 @@ export function resourceOf(options: AboutOptions): AclResource | undefined {
 }
 
 /** @throws CommandFailure */
-export function operationsOf(options: RuleOptions): readonly AclOperation[] {
-  return (options.operation ?? []).map(operationFrom);
+export function parseOperations(options: AclOptions): readonly AclOperation[] {
+  return (options.operation ?? []).map(parseOperation);
 }
 
 /** Creates a table whose rows read as ACL sentences. */
-export function rulesTable(acls: readonly Required<Acl>[], empty: string): TableView {
+export function createAclTable(acls: readonly Required<Acl>[], empty: string): TableView {
   return {
     columns: [{ head: 'principal', shrinkTo: 12 }, 'may', { head: 'resource', shrinkTo: 20 }, 'from'],
     rows: acls.map((acl) => {
-      const { who, may, what, from } = wordsOf(acl);
-      return [who, may, what, from];
+      const { principal, may, resource, from } = toSentenceParts(acl);
+      return [principal, may, resource, from];
     }),
     empty,
   };
 }
 
 /** Converts the options to a filter for listing or deleting ACLs. */
-export function filterOf(options: RuleOptions): Partial<Required<Acl>> {
-  const operations = operationsOf(options);
+export function toAclFilter(options: AclOptions): Partial<Required<Acl>> {
+  const operations = parseOperations(options);
   if (operations.length > 1) throw usageFailure('This command accepts at most one --operation.');
   return {
-    ...resourceOf(options),
+    ...parseAclResource(options),
     ...(options.prefixed === true ? { pattern: 'prefixed' as const } : {}),
-    ...(options.principal === undefined ? {} : { principal: principalFrom(options.principal) }),
+    ...(options.principal === undefined ? {} : { principal: parsePrincipal(options.principal) }),
     ...(options.host === undefined ? {} : { host: options.host }),
     ...(operations[0] === undefined ? {} : { operation: operations[0] }),
     ...(options.deny === true ? { permission: 'deny' as const } : {}),

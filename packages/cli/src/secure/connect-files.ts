@@ -2,20 +2,20 @@
 // by their owner.
 import type { Profile, ProfileFile } from '../profile/profile.ts';
 import { readProfiles, writeProfiles } from '../profile/profile-store.ts';
-import type { SecurityFolder } from './security-folder.ts';
+import type { SecurityDirectory } from './security-folder.ts';
 import { ADMIN } from './security-folder.ts';
 
 const MECHANISM = 'SCRAM-SHA-512';
 
-export function writeConnectFiles(folder: SecurityFolder, broker: string): void {
-  const { password } = folder;
-  const ca = folder.file('ca.pem');
-  writeProfile(folder.file('profiles.json'), {
+export function writeClientConfigs(directory: SecurityDirectory, broker: string): void {
+  const { password } = directory;
+  const ca = directory.file('ca.pem');
+  writeProfile(directory.file('profiles.json'), {
     brokers: [broker],
     tls: { ca },
-    sasl: { mechanism: MECHANISM, user: ADMIN, passwordFile: folder.file('admin.password') },
+    sasl: { mechanism: MECHANISM, user: ADMIN, passwordFile: directory.file('admin.password') },
   });
-  folder.write(
+  directory.write(
     'java.properties',
     [
       `bootstrap.servers=${broker}`,
@@ -27,7 +27,7 @@ export function writeConnectFiles(folder: SecurityFolder, broker: string): void 
       '',
     ].join('\n'),
   );
-  folder.write(
+  directory.write(
     'librdkafka.conf',
     [
       `bootstrap.servers=${broker}`,
@@ -39,7 +39,7 @@ export function writeConnectFiles(folder: SecurityFolder, broker: string): void 
       '',
     ].join('\n'),
   );
-  folder.write(
+  directory.write(
     'client.mjs',
     [
       "// import { connect } from '@moldau/client'; import { options } from './client.mjs'; const kafka = connect(options);",
@@ -59,29 +59,29 @@ export function writeConnectFiles(folder: SecurityFolder, broker: string): void 
 
 /** Preserves other profiles, because a user may point MOLDAU_CONFIG at this file and add more. */
 function writeProfile(path: string, admin: Profile): void {
-  let there: ProfileFile = { profiles: {} };
+  let existing: ProfileFile = { profiles: {} };
   try {
-    there = readProfiles(path);
+    existing = readProfiles(path);
   } catch {
     // An invalid profiles file must not prevent the broker from starting.
   }
-  writeProfiles({ use: there.use ?? ADMIN, profiles: { ...there.profiles, [ADMIN]: admin } }, path);
+  writeProfiles({ use: existing.use ?? ADMIN, profiles: { ...existing.profiles, [ADMIN]: admin } }, path);
 }
 
 /**
  * Returns the instructions printed once, when the CA is created. They contain no password, because terminal
  * output is often kept.
  */
-export function howToConnect(folder: SecurityFolder, broker: string): string {
+export function formatConnectInstructions(directory: SecurityDirectory, broker: string): string {
   return `
 ${broker} requires TLS and SASL authentication, and denies everything that no ACL allows.
-The user "${ADMIN}" is a super user. Client configs for it are in ${folder.path}:
+The user "${ADMIN}" is a super user. Client configs for it are in ${directory.path}:
 
-  moldau            export MOLDAU_CONFIG='${folder.file('profiles.json')}'
+  moldau            export MOLDAU_CONFIG='${directory.file('profiles.json')}'
                     moldau topics list
-  Kafka's scripts   kafka-topics.sh --bootstrap-server ${broker} --command-config '${folder.file('java.properties')}' --list
-  kcat, librdkafka  kcat -F '${folder.file('librdkafka.conf')}' -L
-  @moldau/client    import { options } from '${folder.file('client.mjs')}'; connect(options)
+  Kafka's scripts   kafka-topics.sh --bootstrap-server ${broker} --command-config '${directory.file('java.properties')}' --list
+  kcat, librdkafka  kcat -F '${directory.file('librdkafka.conf')}' -L
+  @moldau/client    import { options } from '${directory.file('client.mjs')}'; connect(options)
 
 To create a user and ACLs for an application:
 

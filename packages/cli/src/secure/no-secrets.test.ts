@@ -5,13 +5,13 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { connect } from '@moldau/client';
-import { Serving, temporaryFolder } from './serving-fixture.ts';
+import { ServeProcess, createTempDirectory } from './serving-fixture.ts';
 
 /** Part of every planted secret, so that a partial leak is found too. */
 const MARK = 'pl4nted';
 const secret = (where: string): string => `${MARK}-${where}`;
 
-const SETTINGS = `
+const CONFIG = `
 listeners=SASL_PLAINTEXT://127.0.0.1:0
 sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256
 sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_admin="${secret('jaas')}";
@@ -23,13 +23,13 @@ super.users=User:admin
 `;
 
 test('logs, responses and errors contain no secrets', { timeout: 240_000 }, async (t) => {
-  const data = temporaryFolder(t);
+  const data = createTempDirectory(t);
   const config = join(data, 'server.properties');
-  writeFileSync(config, SETTINGS);
-  const broker = new Serving(t, data, '--log-level', 'trace', '--config', config);
+  writeFileSync(config, CONFIG);
+  const broker = new ServeProcess(t, data, '--log-level', 'trace', '--config', config);
   let tokenSecret = '';
   const brokers = [await broker.ready()];
-  const told: unknown[] = [];
+  const observed: unknown[] = [];
   const sasl = { mechanism: 'PLAIN', username: 'admin' } as const;
   {
     await using kafka = connect({ brokers, sasl: { ...sasl, password: secret('jaas') } });
@@ -42,9 +42,9 @@ test('logs, responses and errors contain no secrets', { timeout: 240_000 }, asyn
       'sasl.jaas.config': secret('nonsense'),
     };
     for (const [name, value] of Object.entries(altered))
-      await configs.alter({ ...broker, set: { [name]: value } }).catch((error: unknown) => told.push(error));
-    told.push([...(await configs.describe(broker, { synonyms: true })).values()]);
-    told.push(await users.list(), await acls.list());
+      await configs.alter({ ...broker, set: { [name]: value } }).catch((error: unknown) => observed.push(error));
+    observed.push([...(await configs.describe(broker, { synonyms: true })).values()]);
+    observed.push(await users.list(), await acls.list());
     const { hmac } = await tokens.create();
     await tokens.renew(hmac);
     await tokens.expire(hmac);
@@ -52,35 +52,35 @@ test('logs, responses and errors contain no secrets', { timeout: 240_000 }, asyn
   }
   for (const wrong of [sasl, { mechanism: 'SCRAM-SHA-256', username: 'alice' } as const]) {
     await using kafka = connect({ brokers, sasl: { ...wrong, password: secret('wrong') } });
-    await assert.rejects(kafka.admin.topics.list(), (error) => told.push(error) > 0);
+    await assert.rejects(kafka.admin.topics.list(), (error) => observed.push(error) > 0);
   }
   await broker.stop();
-  assert.match(broker.said, /"audit":"user\.set"/, 'the log was captured');
-  assert.match(broker.said, /"audit":"token\.expire"/);
-  assert.ok(!broker.said.includes(tokenSecret));
-  assert.match(JSON.stringify(told), /ssl\.keystore\.password/, 'the configs were described');
-  for (const text of [broker.said, ...told.map((each) => `${String(each)} ${JSON.stringify(each)}`)])
+  assert.match(broker.output, /"audit":"user\.set"/, 'the log was captured');
+  assert.match(broker.output, /"audit":"token\.expire"/);
+  assert.ok(!broker.output.includes(tokenSecret));
+  assert.match(JSON.stringify(observed), /ssl\.keystore\.password/, 'the configs were described');
+  for (const text of [broker.output, ...observed.map((each) => `${String(each)} ${JSON.stringify(each)}`)])
     assert.ok(!text.includes(MARK), text.slice(Math.max(0, text.indexOf(MARK) - 200)).slice(0, 400));
 });
 
 test('a crash does not print secrets from the config', { timeout: 120_000 }, async (t) => {
-  const data = temporaryFolder(t);
+  const data = createTempDirectory(t);
   const config = join(data, 'server.properties');
-  writeFileSync(config, SETTINGS);
+  writeFileSync(config, CONFIG);
   const crashing = `data:text/javascript,process.on('SIGUSR2', () => { throw new Error('an internal error'); })`;
   process.env['NODE_OPTIONS'] = `--import "${crashing}"`;
-  const broker = new Serving(t, data, '--log-level', 'trace', '--config', config);
+  const broker = new ServeProcess(t, data, '--log-level', 'trace', '--config', config);
   delete process.env['NODE_OPTIONS'];
   await broker.ready();
   broker.signal('SIGUSR2');
-  assert.notEqual(await broker.ended, 0);
-  assert.match(broker.said, /an internal error/);
-  assert.ok(!broker.said.includes(MARK), broker.said);
+  assert.notEqual(await broker.exited, 0);
+  assert.match(broker.output, /an internal error/);
+  assert.ok(!broker.output.includes(MARK), broker.output);
 });
 
 test('a startup failure does not print the invalid secret', { timeout: 120_000 }, async (t) => {
-  const data = temporaryFolder(t);
-  const settings = [
+  const data = createTempDirectory(t);
+  const config = [
     'listeners=SASL_SSL://127.0.0.1:0',
     'sasl.enabled.mechanisms=PLAIN',
     `sasl.jaas.config=${secret('nonsense')}`,
@@ -88,14 +88,14 @@ test('a startup failure does not print the invalid secret', { timeout: 120_000 }
     `ssl.keystore.key=${secret('key')}`,
     `ssl.keystore.certificate.chain=${secret('chain')}`,
   ];
-  const broker = new Serving(
+  const broker = new ServeProcess(
     t,
     data,
     '--log-level',
     'trace',
-    ...settings.flatMap((setting) => ['--set', setting]),
+    ...config.flatMap((definition) => ['--set', definition]),
   );
-  assert.notEqual(await broker.ended, 0);
-  assert.notEqual(broker.said, '');
-  assert.ok(!broker.said.includes(MARK), broker.said);
+  assert.notEqual(await broker.exited, 0);
+  assert.notEqual(broker.output, '');
+  assert.ok(!broker.output.includes(MARK), broker.output);
 });

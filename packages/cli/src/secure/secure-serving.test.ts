@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { connect, type ConnectOptions } from '@moldau/client';
-import { Serving, temporaryFolder } from './serving-fixture.ts';
+import { ServeProcess, createTempDirectory } from './serving-fixture.ts';
 
 const ARGS = ['--secure', '--listen', '127.0.0.1:0'];
 
@@ -12,14 +12,14 @@ test(
   'prints connection instructions on the first startup only, and the generated client config works',
   { timeout: 240_000 },
   async (t) => {
-    const data = temporaryFolder(t);
-    const first = new Serving(t, data, ...ARGS);
+    const data = createTempDirectory(t);
+    const first = new ServeProcess(t, data, ...ARGS);
     const address = await first.ready();
-    assert.match(first.said, /Client configs for it are in/);
+    assert.match(first.output, /Client configs for it are in/);
     const password = readFileSync(join(data, 'security/admin.password'), 'utf8').trim();
-    assert.ok(!first.said.includes(password));
-    const written = pathToFileURL(join(data, 'security/client.mjs')).href;
-    const { options } = (await import(written)) as { options: ConnectOptions };
+    assert.ok(!first.output.includes(password));
+    const clientModuleUrl = pathToFileURL(join(data, 'security/client.mjs')).href;
+    const { options } = (await import(clientModuleUrl)) as { options: ConnectOptions };
     assert.deepEqual(options.brokers, [address]);
     {
       await using kafka = connect(options);
@@ -27,13 +27,13 @@ test(
       assert.equal((await kafka.admin.tokens.create()).owner, 'User:admin');
     }
     {
-      await using open = connect({ brokers: [address], requestTimeout: 2000 });
-      await assert.rejects(open.admin.topics.list(), 'plaintext connections are rejected');
+      await using plaintext = connect({ brokers: [address], requestTimeout: 2000 });
+      await assert.rejects(plaintext.admin.topics.list(), 'plaintext connections are rejected');
     }
     await first.stop();
-    const second = new Serving(t, data, ...ARGS);
+    const second = new ServeProcess(t, data, ...ARGS);
     await second.ready();
-    assert.doesNotMatch(second.said, /Client configs for it are in/);
+    assert.doesNotMatch(second.output, /Client configs for it are in/);
   },
 );
 
@@ -41,26 +41,26 @@ test(
   'fails with advice and removes new files if the admin user exists but its password is unknown',
   { timeout: 240_000 },
   async (t) => {
-    const data = temporaryFolder(t);
-    const first = new Serving(t, data, ...ARGS);
+    const data = createTempDirectory(t);
+    const first = new ServeProcess(t, data, ...ARGS);
     await first.ready();
     await first.stop();
-    const kept = ['ca.pem', 'ca.key', 'admin.password'].map((name) => {
+    const savedFiles = ['ca.pem', 'ca.key', 'admin.password'].map((name) => {
       const file = join(data, 'security', name);
       return { file, text: readFileSync(file) };
     });
     rmSync(join(data, 'security'), { recursive: true });
-    const refused = new Serving(t, data, ...ARGS);
-    assert.equal(await refused.ended, 1);
-    assert.match(refused.said, /copy ca\.pem, ca\.key and admin\.password there/);
+    const failing = new ServeProcess(t, data, ...ARGS);
+    assert.equal(await failing.exited, 1);
+    assert.match(failing.output, /copy ca\.pem, ca\.key and admin\.password there/);
     assert.deepEqual(readdirSync(join(data, 'security')), []);
-    for (const { file, text } of kept) writeFileSync(file, text);
-    await new Serving(t, data, ...ARGS).ready();
+    for (const { file, text } of savedFiles) writeFileSync(file, text);
+    await new ServeProcess(t, data, ...ARGS).ready();
   },
 );
 
 test('fails with advice if listeners is also set', { timeout: 120_000 }, async (t) => {
-  const refused = new Serving(t, temporaryFolder(t), ...ARGS, '--set', 'listeners=PLAINTEXT://:9092');
-  assert.equal(await refused.ended, 2);
-  assert.match(refused.said, /Remove the config listeners and use --listen/);
+  const failing = new ServeProcess(t, createTempDirectory(t), ...ARGS, '--set', 'listeners=PLAINTEXT://:9092');
+  assert.equal(await failing.exited, 2);
+  assert.match(failing.output, /Remove the config listeners and use --listen/);
 });

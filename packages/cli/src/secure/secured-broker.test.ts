@@ -4,13 +4,13 @@ import { test } from 'node:test';
 import { connect, type Kafka } from '@moldau/client';
 import { startBroker, type TestConnection } from '@moldau/testing';
 
-const code = (expected: string) => (error: unknown) => {
-  assert.equal((error as { code?: string }).code, expected, (error as Error).message);
+const hasCode = (expected: string) => (error: unknown) => {
+  assert.equal((error as { hasCode?: string }).hasCode, expected, (error as Error).message);
   return true;
 };
 
 /** Connects as a user other than the admin. */
-function as(connection: TestConnection, username: string, password: string): Kafka {
+function connectAs(connection: TestConnection, username: string, password: string): Kafka {
   const { tls, brokers } = connection;
   return connect({ brokers, tls: tls!, sasl: { mechanism: 'SCRAM-SHA-512', username, password } });
 }
@@ -19,10 +19,10 @@ test('allows a request only with valid credentials and a matching ACL', { timeou
   await using broker = await startBroker({ secure: true, topics: { orders: 1, invoices: 1 } });
   await using admin = connect(broker.connection);
   await admin.admin.users.set({ user: 'billing', password: 'a password', mechanism: 'SCRAM-SHA-512' });
-  await using billing = as(broker.connection, 'billing', 'a password');
+  await using billing = connectAs(broker.connection, 'billing', 'a password');
   await assert.rejects(
     billing.producer().send('invoices', { value: 'x' }),
-    code('TOPIC_AUTHORIZATION_FAILED'),
+    hasCode('TOPIC_AUTHORIZATION_FAILED'),
   );
   await admin.admin.acls.create({
     resourceType: 'topic',
@@ -32,9 +32,9 @@ test('allows a request only with valid credentials and a matching ACL', { timeou
     permission: 'allow',
   });
   assert.equal((await billing.producer().send('invoices', { value: 'x' })).offset, 0);
-  await assert.rejects(billing.producer().send('orders', { value: 'x' }), code('TOPIC_AUTHORIZATION_FAILED'));
-  await using stranger = as(broker.connection, 'billing', 'another password');
-  await assert.rejects(stranger.admin.topics.list(), code('SASL_AUTHENTICATION_FAILED'));
+  await assert.rejects(billing.producer().send('orders', { value: 'x' }), hasCode('TOPIC_AUTHORIZATION_FAILED'));
+  await using wrongPassword = connectAs(broker.connection, 'billing', 'another password');
+  await assert.rejects(wrongPassword.admin.topics.list(), hasCode('SASL_AUTHENTICATION_FAILED'));
 });
 
 test(

@@ -16,19 +16,19 @@ import { chmodSync, existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs'
 import { isIP } from 'node:net';
 import { hostname, networkInterfaces } from 'node:os';
 import { join } from 'node:path';
-import { createAuthority, issue, type Certified } from '@moldau/broker/security/certificates/authority.ts';
-import { writeOwnersFile } from '../values/owners-file.ts';
+import { createCa, issueCertificate, type CertificateWithKey } from '@moldau/broker/security/certificates/authority.ts';
+import { writePrivateFile } from '../values/owners-file.ts';
 
 export const ADMIN = 'admin';
-const AUTHORITY_DAYS = 3650;
-export const BROKER_DAYS = 90;
-export const RENEWED_DAYS_BEFORE = 30;
+const CA_VALIDITY_DAYS = 3650;
+export const BROKER_CERT_VALIDITY_DAYS = 90;
+export const RENEW_BEFORE_EXPIRY_DAYS = 30;
 const DAY_MS = 86_400_000;
 const PASSWORD_BYTES = 18;
-const OWNERS_FOLDER = 0o700;
-const EVERYBODY = 0o644;
+const PRIVATE_DIRECTORY_MODE = 0o700;
+const WORLD_READABLE_MODE = 0o644;
 
-export class SecurityFolder {
+export class SecurityDirectory {
   readonly path: string;
 
   constructor(data: string) {
@@ -52,7 +52,7 @@ export class SecurityFolder {
     return readFileSync(this.file('admin.password'), 'utf8').trim();
   }
 
-  get authority(): Certified {
+  get ca(): CertificateWithKey {
     return {
       certificate: readFileSync(this.file('ca.pem'), 'utf8'),
       key: readFileSync(this.file('ca.key'), 'utf8'),
@@ -66,14 +66,14 @@ export class SecurityFolder {
 
   /** Creates any missing files. @returns true if a new CA was created */
   prepare(hosts: readonly string[], nowMs: number): boolean {
-    mkdirSync(this.path, { recursive: true, mode: OWNERS_FOLDER });
-    chmodSync(this.path, OWNERS_FOLDER);
+    mkdirSync(this.path, { recursive: true, mode: PRIVATE_DIRECTORY_MODE });
+    chmodSync(this.path, PRIVATE_DIRECTORY_MODE);
     const isNew = !this.exists;
     if (isNew) {
       const name = `Moldau ${randomBytes(4).toString('hex')}`;
-      const authority = createAuthority({ name, nowMs, days: AUTHORITY_DAYS });
-      this.write('ca.key', authority.key);
-      this.write('ca.pem', authority.certificate, EVERYBODY);
+      const ca = createCa({ name, nowMs, days: CA_VALIDITY_DAYS });
+      this.write('ca.key', ca.key);
+      this.write('ca.pem', ca.certificate, WORLD_READABLE_MODE);
     }
     if (!this.hasPassword)
       this.write('admin.password', `${randomBytes(PASSWORD_BYTES).toString('base64url')}\n`);
@@ -84,54 +84,54 @@ export class SecurityFolder {
   /**
    * Removes the files that `prepare` created. @param includeCa also remove the CA and the broker certificate
    */
-  forget(authority: boolean): void {
-    const made = ['admin.password', ...(authority ? ['ca.pem', 'ca.key', 'broker.pem'] : [])];
-    for (const name of made) rmSync(this.file(name), { force: true });
+  rollBack(includeCa: boolean): void {
+    const created = ['admin.password', ...(includeCa ? ['ca.pem', 'ca.key', 'broker.pem'] : [])];
+    for (const name of created) rmSync(this.file(name), { force: true });
   }
 
   /**
    * Issues a new broker certificate if the current one is near expiry or lacks one of `hosts`. @returns true
    * if it issued one
    */
-  renew(hosts: readonly string[], nowMs: number, always = false): boolean {
-    const known = existsSync(this.file('broker.pem')) ? hostsOf(this.certificate) : [];
-    const isWorn =
-      known.length === 0 || this.certificate.validToDate.getTime() - nowMs < RENEWED_DAYS_BEFORE * DAY_MS;
-    if (!always && !isWorn && hosts.every((host) => known.includes(host))) return false;
+  renew(hosts: readonly string[], nowMs: number, force = false): boolean {
+    const known = existsSync(this.file('broker.pem')) ? getCertificateHosts(this.certificate) : [];
+    const nearExpiry =
+      known.length === 0 || this.certificate.validToDate.getTime() - nowMs < RENEW_BEFORE_EXPIRY_DAYS * DAY_MS;
+    if (!force && !nearExpiry && hosts.every((host) => known.includes(host))) return false;
     const all = [...new Set([...known, ...hosts])];
-    const issued = issue(this.authority, { name: 'broker', hosts: all, nowMs, days: BROKER_DAYS });
+    const issued = issueCertificate(this.ca, { name: 'broker', hosts: all, nowMs, days: BROKER_CERT_VALIDITY_DAYS });
     this.write('broker.pem', `${issued.key}${issued.certificate}`);
     return true;
   }
 
   /** @param mode file mode (default: accessible only to the owner) */
   write(name: string, text: string, mode?: number): void {
-    writeOwnersFile(this.file(name), text, mode);
+    writePrivateFile(this.file(name), text, mode);
   }
 }
 
 /** Returns the host names and IP addresses in the certificate's subject alternative names. */
-export function hostsOf({ subjectAltName = '' }: X509Certificate): readonly string[] {
+export function getCertificateHosts({ subjectAltName = '' }: X509Certificate): readonly string[] {
   return subjectAltName
     .split(', ')
     .map((entry) => entry.replace(/^(?:DNS|IP Address):/, ''))
-    .map(plainHost)
+    .map(normalizeHost)
     .filter((host) => host !== '');
 }
 
 /** Lower-cases a host name, or converts an IPv6 address to its canonical short form. */
-export function plainHost(host: string): string {
+export function normalizeHost(host: string): string {
   return isIP(host) === 6 ? new URL(`http://[${host}]`).hostname.slice(1, -1) : host.toLowerCase();
 }
 
 /** Returns all host names and IP addresses of this machine, plus `extraHosts`. */
-export function ownHosts(...more: readonly (string | undefined)[]): readonly string[] {
+export function getLocalHosts(...extraHosts: readonly (string | undefined)[]): readonly string[] {
   const addresses = Object.values(networkInterfaces())
     .flat()
     // Link-local addresses need a zone id, which a certificate cannot contain.
     .flatMap((each) => (each === undefined || /^fe80/i.test(each.address) ? [] : [each.address]));
-  const all = ['localhost', '127.0.0.1', '::1', hostname(), ...addresses, ...more];
-  return [...new Set(all.flatMap((host) => (host === undefined ? [] : [plainHost(host)])))].filter(
+  const all = ['localhost', '127.0.0.1', '::1', hostname(), ...addresses, ...extraHosts];
+  return [...new Set(all.flatMap((host) => (host === undefined ? [] : [normalizeHost(host)])))].filter(
     (host) => host !== '' && host !== '0.0.0.0' && host !== '::',
   );
 }

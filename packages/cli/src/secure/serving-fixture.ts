@@ -9,28 +9,28 @@ import { fileURLToPath } from 'node:url';
 
 const MAIN = fileURLToPath(new URL('../src/main.ts', import.meta.url));
 
-export class Serving {
+export class ServeProcess {
   readonly #child: ChildProcessWithoutNullStreams;
   /** Resolves with the exit code. */
-  readonly ended: Promise<number | null>;
+  readonly exited: Promise<number | null>;
   /** Everything written to stdout and stderr so far. */
-  said = '';
+  output = '';
 
   constructor(t: TestContext, data: string, ...args: readonly string[]) {
     this.#child = spawn(process.execPath, [MAIN, 'serve', '--data', data, ...args]);
     for (const stream of [this.#child.stdout, this.#child.stderr])
-      stream.on('data', (bytes: Buffer) => (this.said += bytes.toString()));
-    this.ended = new Promise((resolve) => this.#child.once('close', resolve));
+      stream.on('data', (bytes: Buffer) => (this.output += bytes.toString()));
+    this.exited = new Promise((resolve) => this.#child.once('close', resolve));
     t.after(() => this.stop());
   }
 
   /** Waits for the READY line and returns its addresses. */
   async ready(): Promise<string> {
     for (;;) {
-      const address = /^READY (\S+)$/m.exec(this.said)?.[1];
+      const address = /^READY (\S+)$/m.exec(this.output)?.[1];
       if (address !== undefined) return address;
-      const more = new Promise((resolve) => this.#child.stdout.once('data', resolve));
-      assert.notEqual(await Promise.race([more, this.ended.then(() => 'ended')]), 'ended', this.said);
+      const nextOutput = new Promise((resolve) => this.#child.stdout.once('data', resolve));
+      assert.notEqual(await Promise.race([nextOutput, this.exited.then(() => 'ended')]), 'ended', this.output);
     }
   }
 
@@ -40,12 +40,12 @@ export class Serving {
 
   async stop(): Promise<void> {
     this.#child.kill();
-    await this.ended;
+    await this.exited;
   }
 }
 
-export function temporaryFolder(t: TestContext): string {
-  const folder = mkdtempSync(join(tmpdir(), 'moldau-serving-'));
-  t.after(() => rmSync(folder, { recursive: true, force: true }));
-  return folder;
+export function createTempDirectory(t: TestContext): string {
+  const directory = mkdtempSync(join(tmpdir(), 'moldau-serving-'));
+  t.after(() => rmSync(directory, { recursive: true, force: true }));
+  return directory;
 }

@@ -5,17 +5,17 @@ import type { Command } from 'commander';
 import type { Admin } from '@moldau/client/admin/admin.ts';
 import type { DelegationToken } from '@moldau/client/admin/tokens/delegation-tokens.ts';
 import { notFound } from '../command/command-failure.ts';
-import { otherName } from '../command/other-name.ts';
-import { clientCommand, runs, type CommandContext } from '../command/client-command.ts';
-import { timeText } from '../output/number-text.ts';
-import { nameOfPrincipal, principalFrom } from '../rules/phrase.ts';
-import { gatherList } from '../values/count.ts';
+import { hiddenAlias } from '../command/other-name.ts';
+import { clientCommand, commandAction, type CommandContext } from '../command/client-command.ts';
+import { formatTimestamp } from '../output/number-text.ts';
+import { formatPrincipal, parsePrincipal } from '../rules/phrase.ts';
+import { collectList } from '../values/count.ts';
 import { parseDuration } from '../values/duration.ts';
 
 interface CreateOptions {
   readonly owner?: string;
   readonly renewer?: readonly string[];
-  readonly lasts?: number;
+  readonly maxLifetime?: number;
 }
 
 export function addTokensCreate(parent: Command): void {
@@ -24,29 +24,29 @@ export function addTokensCreate(parent: Command): void {
       'Create a delegation token. Until it expires, a client can use its id and secret to ' + 'authenticate as the owner with SCRAM (tokenauth=true).',
     )
     .option('--owner <user>', 'the token\'s owner (default: the authenticated user)')
-    .option('--renewer <user>', 'another user that may renew and expire the token; may be repeated', gatherList)
-    .addOption(otherName('--lasts', 'maxLifetime', parseDuration))
+    .option('--renewer <user>', 'another user that may renew and expire the token; may be repeated', collectList)
+    .addOption(hiddenAlias('--lasts', 'maxLifetime', parseDuration))
 .option('--max-lifetime <duration>', 'maximum lifetime, regardless of renewals', parseDuration)
     .action(
-      runs<CreateOptions>(async (context, { owner, renewer, lasts }) => {
+      commandAction<CreateOptions>(async (context, { owner, renewer, maxLifetime }) => {
         const { tokens } = await context.admin();
         const token = await tokens.create({
           ...context.call,
-          ...(owner === undefined ? {} : { owner: principalFrom(owner) }),
-          ...(renewer === undefined ? {} : { renewers: renewer.map(principalFrom) }),
-          ...(lasts === undefined ? {} : { maxLifetime: lasts }),
+          ...(owner === undefined ? {} : { owner: parsePrincipal(owner) }),
+          ...(renewer === undefined ? {} : { renewers: renewer.map(parsePrincipal) }),
+          ...(maxLifetime === undefined ? {} : { maxLifetime }),
         });
         const secret = Buffer.from(token.hmac).toString('base64');
         await context.output.show({
-          data: { ...shown(token), secret },
+          data: { ...withoutHmac(token), secret },
           tables: [
             {
               fields: [
                 ['id (user name)', token.tokenId],
                 ['secret (password)', secret],
-                ['owner', nameOfPrincipal(token.owner)],
-                ['expires', timeText(token.expiresAt)],
-                ['max lifetime until', timeText(token.maxAt)],
+                ['owner', formatPrincipal(token.owner)],
+                ['expires', formatTimestamp(token.expiresAt)],
+                ['max lifetime until', formatTimestamp(token.maxAt)],
               ],
             },
           ],
@@ -57,18 +57,18 @@ export function addTokensCreate(parent: Command): void {
 
 export function addTokensList(parent: Command): void {
   clientCommand(parent, 'list').action(
-    runs(async (context) => {
+    commandAction(async (context) => {
       const tokens = await (await context.admin()).tokens.list(context.call);
       await context.output.show({
-        data: tokens.map(shown),
+        data: tokens.map(withoutHmac),
         tables: [
           {
             columns: ['token', { head: 'owner', shrinkTo: 12 }, 'expires', 'max lifetime until'],
             rows: tokens.map(({ tokenId, owner, expiresAt, maxAt }) => [
               tokenId,
-              nameOfPrincipal(owner),
-              timeText(expiresAt),
-              timeText(maxAt),
+              formatPrincipal(owner),
+              formatTimestamp(expiresAt),
+              formatTimestamp(maxAt),
             ]),
             empty: 'There are no delegation tokens that you may see.',
           },
@@ -82,37 +82,37 @@ export function addTokensRenew(parent: Command): void {
   clientCommand(parent, 'renew <id>')
     .option('--for <duration>', 'new validity period, starting now (default: the longest that the brokers allow)', parseDuration)
     .action(
-      runs<{ readonly for?: number }>(async (context, options, id: string) => {
+      commandAction<{ readonly for?: number }>(async (context, options, id: string) => {
         const { tokens } = await context.admin();
         const period = options.for === undefined ? {} : { for: options.for };
-        const until = await tokens.renew(await secretOf(tokens, context, id), { ...context.call, ...period });
+        const until = await tokens.renew(await findHmac(tokens, context, id), { ...context.call, ...period });
         await context.output.show({
           data: { id, until },
-          tables: [`${id} now expires at ${timeText(until)}`],
+          tables: [`${id} now expires at ${formatTimestamp(until)}`],
         });
       }),
     );
 }
 
-export function addTokensEnd(parent: Command): void {
+export function addTokensExpire(parent: Command): void {
   clientCommand(parent, 'expire <id>')
     .description('Expire a delegation token immediately, so that it can no longer be used to authenticate.')
     .action(
-      runs(async (context, _options, id: string) => {
+      commandAction(async (context, _options, id: string) => {
         const { tokens } = await context.admin();
-        await tokens.expire(await secretOf(tokens, context, id), context.call);
+        await tokens.expire(await findHmac(tokens, context, id), context.call);
         await context.output.show({ data: { ended: id }, tables: [`${id} has expired`] });
       }),
     );
 }
 
-function shown(token: DelegationToken): Omit<DelegationToken, 'hmac'> {
+function withoutHmac(token: DelegationToken): Omit<DelegationToken, 'hmac'> {
   const { tokenId, owner, requester, renewers, issuedAt, expiresAt, maxAt } = token;
   return { tokenId, owner, requester, renewers, issuedAt, expiresAt, maxAt };
 }
 
 /** Looks up a token's HMAC, by which brokers identify it. @throws CommandFailure */
-async function secretOf(tokens: Admin['tokens'], { call }: CommandContext, id: string): Promise<Uint8Array> {
+async function findHmac(tokens: Admin['tokens'], { call }: CommandContext, id: string): Promise<Uint8Array> {
   const token = (await tokens.list(call)).find(({ tokenId }) => tokenId === id);
   if (token === undefined)
     throw notFound(`There is no delegation token ${id}.`, '"moldau tokens list" lists the tokens that you may see.');

@@ -1,19 +1,19 @@
 // `moldau topics add-partitions`.
 
 import type { Command } from 'commander';
-import { clientCommand, destructive, runs } from '../command/client-command.ts';
-import { countFrom } from '../values/count.ts';
+import { clientCommand, addYesOption, commandAction } from '../command/client-command.ts';
+import { integerInRange } from '../values/count.ts';
 
 export function addTopicsAddPartitions(parent: Command): void {
-  destructive(clientCommand(parent, 'add-partitions <topic>'))
+  addYesOption(clientCommand(parent, 'add-partitions <topic>'))
     .description(
       'Add partitions to a topic. Keys may then map to different partitions, so per-key ordering is lost across the change. ' +
         'Partitions cannot be removed.',
     )
-    .requiredOption('-n, --total <n>', 'the new total number of partitions', countFrom(1, 100_000))
+    .requiredOption('-n, --total <n>', 'the new total number of partitions', integerInRange(1, 100_000))
     .option('--dry-run', 'validate without changing anything')
     .action(
-      runs<{ total: number; dryRun?: boolean }>(async (context, options, topic: string) => {
+      commandAction<{ total: number; dryRun?: boolean }>(async (context, options, topic: string) => {
         const admin = await context.admin();
         const { partitions } = await admin.topics.describe(topic, context.call);
         if (options.dryRun !== true) {

@@ -2,10 +2,10 @@
 
 import type { Command } from 'commander';
 import { usageFailure } from '../command/command-failure.ts';
-import { clientCommand, runs } from '../command/client-command.ts';
-import { succeeded } from '../command/outcomes.ts';
-import { gatherList, gatherPairs } from '../values/count.ts';
-import { chosenTopics } from './chosen-topics.ts';
+import { clientCommand, commandAction } from '../command/client-command.ts';
+import { collectResults } from '../command/outcomes.ts';
+import { collectList, collectPairs } from '../values/count.ts';
+import { resolveTopics } from './chosen-topics.ts';
 
 interface AlterOptions {
   readonly config?: Record<string, string>;
@@ -15,22 +15,22 @@ interface AlterOptions {
 
 export function addTopicsAlter(parent: Command): void {
   clientCommand(parent, 'alter <topics...>')
-    .option('-c, --config <name=value>', 'set a config; may be repeated', gatherPairs)
-    .option('-u, --unset <name>', 'reset a config to its default; may be repeated', gatherList)
+    .option('-c, --config <name=value>', 'set a config; may be repeated', collectPairs)
+    .option('-u, --unset <name>', 'reset a config to its default; may be repeated', collectList)
     .option('--dry-run', 'validate without changing anything')
     .action(
-      runs<AlterOptions>(async (context, options, given: string[]) => {
+      commandAction<AlterOptions>(async (context, options, topicArgs: string[]) => {
         if (options.config === undefined && options.unset === undefined) {
-          const setting = given.find((text) => text.includes('='));
+          const strayConfig = topicArgs.find((text) => text.includes('='));
           throw usageFailure(
             'No change was specified. Pass --config or --unset.',
-            setting === undefined
+            strayConfig === undefined
               ? 'To add partitions, use "moldau topics add-partitions".'
-              : `For example --config ${setting}.`,
+              : `For example --config ${strayConfig}.`,
           );
         }
         const admin = await context.admin();
-        const names = await chosenTopics(admin, given, context.call);
+        const names = await resolveTopics(admin, topicArgs, context.call);
         const results = await admin.configs.alter(
           names.map((name) => ({
             type: 'topic' as const,
@@ -40,7 +40,7 @@ export function addTopicsAlter(parent: Command): void {
           })),
           { ...context.call, validateOnly: options.dryRun === true },
         );
-        const { done, exitCode } = succeeded(context, results, ({ name }) => `topic ${name}`);
+        const { done, exitCode } = collectResults(context, results, ({ name }) => `topic ${name}`);
         const changed = done.map(({ item }) => item.name);
         if (changed.length > 0) {
           const verb = options.dryRun === true ? 'could be changed' : 'changed';

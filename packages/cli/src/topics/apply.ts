@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 import type { Command } from 'commander';
 import type { TopicStep } from '@moldau/client/admin/topics/topic-plan.ts';
 import { usageFailure } from '../command/command-failure.ts';
-import { clientCommand, destructive, runs } from '../command/client-command.ts';
+import { clientCommand, addYesOption, commandAction } from '../command/client-command.ts';
 import { EXIT } from '../command/exit-code.ts';
 import type { View } from '../output/output.ts';
 import type { Terminal } from '../output/terminal.ts';
@@ -17,7 +17,7 @@ interface ApplyOptions {
 }
 
 export function addTopicsApply(parent: Command): void {
-  destructive(clientCommand(parent, 'apply'))
+  addYesOption(clientCommand(parent, 'apply'))
     .description(
       'Create, update and delete topics to match a YAML file. Shows the plan, and asks for ' + 'confirmation before deleting a topic or adding partitions.',
     )
@@ -29,23 +29,23 @@ export function addTopicsApply(parent: Command): void {
       '\nA file:\n  topics:\n    orders: { partitions: 12, configs: { retention.ms: 604800000 } }\n    old-orders: { absent: true }',
     )
     .action(
-      runs<ApplyOptions>(async (context, options) => {
+      commandAction<ApplyOptions>(async (context, options) => {
         const { parseDeclaredTopics } = await import('./declared-topics.ts');
         const declared = parseDeclaredTopics(readFile(options.file), options.file);
         const admin = await context.admin();
         const plan = await admin.topics.apply(declared, { ...context.call, dryRun: true });
-        const refused = plan.filter(({ step }) => step === 'refused');
-        if (options.dryRun === true || plan.length === 0 || refused.length > 0) {
-          await context.output.show(viewOf(plan, context.terminal, 'would be done'));
-          if (refused.length > 0) return EXIT.failed;
+        const rejectedSteps = plan.filter(({ step }) => step === 'rejected');
+        if (options.dryRun === true || plan.length === 0 || rejectedSteps.length > 0) {
+          await context.output.show(toView(plan, context.terminal, 'would be done'));
+          if (rejectedSteps.length > 0) return EXIT.failed;
           return options.exitCode === true && plan.length > 0 ? EXIT.different : EXIT.ok;
         }
-        const grave = plan.filter(
+        const riskySteps = plan.filter(
           ({ step }) => step === 'delete' || step === 'add-partitions' || step === 'reassign',
         );
-        if (grave.length > 0) await context.confirm(`${grave.map(stepText).join('; ')}.`);
+        if (riskySteps.length > 0) await context.confirm(`${riskySteps.map(formatStep).join('; ')}.`);
         const done = await admin.topics.apply(declared, context.call);
-        await context.output.show(viewOf(done, context.terminal, 'done'));
+        await context.output.show(toView(done, context.terminal, 'done'));
         return EXIT.ok;
       }),
     );
@@ -59,15 +59,15 @@ function readFile(file: string): string {
   }
 }
 
-function viewOf(steps: readonly TopicStep[], terminal: Terminal, what: string): View {
+function toView(steps: readonly TopicStep[], terminal: Terminal, verb: string): View {
   const lines = steps.map((step) => {
     const { sign, style } = MARKS[step.step];
-    return terminal.style(style, `${sign} ${stepText(step)}`);
+    return terminal.style(style, `${sign} ${formatStep(step)}`);
   });
   const summary =
     steps.length === 0
       ? 'All topics match the file: nothing to do.'
-      : `${steps.length} step${steps.length === 1 ? '' : 's'} ${what}.`;
+      : `${steps.length} step${steps.length === 1 ? '' : 's'} ${verb}.`;
   return { data: steps, tables: [[...lines, summary].join('\n')] };
 }
 
@@ -81,7 +81,7 @@ const MARKS = {
   rejected: { sign: '!', style: 'red' },
 } as const;
 
-export function stepText(step: TopicStep): string {
+export function formatStep(step: TopicStep): string {
   switch (step.step) {
     case 'create': {
       const configs = Object.entries(step.configs).map(([name, value]) => `${name}=${value}`);
@@ -103,6 +103,6 @@ export function stepText(step: TopicStep): string {
     case 'reassign':
       return `${step.topic}-${step.partition}: replicas ${step.from.join(',')} → ${step.to.join(',')}`;
     default:
-      return `${step.topic}: ${step.why}`;
+      return `${step.topic}: ${step.reason}`;
   }
 }

@@ -10,7 +10,7 @@ export function isPattern(text: string): boolean {
 }
 
 /** Converts a pattern such as `orders-*` to an anchored regular expression. */
-export function patternOf(text: string): RegExp {
+export function globToRegExp(text: string): RegExp {
   const source = text
     .replace(/[.+^${}()|[\]\\]/g, '\\$&')
     .replaceAll('*', '.*')
@@ -23,35 +23,35 @@ export function patternOf(text: string): RegExp {
  * if it starts with `__`.
  * @throws CommandFailure if a pattern matches nothing
  */
-export async function chosenTopics(
+export async function resolveTopics(
   admin: Admin,
-  given: readonly string[],
+  args: readonly string[],
   call: { readonly signal: AbortSignal; readonly timeout: number },
 ): Promise<readonly string[]> {
-  if (!given.some(isPattern)) return [...new Set(given)];
+  if (!args.some(isPattern)) return [...new Set(args)];
   const all = await admin.topics.list({ ...call, internal: true });
-  const chosen = new Set<string>();
-  for (const text of given) {
+  const resolved = new Set<string>();
+  for (const text of args) {
     if (!isPattern(text)) {
-      chosen.add(text);
+      resolved.add(text);
       continue;
     }
-    const pattern = patternOf(text);
+    const pattern = globToRegExp(text);
     const found = all.filter(
       ({ name, internal }) => pattern.test(name) && (!internal || text.startsWith('__')),
     );
     if (found.length === 0)
       throw notFound(`No topic matches ${text}.`, '"moldau topics list" lists the topics.');
-    for (const { name } of found) chosen.add(name);
+    for (const { name } of found) resolved.add(name);
   }
-  return [...chosen];
+  return [...resolved];
 }
 
 /**
  * Returns the names that exist, so that a confirmation prompt lists only those. @throws CommandFailure if
  * none exists
  */
-export async function existingTopics(
+export async function filterExistingTopics(
   admin: Admin,
   names: readonly string[],
   call: { readonly signal: AbortSignal; readonly timeout: number },

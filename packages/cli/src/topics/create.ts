@@ -1,10 +1,10 @@
 // `moldau topics create`.
 
 import type { Command } from 'commander';
-import { clientCommand, runs } from '../command/client-command.ts';
-import { otherName } from '../command/other-name.ts';
-import { succeeded } from '../command/outcomes.ts';
-import { countFrom, gatherPairs } from '../values/count.ts';
+import { clientCommand, commandAction } from '../command/client-command.ts';
+import { hiddenAlias } from '../command/other-name.ts';
+import { collectResults } from '../command/outcomes.ts';
+import { integerInRange, collectPairs } from '../values/count.ts';
 
 interface CreateOptions {
   readonly partitions?: number;
@@ -16,19 +16,19 @@ interface CreateOptions {
 
 export function addTopicsCreate(parent: Command): void {
   clientCommand(parent, 'create <topics...>')
-    .option('-n, --partitions <n>', 'number of partitions (default: the broker\'s num.partitions)', countFrom(1, 100_000))
-    .addOption(otherName('-p', 'partitions', countFrom(1, 100_000)))
-    .option('-r, --replication-factor <n>', 'replication factor (default: the broker\'s)', countFrom(1, 32_767))
+    .option('-n, --partitions <n>', 'number of partitions (default: the broker\'s num.partitions)', integerInRange(1, 100_000))
+    .addOption(hiddenAlias('-p', 'partitions', integerInRange(1, 100_000)))
+    .option('-r, --replication-factor <n>', 'replication factor (default: the broker\'s)', integerInRange(1, 32_767))
     .option(
       '-c, --config <name=value>',
       'a topic config, such as retention.ms=3600000; may be repeated',
-      gatherPairs,
+      collectPairs,
     )
     .option('--if-not-exists', 'do not fail if a topic already exists')
     .option('--dry-run', 'validate without creating anything')
     .addHelpText('after', '\nExample:\n  moldau topics create orders -n 12 -c cleanup.policy=compact')
     .action(
-      runs<CreateOptions>(async (context, options, names: string[]) => {
+      commandAction<CreateOptions>(async (context, options, names: string[]) => {
         const admin = await context.admin();
         const results = await admin.topics.create(
           names.map((topic) => ({
@@ -42,14 +42,14 @@ export function addTopicsCreate(parent: Command): void {
           { ...context.call, validateOnly: options.dryRun === true },
         );
         const existing = [...results].filter(({ error }) => error?.code === 'TOPIC_ALREADY_EXISTS');
-        const forgiven = options.ifNotExists === true && existing.length === results.errors.length;
-        if (forgiven) for (const { item } of existing) context.note(`Topic ${item} already exists.`);
-        const outcome = forgiven
+        const ignoreExisting = options.ifNotExists === true && existing.length === results.errors.length;
+        if (ignoreExisting) for (const { item } of existing) context.note(`Topic ${item} already exists.`);
+        const outcome = ignoreExisting
           ? {
               done: [...results].flatMap(({ item, value }) => (value === undefined ? [] : { item, value })),
               exitCode: 0 as const,
             }
-          : succeeded(context, results, (name) => `topic ${name}`);
+          : collectResults(context, results, (name) => `topic ${name}`);
         const created = outcome.done.map(({ value }) => value);
         if (created.length > 0) {
           const verb = options.dryRun === true ? 'could be created' : 'created';

@@ -36,7 +36,7 @@ test('parses a list of named topics', () => {
 });
 
 test('rejects an invalid file and names the invalid field', () => {
-  const refused: readonly (readonly [string, RegExp])[] = [
+  const invalidFiles: readonly (readonly [string, RegExp])[] = [
     ['topics: [a', /topics.yaml is not valid YAML/],
     ['orders: {}', /has no "topics:"/],
     ['topics: [ { nam: a } ]', /entry 1 of "topics:" has no name/],
@@ -45,6 +45,6 @@ test('rejects an invalid file and names the invalid field', () => {
     ['topics: { a: { configs: { retention: { ms: 1 } } } }', /configs: retention must be a single value/],
     ['topics: { a: {} }\n---\ntopics: { a: {} }', /declares topic a twice/],
   ];
-  for (const [text, expected] of refused)
+  for (const [text, expected] of invalidFiles)
     assert.throws(() => parseDeclaredTopics(text, 'topics.yaml'), expected, text);
 });

@@ -15,7 +15,7 @@ import type { DeclaredTopic } from '@moldau/client/admin/topics/topic-plan.ts';
 import { parseAllDocuments } from 'yaml';
 import { usageFailure } from '../command/command-failure.ts';
 
-const KNOWN = ['partitions', 'replicationFactor', 'configs', 'removeOtherConfigs', 'absent'];
+const TOPIC_FIELDS = ['partitions', 'replicationFactor', 'configs', 'removeOtherConfigs', 'absent'];
 
 /** @throws CommandFailure that names the invalid field */
 export function parseDeclaredTopics(text: string, file: string): readonly DeclaredTopic[] {
@@ -23,12 +23,12 @@ export function parseDeclaredTopics(text: string, file: string): readonly Declar
   const documents = parseAllDocuments(text);
   if (!Array.isArray(documents)) throw usageFailure(`${file} is empty.`);
   for (const document of documents) {
-    const [problem] = document.errors;
-    if (problem !== undefined) throw usageFailure(`${file} is not valid YAML: ${problem.message}`);
+    const [parseError] = document.errors;
+    if (parseError !== undefined) throw usageFailure(`${file} is not valid YAML: ${parseError.message}`);
     const content: unknown = document.toJS();
     const topics = isObject(content) ? content.topics : undefined;
-    for (const [topic, value] of entriesOf(topics, file))
-      declared.push(declaredTopic(topic, value ?? {}, file));
+    for (const [topic, value] of toTopicEntries(topics, file))
+      declared.push(parseTopic(topic, value ?? {}, file));
   }
   const names = new Set<string>();
   for (const { topic } of declared) {
@@ -39,7 +39,7 @@ export function parseDeclaredTopics(text: string, file: string): readonly Declar
 }
 
 /** Accepts a map from topic name to declaration, or a list of declarations with a `name`. */
-function entriesOf(topics: unknown, file: string): readonly (readonly [string, unknown])[] {
+function toTopicEntries(topics: unknown, file: string): readonly (readonly [string, unknown])[] {
   if (isObject(topics)) return Object.entries(topics);
   if (!Array.isArray(topics)) {
     throw usageFailure(
@@ -55,51 +55,51 @@ function entriesOf(topics: unknown, file: string): readonly (readonly [string, u
   });
 }
 
-function declaredTopic(topic: string, value: unknown, file: string): DeclaredTopic {
-  const at = `${file}: topic ${topic}`;
-  if (!isObject(value)) throw usageFailure(`${at} must be empty or have fields such as "partitions: 3".`);
+function parseTopic(topic: string, value: unknown, file: string): DeclaredTopic {
+  const location = `${file}: topic ${topic}`;
+  if (!isObject(value)) throw usageFailure(`${location} must be empty or have fields such as "partitions: 3".`);
   for (const name of Object.keys(value)) {
-    if (!KNOWN.includes(name))
-      throw usageFailure(`${at}: unknown field "${name}". Valid fields: ${KNOWN.join(', ')}.`);
+    if (!TOPIC_FIELDS.includes(name))
+      throw usageFailure(`${location}: unknown field "${name}". Valid fields: ${TOPIC_FIELDS.join(', ')}.`);
   }
   const { partitions, replicationFactor, configs, removeOtherConfigs, absent } = value;
   return {
     topic,
-    ...(partitions === undefined ? {} : { partitions: positive(partitions, `${at}: partitions`) }),
+    ...(partitions === undefined ? {} : { partitions: parsePositiveInteger(partitions, `${location}: partitions`) }),
     ...(replicationFactor === undefined
       ? {}
-      : { replicationFactor: positive(replicationFactor, `${at}: replicationFactor`) }),
-    ...(configs === undefined || configs === null ? {} : { configs: settings(configs, `${at}: configs`) }),
+      : { replicationFactor: parsePositiveInteger(replicationFactor, `${location}: replicationFactor`) }),
+    ...(configs === undefined || configs === null ? {} : { configs: parseConfigs(configs, `${location}: configs`) }),
     ...(removeOtherConfigs === undefined
       ? {}
-      : { removeOtherConfigs: flag(removeOtherConfigs, `${at}: removeOtherConfigs`) }),
-    ...(absent === undefined ? {} : { absent: flag(absent, `${at}: absent`) }),
+      : { removeOtherConfigs: parseBoolean(removeOtherConfigs, `${location}: removeOtherConfigs`) }),
+    ...(absent === undefined ? {} : { absent: parseBoolean(absent, `${location}: absent`) }),
   };
 }
 
-function settings(value: unknown, at: string): Record<string, string | null> {
-  if (!isObject(value)) throw usageFailure(`${at} must be a map of "name: value" entries.`);
+function parseConfigs(value: unknown, location: string): Record<string, string | null> {
+  if (!isObject(value)) throw usageFailure(`${location} must be a map of "name: value" entries.`);
   return Object.fromEntries(
     Object.entries(value).map(([name, each]) => {
       if (Array.isArray(each)) return [name, each.map(String).join(',')];
       if (each === null) return [name, null];
       if (typeof each === 'object')
         throw usageFailure(
-          `${at}: ${name} must be a single value. Write a dotted name as one key: "retention.ms: 1".`,
+          `${location}: ${name} must be a single value. Write a dotted name as one key: "retention.ms: 1".`,
         );
       return [name, typeof each === 'string' ? each : JSON.stringify(each)];
     }),
   );
 }
 
-function positive(value: unknown, at: string): number {
+function parsePositiveInteger(value: unknown, location: string): number {
   if (typeof value === 'number' && Number.isSafeInteger(value) && value > 0) return value;
-  throw usageFailure(`${at} must be a positive integer.`);
+  throw usageFailure(`${location} must be a positive integer.`);
 }
 
-function flag(value: unknown, at: string): boolean {
+function parseBoolean(value: unknown, location: string): boolean {
   if (typeof value === 'boolean') return value;
-  throw usageFailure(`${at} must be true or false.`);
+  throw usageFailure(`${location} must be true or false.`);
 }
 
 function isObject(value: unknown): value is Record<string, unknown> {

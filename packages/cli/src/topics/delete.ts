@@ -1,24 +1,24 @@
 // `moldau topics delete`.
 
 import type { Command } from 'commander';
-import { clientCommand, destructive, runs } from '../command/client-command.ts';
-import { succeeded } from '../command/outcomes.ts';
-import { namesText } from '../output/names-text.ts';
-import { chosenTopics, existingTopics } from './chosen-topics.ts';
+import { clientCommand, addYesOption, commandAction } from '../command/client-command.ts';
+import { collectResults } from '../command/outcomes.ts';
+import { formatNames } from '../output/names-text.ts';
+import { resolveTopics, filterExistingTopics } from './chosen-topics.ts';
 
 export function addTopicsDelete(parent: Command): void {
-  destructive(clientCommand(parent, 'delete <topics...>'))
+  addYesOption(clientCommand(parent, 'delete <topics...>'))
     .description('Delete topics and all their records, by name or pattern (test-*).')
     .action(
-      runs(async (context, _options, given: string[]) => {
+      commandAction(async (context, _options, topicArgs: string[]) => {
         const admin = await context.admin();
-        const names = await chosenTopics(admin, given, context.call);
+        const names = await resolveTopics(admin, topicArgs, context.call);
         await context.confirm(async () => {
-          const existing = await existingTopics(admin, names, context.call);
-          return `${namesText('topic', existing)} will be deleted with all records.`;
+          const existing = await filterExistingTopics(admin, names, context.call);
+          return `${formatNames('topic', existing)} will be deleted with all records.`;
         });
         const results = await admin.topics.delete(names, context.call);
-        const { done, exitCode } = succeeded(context, results, (name) => `topic ${name}`);
+        const { done, exitCode } = collectResults(context, results, (name) => `topic ${name}`);
         const deleted = done.map(({ item }) => item);
         if (deleted.length > 0) {
           await context.output.show({

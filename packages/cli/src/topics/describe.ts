@@ -4,13 +4,13 @@
 import type { Command } from 'commander';
 import type { Admin } from '@moldau/client/admin/admin.ts';
 import type { TopicDescription } from '@moldau/client/admin/topics/describe-topics.ts';
-import { clientCommand, runs, type CommandContext } from '../command/client-command.ts';
-import { succeeded } from '../command/outcomes.ts';
-import { namesText } from '../output/names-text.ts';
-import { countOf, countText } from '../output/number-text.ts';
+import { clientCommand, commandAction, type CommandContext } from '../command/client-command.ts';
+import { collectResults } from '../command/outcomes.ts';
+import { formatNames } from '../output/names-text.ts';
+import { pluralize, formatCount } from '../output/number-text.ts';
 import type { View } from '../output/output.ts';
-import { chosenTopics } from './chosen-topics.ts';
-import { isOutOfService } from './out-of-service.ts';
+import { resolveTopics } from './chosen-topics.ts';
+import { isOffline } from './out-of-service.ts';
 
 interface DescribedTopic extends TopicDescription {
   readonly offsets: readonly { readonly start: number | null; readonly end: number | null }[];
@@ -24,18 +24,18 @@ export function addTopicsDescribe(parent: Command): void {
     )
     .option('--all-configs', 'show all configs, not only the topic\'s overrides')
     .action(
-      runs<{ allConfigs?: boolean }>(async (context, options, given: string[]) => {
+      commandAction<{ allConfigs?: boolean }>(async (context, options, topicArgs: string[]) => {
         const admin = await context.admin();
-        const names = await chosenTopics(admin, given, context.call);
+        const names = await resolveTopics(admin, topicArgs, context.call);
         const results = await admin.topics.describe(names, context.call);
-        const { done, exitCode } = succeeded(context, results, (name) => `topic ${name}`);
+        const { done, exitCode } = collectResults(context, results, (name) => `topic ${name}`);
         const topics = await withDetails(
           context,
           admin,
           done.map(({ value }) => value),
           options.allConfigs === true,
         );
-        if (topics.length > 0) await context.output.show(viewOf(topics));
+        if (topics.length > 0) await context.output.show(toView(topics));
         return exitCode;
       }),
     );
@@ -47,23 +47,23 @@ async function withDetails(
   topics: readonly TopicDescription[],
   allConfigs: boolean,
 ): Promise<readonly DescribedTopic[]> {
-  const places = topics.flatMap(({ name, partitions }) =>
-    partitions.filter((each) => !isOutOfService(each)).map(({ partition }) => ({ topic: name, partition })),
+  const onlinePartitions = topics.flatMap(({ name, partitions }) =>
+    partitions.filter((each) => !isOffline(each)).map(({ partition }) => ({ topic: name, partition })),
   );
-  const out = topics.flatMap(({ name, partitions }) =>
-    partitions.filter(isOutOfService).map(({ partition }) => `${name}-${partition}`),
+  const offlineNames = topics.flatMap(({ name, partitions }) =>
+    partitions.filter(isOffline).map(({ partition }) => `${name}-${partition}`),
   );
-  if (out.length > 0)
+  if (offlineNames.length > 0)
     context.note(
-      `${namesText('partition', out)} ${out.length === 1 ? 'is' : 'are'} offline. Run "moldau ` + 'doctor" for details.',
+      `${formatNames('partition', offlineNames)} ${offlineNames.length === 1 ? 'is' : 'are'} offline. Run "moldau ` + 'doctor" for details.',
     );
   const [starts, ends, configs] = await Promise.all([
     admin.offsets.list(
-      places.map((place) => ({ ...place, at: 'earliest' as const })),
+      onlinePartitions.map((topicPartition) => ({ ...topicPartition, at: 'earliest' as const })),
       context.call,
     ),
     admin.offsets.list(
-      places.map((place) => ({ ...place, at: 'latest' as const })),
+      onlinePartitions.map((topicPartition) => ({ ...topicPartition, at: 'latest' as const })),
       context.call,
     ),
     admin.configs.describe(
@@ -78,7 +78,7 @@ async function withDetails(
   return topics.map((topic, index) => ({
     ...topic,
     offsets: topic.partitions.map((partition) => {
-      if (isOutOfService(partition)) return { start: null, end: null };
+      if (isOffline(partition)) return { start: null, end: null };
       const offsets = {
         start: startResults[at]?.value?.offset ?? null,
         end: endResults[at]?.value?.offset ?? null,
@@ -95,7 +95,7 @@ async function withDetails(
   }));
 }
 
-function viewOf(topics: readonly DescribedTopic[]): View {
+function toView(topics: readonly DescribedTopic[]): View {
   return {
     data: topics.map(({ offsets, partitions, ...topic }) => ({
       ...topic,
@@ -107,7 +107,7 @@ function viewOf(topics: readonly DescribedTopic[]): View {
           ['topic', topic.name],
           ['id', topic.id],
           ['partitions', topic.partitions.length],
-          ['records', recordsText(topic)],
+          ['records', formatRecordCount(topic)],
           ...Object.entries(topic.configs).map(([name, value]) => [name, value] as const),
         ],
       },
@@ -128,11 +128,11 @@ function viewOf(topics: readonly DescribedTopic[]): View {
 }
 
 /** The count is an upper bound, because it includes compacted offsets and transaction markers. */
-function recordsText({ offsets }: DescribedTopic): string {
+function formatRecordCount({ offsets }: DescribedTopic): string {
   const known = offsets.flatMap(({ start, end }) => (start === null || end === null ? [] : [end - start]));
-  const count = countText(known.reduce((sum, each) => sum + each, 0));
+  const count = formatCount(known.reduce((sum, each) => sum + each, 0));
   const unknown = offsets.length - known.length;
   return unknown === 0
     ? count
-    : `${count}, excluding ${countOf(unknown, 'partition')} that could not be queried`;
+    : `${count}, excluding ${pluralize(unknown, 'partition')} that could not be queried`;
 }

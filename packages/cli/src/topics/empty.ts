@@ -1,21 +1,21 @@
 // `moldau topics empty`: deletes all current records of topics. The topics remain, and offsets are not reset.
 
 import type { Command } from 'commander';
-import { clientCommand, destructive, runs } from '../command/client-command.ts';
-import { exitCodeFor } from '../command/outcomes.ts';
-import { namesText } from '../output/names-text.ts';
-import { chosenTopics, existingTopics } from './chosen-topics.ts';
+import { clientCommand, addYesOption, commandAction } from '../command/client-command.ts';
+import { batchExitCode } from '../command/outcomes.ts';
+import { formatNames } from '../output/names-text.ts';
+import { resolveTopics, filterExistingTopics } from './chosen-topics.ts';
 
 export function addTopicsEmpty(parent: Command): void {
-  destructive(clientCommand(parent, 'empty <topics...>'))
+  addYesOption(clientCommand(parent, 'empty <topics...>'))
     .description('Delete all current records of topics. The topics remain, and offsets are not reset.')
     .action(
-      runs(async (context, _options, given: string[]) => {
+      commandAction(async (context, _options, topicArgs: string[]) => {
         const admin = await context.admin();
-        const names = await chosenTopics(admin, given, context.call);
+        const names = await resolveTopics(admin, topicArgs, context.call);
         await context.confirm(async () => {
-          const existing = await existingTopics(admin, names, context.call);
-          return `All records of ${namesText('topic', existing).replace(/^Topic/, 'topic')} will be deleted.`;
+          const existing = await filterExistingTopics(admin, names, context.call);
+          return `All records of ${formatNames('topic', existing).replace(/^Topic/, 'topic')} will be deleted.`;
         });
         const emptied: { topic: string; partition: number; startOffset: number }[] = [];
         const errors: unknown[] = [];
@@ -25,12 +25,12 @@ export function addTopicsEmpty(parent: Command): void {
               if (error === undefined) emptied.push({ ...item, startOffset: value.startOffset });
               else {
                 errors.push(error);
-                context.complain(error, `${item.topic}-${item.partition}`);
+                context.reportError(error, `${item.topic}-${item.partition}`);
               }
             }
           } catch (error) {
             errors.push(error);
-            context.complain(error, `topic ${name}`);
+            context.reportError(error, `topic ${name}`);
           }
         }
         if (emptied.length > 0) {
@@ -44,7 +44,7 @@ export function addTopicsEmpty(parent: Command): void {
             ],
           });
         }
-        return exitCodeFor(emptied.length, errors);
+        return batchExitCode(emptied.length, errors);
       }),
     );
 }

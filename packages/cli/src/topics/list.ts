@@ -1,8 +1,8 @@
 // `moldau topics list`.
 
 import type { Command } from 'commander';
-import { clientCommand, runs } from '../command/client-command.ts';
-import { isPattern, patternOf } from './chosen-topics.ts';
+import { clientCommand, commandAction } from '../command/client-command.ts';
+import { isPattern, globToRegExp } from './chosen-topics.ts';
 
 export function addTopicsList(parent: Command): void {
   clientCommand(parent, 'list [pattern]')
@@ -10,16 +10,16 @@ export function addTopicsList(parent: Command): void {
     .option('-i, --internal', 'include internal topics')
     .option('-q, --quiet', 'print names only')
     .action(
-      runs<{ internal?: boolean; quiet?: boolean }>(async (context, options, pattern: string | undefined) => {
+      commandAction<{ internal?: boolean; quiet?: boolean }>(async (context, options, pattern: string | undefined) => {
         const admin = await context.admin();
         const all = await admin.topics.list({ ...context.call, internal: options.internal === true });
-        const like =
+        const matcher =
           pattern === undefined
             ? undefined
             : isPattern(pattern)
-              ? patternOf(pattern)
-              : patternOf(`*${pattern}*`);
-        const topics = all.filter(({ name }) => like?.test(name) ?? true);
+              ? globToRegExp(pattern)
+              : globToRegExp(`*${pattern}*`);
+        const topics = all.filter(({ name }) => matcher?.test(name) ?? true);
         if (options.quiet === true && context.output.format === 'table') {
           void context.output.write(topics.map(({ name }) => `${name}\n`).join(''));
           return;

@@ -1,12 +1,12 @@
 // Identifies offline partitions. Commands skip them, because the client would retry their errors until it
 // times out.
 
-interface Placed {
+interface PartitionState {
   readonly leader: number;
   readonly offline: readonly number[];
 }
 
 /** Returns true if the partition has a leader, but the leader's replica is offline. */
-export function isOutOfService({ leader, offline }: Placed): boolean {
+export function isOffline({ leader, offline }: PartitionState): boolean {
   return leader >= 0 && offline.includes(leader);
 }

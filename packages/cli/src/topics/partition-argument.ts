@@ -11,21 +11,21 @@ export function parsePartition(text: string): TopicPartition | undefined {
  * Expands the arguments to partitions. A topic name means all its partitions. @throws KafkaError if a topic
  * does not exist
  */
-export async function partitionsOf(
+export async function resolvePartitions(
   admin: Admin,
-  given: readonly string[],
+  args: readonly string[],
   call: { readonly signal: AbortSignal; readonly timeout: number },
 ): Promise<readonly TopicPartition[]> {
-  const chosen: TopicPartition[] = [];
+  const resolved: TopicPartition[] = [];
   const topics: string[] = [];
-  for (const text of given) {
+  for (const text of args) {
     const partition = parsePartition(text);
     if (partition === undefined) topics.push(text);
-    else chosen.push(partition);
+    else resolved.push(partition);
   }
-  if (topics.length === 0) return chosen;
+  if (topics.length === 0) return resolved;
   const described = (await admin.topics.describe(topics, call)).orThrow();
   for (const { name, partitions } of described)
-    chosen.push(...partitions.map(({ partition }) => ({ topic: name, partition })));
-  return chosen;
+    resolved.push(...partitions.map(({ partition }) => ({ topic: name, partition })));
+  return resolved;
 }

@@ -2,11 +2,11 @@
 
 import type { Command } from 'commander';
 import { usageFailure } from '../command/command-failure.ts';
-import { clientCommand, destructive, runs, type CommandContext } from '../command/client-command.ts';
-import { succeeded } from '../command/outcomes.ts';
+import { clientCommand, addYesOption, commandAction, type CommandContext } from '../command/client-command.ts';
+import { collectResults } from '../command/outcomes.ts';
 import type { ExitCode } from '../command/exit-code.ts';
-import { parseNumbers } from '../values/count.ts';
-import { partitionsOf } from './partition-argument.ts';
+import { parseNumberList } from '../values/count.ts';
+import { resolvePartitions } from './partition-argument.ts';
 
 interface ReassignOptions {
   readonly to?: readonly number[];
@@ -14,33 +14,33 @@ interface ReassignOptions {
 }
 
 export function addTopicsReassign(parent: Command): void {
-  destructive(clientCommand(parent, 'reassign [partitions...]'))
+  addYesOption(clientCommand(parent, 'reassign [partitions...]'))
     .description(
       'Reassign the replicas of topics or single partitions (orders:3). Without --to or --cancel, ' + 'list the reassignments in progress.',
     )
-    .option('--to <ids>', 'the target brokers, preferred leader first, such as 1,2,3', parseNumbers)
+    .option('--to <ids>', 'the target brokers, preferred leader first, such as 1,2,3', parseNumberList)
     .option('--cancel', 'cancel the reassignments and restore the previous replicas')
     .action(
-      runs<ReassignOptions>(async (context, options, given: string[]) => {
+      commandAction<ReassignOptions>(async (context, options, partitionArgs: string[]) => {
         const { to, cancel } = options;
         if (to !== undefined && cancel === true) throw usageFailure('--to and --cancel cannot be used together.');
-        if (to === undefined && cancel !== true) return showMoves(context, given);
-        if (given.length === 0)
+        if (to === undefined && cancel !== true) return showReassignments(context, partitionArgs);
+        if (partitionArgs.length === 0)
           throw usageFailure('No partitions were specified. Pass topics, or partitions such as orders:3.');
         const admin = await context.admin();
-        const partitions = await partitionsOf(admin, given, context.call);
-        const what = `${partitions.length} partition${partitions.length === 1 ? '' : 's'}`;
+        const partitions = await resolvePartitions(admin, partitionArgs, context.call);
+        const subject = `${partitions.length} partition${partitions.length === 1 ? '' : 's'}`;
         await context.confirm(
           to === undefined
-            ? `The reassignment of ${what} will be cancelled.`
-            : `${what} will be copied to broker${to.length === 1 ? '' : 's'} ${to.join(', ')} and removed ` + 'from other brokers.',
+            ? `The reassignment of ${subject} will be cancelled.`
+            : `${subject} will be copied to broker${to.length === 1 ? '' : 's'} ${to.join(', ')} and removed ` + 'from other brokers.',
         );
         const replicas = to ?? null;
         const results = await admin.reassignments.alter(
           partitions.map((each) => ({ ...each, replicas })),
           context.call,
         );
-        const { done, exitCode } = succeeded(
+        const { done, exitCode } = collectResults(
           context,
           results,
           ({ topic, partition }) => `${topic}-${partition}`,
@@ -57,17 +57,17 @@ export function addTopicsReassign(parent: Command): void {
     );
 }
 
-async function showMoves(context: CommandContext, given: readonly string[]): Promise<ExitCode | void> {
+async function showReassignments(context: CommandContext, partitionArgs: readonly string[]): Promise<ExitCode | void> {
   const admin = await context.admin();
-  const some =
-    given.length === 0 ? {} : { partitions: [...(await partitionsOf(admin, given, context.call))] };
-  const moves = await admin.reassignments.list({ ...context.call, ...some });
+  const filter =
+    partitionArgs.length === 0 ? {} : { partitions: [...(await resolvePartitions(admin, partitionArgs, context.call))] };
+  const reassignments = await admin.reassignments.list({ ...context.call, ...filter });
   await context.output.show({
-    data: moves,
+    data: reassignments,
     tables: [
       {
         columns: [{ head: 'topic', shrinkTo: 20 }, 'partition', 'replicas', 'adding', 'removing'],
-        rows: moves.map(({ topic, partition, replicas, adding, removing }) => [
+        rows: reassignments.map(({ topic, partition, replicas, adding, removing }) => [
           topic,
           partition,
           replicas.join(','),

@@ -6,7 +6,7 @@
 
 import { APIS, ApiKey } from '@moldau/protocol';
 
-const WITH_ADDRESSES: ReadonlySet<number> = new Set([
+const APIS_WITH_ADDRESSES: ReadonlySet<number> = new Set([
   ApiKey.Metadata,
   ApiKey.FindCoordinator,
   ApiKey.DescribeCluster,
@@ -25,25 +25,25 @@ export interface Endpoint {
  * Rewrites the message in place and returns true if it changed. `toProxyAddress` maps a broker to its proxy
  * listener.
  */
-export async function changeResponse(
+export async function rewriteResponse(
   apiKey: number,
   message: Record<string, unknown>,
-  local: (broker: Endpoint) => Promise<Endpoint>,
+  toProxyAddress: (broker: Endpoint) => Promise<Endpoint>,
 ): Promise<boolean> {
   if (apiKey === ApiKey.ApiVersions) return limitVersions(message);
-  if (!WITH_ADDRESSES.has(apiKey)) return false;
+  if (!APIS_WITH_ADDRESSES.has(apiKey)) return false;
   let changed = false;
-  for (const endpoint of endpointsIn(message)) {
-    Object.assign(endpoint, await local({ host: endpoint.host, port: endpoint.port }));
+  for (const endpoint of findEndpoints(message)) {
+    Object.assign(endpoint, await toProxyAddress({ host: endpoint.host, port: endpoint.port }));
     changed = true;
   }
   return changed;
 }
 
-function* endpointsIn(value: unknown): Generator<{ host: string; port: number }> {
+function* findEndpoints(value: unknown): Generator<{ host: string; port: number }> {
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return;
   if (Array.isArray(value)) {
-    for (const each of value) yield* endpointsIn(each);
+    for (const each of value) yield* findEndpoints(each);
     return;
   }
   const { host, port } = value as { host?: unknown; port?: unknown };
@@ -51,7 +51,7 @@ function* endpointsIn(value: unknown): Generator<{ host: string; port: number }>
   if (typeof host === 'string' && typeof port === 'number' && host !== '' && port > 0) {
     yield value as { host: string; port: number };
   }
-  for (const each of Object.values(value)) yield* endpointsIn(each);
+  for (const each of Object.values(value)) yield* findEndpoints(each);
 }
 
 function limitVersions(message: Record<string, unknown>): boolean {

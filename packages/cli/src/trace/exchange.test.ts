@@ -3,16 +3,16 @@ import { test } from 'node:test';
 import { APIS, ApiKey, Writer, requestHeaderVersion } from '@moldau/protocol';
 import { newMetadataRequest, metadataRequest } from '@moldau/protocol/generated/metadata.ts';
 import { requestHeader } from '@moldau/protocol/generated/request-header.ts';
-import { codecsOf, decodeRequest } from './exchange.ts';
+import { loadCodecs, decodeRequest } from './exchange.ts';
 
 test('has codecs for every Kafka API', async () => {
   for (const { key, name, lowestVersion, highestVersion } of APIS) {
-    const codecs = await codecsOf(key);
+    const codecs = await loadCodecs(key);
     if (highestVersion < lowestVersion) continue;
     assert.equal(codecs?.request.name, `${name}Request`);
     assert.equal(codecs?.response.name, `${name}Response`);
   }
-  assert.equal(await codecsOf(12_345), undefined);
+  assert.equal(await loadCodecs(12_345), undefined);
 });
 
 test('decodes a Metadata request', async () => {

@@ -18,7 +18,7 @@ import { requestHeader, type RequestHeader } from '@moldau/protocol/generated/re
 import { responseHeader } from '@moldau/protocol/generated/response-header.ts';
 
 /** A decoded request or response. */
-export interface Decoded {
+export interface DecodedMessage {
   readonly apiKey: number;
   readonly api: string;
   readonly version: number;
@@ -37,7 +37,7 @@ interface ApiMessages {
 }
 
 /** Loads the codecs of an API on first use. */
-export function codecsOf(apiKey: number): Promise<ApiMessages | undefined> {
+export function loadCodecs(apiKey: number): Promise<ApiMessages | undefined> {
   return (API_CODECS[apiKey]?.() ?? Promise.resolve(undefined)) as Promise<ApiMessages | undefined>;
 }
 
@@ -45,28 +45,28 @@ export function codecsOf(apiKey: number): Promise<ApiMessages | undefined> {
  * Decodes a request frame without its length prefix. Returns undefined if it has no valid header, like the
  * raw tokens that follow SaslHandshake v0.
  */
-export async function decodeRequest(frame: Uint8Array): Promise<Decoded | undefined> {
+export async function decodeRequest(frame: Uint8Array): Promise<DecodedMessage | undefined> {
   if (frame.length < 8) return undefined;
   const view = new DataView(frame.buffer, frame.byteOffset, frame.length);
   const apiKey = view.getInt16(0);
   const version = view.getInt16(2);
   const api = APIS[apiKey];
   if (api === undefined) return undefined;
-  const codecs = await codecsOf(apiKey);
+  const codecs = await loadCodecs(apiKey);
   const reader = new Reader(frame);
   let header: RequestHeader | undefined;
   try {
     header = requestHeader.decode(reader, requestHeaderVersion(apiKey, version));
     if (codecs === undefined) throw new Error('no codec for this API');
     const message = codecs.request.decode(reader, version);
-    return { ...identity(header), api: api.name, message, problem: undefined, bytes: frame.length + 4 };
+    return { ...getHeaderFields(header), api: api.name, message, problem: undefined, bytes: frame.length + 4 };
   } catch (error) {
-    const known =
+    const fields =
       header === undefined
         ? { apiKey, version, correlationId: view.getInt32(4), clientId: null }
-        : identity(header);
+        : getHeaderFields(header);
     return {
-      ...known,
+      ...fields,
       api: api.name,
       message: undefined,
       problem: (error as Error).message,
@@ -75,7 +75,7 @@ export async function decodeRequest(frame: Uint8Array): Promise<Decoded | undefi
   }
 }
 
-function identity(header: RequestHeader): Pick<Decoded, 'apiKey' | 'version' | 'correlationId' | 'clientId'> {
+function getHeaderFields(header: RequestHeader): Pick<DecodedMessage, 'apiKey' | 'version' | 'correlationId' | 'clientId'> {
   const { requestApiKey, requestApiVersion, correlationId, clientId } = header;
   return { apiKey: requestApiKey, version: requestApiVersion, correlationId, clientId };
 }
@@ -83,28 +83,28 @@ function identity(header: RequestHeader): Pick<Decoded, 'apiKey' | 'version' | '
 const UNSUPPORTED_VERSION = 35;
 
 /** Decodes the response to `request`. */
-export async function decodeResponse(frame: Uint8Array, request: Decoded): Promise<Decoded> {
+export async function decodeResponse(frame: Uint8Array, request: DecodedMessage): Promise<DecodedMessage> {
   const { apiKey, api, correlationId, clientId } = request;
-  const codecs = await codecsOf(apiKey);
+  const codecs = await loadCodecs(apiKey);
   // A broker that does not support the ApiVersions version responds with v0 (KIP-511).
   const view = new DataView(frame.buffer, frame.byteOffset, frame.length);
-  const refused =
+  const unsupported =
     apiKey === ApiKey.ApiVersions && frame.length >= 6 && view.getInt16(4) === UNSUPPORTED_VERSION;
-  const version = refused ? 0 : request.version;
-  const known = { apiKey, api, version, correlationId, clientId, bytes: frame.length + 4 };
+  const version = unsupported ? 0 : request.version;
+  const fields = { apiKey, api, version, correlationId, clientId, bytes: frame.length + 4 };
   try {
     if (codecs === undefined) throw new Error('no codec for this API');
     const reader = new Reader(frame);
     responseHeader.decode(reader, responseHeaderVersion(apiKey, version));
-    return { ...known, message: codecs.response.decode(reader, version), problem: undefined };
+    return { ...fields, message: codecs.response.decode(reader, version), problem: undefined };
   } catch (error) {
-    return { ...known, message: undefined, problem: (error as Error).message };
+    return { ...fields, message: undefined, problem: (error as Error).message };
   }
 }
 
 /** Encodes a response frame, including its length prefix. */
-export async function encodeResponse(response: Decoded): Promise<Uint8Array | undefined> {
-  const codecs = await codecsOf(response.apiKey);
+export async function encodeResponse(response: DecodedMessage): Promise<Uint8Array | undefined> {
+  const codecs = await loadCodecs(response.apiKey);
   if (codecs === undefined || response.message === undefined) return undefined;
   const writer = new Writer();
   writer.int32(0, 'length');

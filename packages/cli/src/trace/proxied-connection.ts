@@ -10,24 +10,24 @@
 // - Frame size is limited.
 
 import type { Socket } from 'node:net';
-import { decodeRequest, decodeResponse, encodeResponse, type Decoded } from './exchange.ts';
+import { decodeRequest, decodeResponse, encodeResponse, type DecodedMessage } from './exchange.ts';
 
 /** Kafka's default request size limit is 100 MiB. */
 const MAX_FRAME_BYTES = 256 * 1024 * 1024;
 
 export interface ConnectionEvents {
-  request(request: Decoded): void;
+  request(request: DecodedMessage): void;
   /** `ms` is the time since the request was forwarded. */
-  response(response: Decoded, ms: number): void;
+  response(response: DecodedMessage, ms: number): void;
   /** A frame that is not a Kafka message, such as a token after SaslHandshake v0. */
   opaque(bytes: number, direction: 'request' | 'response'): void;
   /** Rewrites a response before it is forwarded. Returns true if it changed. */
-  change(response: Decoded): Promise<boolean>;
+  rewrite(response: DecodedMessage): Promise<boolean>;
 }
 
-interface Pending {
-  readonly request: Decoded;
-  readonly at: number;
+interface PendingRequest {
+  readonly request: DecodedMessage;
+  readonly sentAt: number;
 }
 
 /**
@@ -38,95 +38,95 @@ export async function proxyConnection(
   broker: Socket,
   events: ConnectionEvents,
 ): Promise<Error | undefined> {
-  const pending = new Map<number, Pending>();
-  const upwards = pump(client, broker, async (frame) => {
+  const pending = new Map<number, PendingRequest>();
+  const requests = pump(client, broker, async (frame) => {
     const request = await decodeRequest(frame);
     if (request === undefined) {
       events.opaque(frame.length, 'request');
-      return withLength(frame);
+      return prefixLength(frame);
     }
     // Produce with acks=0 has no response.
     if (request.message?.acks !== 0 || request.api !== 'Produce') {
-      pending.set(request.correlationId, { request, at: performance.now() });
+      pending.set(request.correlationId, { request, sentAt: performance.now() });
     }
     events.request(request);
-    return withLength(frame);
+    return prefixLength(frame);
   });
-  const downwards = pump(broker, client, async (frame) => {
+  const responses = pump(broker, client, async (frame) => {
     const correlationId = frame.length < 4 ? -1 : new DataView(frame.buffer, frame.byteOffset).getInt32(0);
-    const waiting = pending.get(correlationId);
-    if (waiting === undefined) {
+    const inFlight = pending.get(correlationId);
+    if (inFlight === undefined) {
       events.opaque(frame.length, 'response');
-      return withLength(frame);
+      return prefixLength(frame);
     }
     pending.delete(correlationId);
-    const response = await decodeResponse(frame, waiting.request);
-    const changed = response.message !== undefined && (await events.change(response));
-    events.response(response, performance.now() - waiting.at);
-    return (changed ? await encodeResponse(response) : undefined) ?? withLength(frame);
+    const response = await decodeResponse(frame, inFlight.request);
+    const changed = response.message !== undefined && (await events.rewrite(response));
+    events.response(response, performance.now() - inFlight.sentAt);
+    return (changed ? await encodeResponse(response) : undefined) ?? prefixLength(frame);
   });
-  const [up, down] = await Promise.all([upwards, downwards]);
-  return up ?? down;
+  const [requestError, responseError] = await Promise.all([requests, responses]);
+  return requestError ?? responseError;
 }
 
 async function pump(
   from: Socket,
   to: Socket,
-  frameOf: (frame: Uint8Array) => Promise<Uint8Array>,
+  transform: (frame: Uint8Array) => Promise<Uint8Array>,
 ): Promise<Error | undefined> {
-  let problem: Error | undefined;
+  let failure: Error | undefined;
   try {
-    for await (const frame of frames(from)) {
-      const bytes = await frameOf(frame);
+    for await (const frame of readFrames(from)) {
+      const bytes = await transform(frame);
       if (to.destroyed) break;
-      if (!to.write(bytes)) await drained(to);
+      if (!to.write(bytes)) await waitForDrain(to);
     }
   } catch (error) {
-    problem = error as Error;
+    failure = error as Error;
   }
   to.end();
-  return problem;
+  return failure;
 }
 
-function drained(socket: Socket): Promise<void> {
+function waitForDrain(socket: Socket): Promise<void> {
   return new Promise((resolve) => {
-    const settle = (): void => {
-      socket.off('drain', settle);
-      socket.off('close', settle);
+    const finish = (): void => {
+      socket.off('drain', finish);
+      socket.off('close', finish);
       resolve();
     };
-    socket.once('drain', settle);
-    socket.once('close', settle);
+    socket.once('drain', finish);
+    socket.once('close', finish);
   });
 }
 
 /** Splits a stream into frames, without their length prefixes. */
-export async function* frames(source: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, void> {
+export async function* readFrames(source: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, void> {
   let chunks: Uint8Array[] = [];
-  let gathered = 0;
-  let wanted = 4;
+  let buffered = 0;
+  let needed = 4;
   for await (const chunk of source) {
     chunks.push(chunk);
-    gathered += chunk.length;
-    if (gathered < wanted) continue;
+    buffered += chunk.length;
+    if (buffered < needed) continue;
     let bytes = chunks.length === 1 ? chunk : Buffer.concat(chunks);
     while (bytes.length >= 4) {
       const size = new DataView(bytes.buffer, bytes.byteOffset).getInt32(0);
       if (size < 0 || size > MAX_FRAME_BYTES) {
         throw new Error(`invalid frame size ${size}: the peer is not using the Kafka protocol (TLS or HTTP?)`);
       }
-      wanted = size + 4;
-      if (bytes.length < wanted) break;
-      yield bytes.subarray(4, wanted);
-      bytes = bytes.subarray(wanted);
-      wanted = 4;
+      needed = size + 4;
+      if (bytes.length < needed) break;
+      yield bytes.subarray(4, needed);
+      bytes = bytes.subarray(needed);
+      needed = 4;
     }
     chunks = bytes.length === 0 ? [] : [bytes];
-    gathered = bytes.length;
+    buffered = bytes.length;
   }
 }
 
-function withLength(frame: Uint8Array): Uint8Array {
+function prefixLength(frame: Uint8Array): Uint8Array {
   const bytes = new Uint8Array(frame.length + 4);
   new DataView(bytes.buffer).setInt32(0, frame.length);
   bytes.set(frame, 4);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ApiKey } from '@moldau/protocol';
-import { apiKeyOf, errorsIn, jsonOf, learnTopicNames, summaryOf } from './summary.ts';
+import { findApiKey, countErrors, toJson, learnTopicNames, summarizeMessage } from './summary.ts';
 
 test('summarizes topics, partitions, sizes and offsets', () => {
   const request = {
@@ -9,13 +9,13 @@ test('summarizes topics, partitions, sizes and offsets', () => {
     timeoutMs: 30_000,
     topicData: [{ name: 'orders', partitionData: [{ index: 0, records: new Uint8Array(120) }] }],
   };
-  assert.equal(summaryOf(ApiKey.Produce, request), 'timeoutMs=30000  orders-0 (120 B)');
+  assert.equal(summarizeMessage(ApiKey.Produce, request), 'timeoutMs=30000  orders-0 (120 B)');
   const fetch = {
     topics: [
       { topic: 'a', partitions: [0, 1, 2, 3, 4, 5].map((partition) => ({ partition, fetchOffset: 7 })) },
     ],
   };
-  assert.equal(summaryOf(ApiKey.Fetch, fetch), 'a-0@7 a-1@7 a-2@7 a-3@7 and 2 more');
+  assert.equal(summarizeMessage(ApiKey.Fetch, fetch), 'a-0@7 a-1@7 a-2@7 a-3@7 and 2 more');
 });
 
 test('lists errors first, with their counts', () => {
@@ -31,19 +31,19 @@ test('lists errors first, with their counts', () => {
       },
     ],
   };
-  assert.match(summaryOf(ApiKey.Produce, response), /^NOT_LEADER_OR_FOLLOWER ×2 {2}a-0/);
-  assert.deepEqual([...errorsIn(response)], [[6, 2]]);
+  assert.match(summarizeMessage(ApiKey.Produce, response), /^NOT_LEADER_OR_FOLLOWER ×2 {2}a-0/);
+  assert.deepEqual([...countErrors(response)], [[6, 2]]);
 });
 
 test('masks secrets', () => {
   const message = { authBytes: Buffer.from('\0user\0secret'), mechanism: 'PLAIN' };
-  assert.equal(summaryOf(ApiKey.SaslAuthenticate, message), 'authBytes=***  mechanism=PLAIN');
-  assert.deepEqual(jsonOf(message), { authBytes: '***', mechanism: 'PLAIN' });
+  assert.equal(summarizeMessage(ApiKey.SaslAuthenticate, message), 'authBytes=***  mechanism=PLAIN');
+  assert.deepEqual(toJson(message), { authBytes: '***', mechanism: 'PLAIN' });
 });
 
 test('JSON output shows ids as text, bytes as lengths and errors by name', () => {
   assert.deepEqual(
-    jsonOf({
+    toJson({
       topicId: new Uint8Array(16),
       records: new Uint8Array(3),
       errorCode: 3,
@@ -55,16 +55,16 @@ test('JSON output shows ids as text, bytes as lengths and errors by name', () =>
       errorCode: 'UNKNOWN_TOPIC_OR_PARTITION',
     },
   );
-  assert.equal(apiKeyOf('api-versions'), ApiKey.ApiVersions);
-  assert.equal(apiKeyOf('FETCH'), ApiKey.Fetch);
-  assert.equal(apiKeyOf('none'), undefined);
+  assert.equal(findApiKey('api-versions'), ApiKey.ApiVersions);
+  assert.equal(findApiKey('FETCH'), ApiKey.Fetch);
+  assert.equal(findApiKey('none'), undefined);
 });
 
 test('shows a topic\'s name instead of its id once a message has contained both', () => {
   const topicId = new Uint8Array(16).fill(7);
   const fetch = { topics: [{ topic: '', topicId, partitions: [{ partition: 0, fetchOffset: 3 }] }] };
   const names = new Map<string, string>();
-  assert.equal(summaryOf(ApiKey.Fetch, fetch, names), 'BwcHBwcHBwcHBwcHBwcHBw-0@3');
+  assert.equal(summarizeMessage(ApiKey.Fetch, fetch, names), 'BwcHBwcHBwcHBwcHBwcHBw-0@3');
   learnTopicNames({ topics: [{ name: 'orders', topicId, partitions: [] }] }, names);
-  assert.equal(summaryOf(ApiKey.Fetch, fetch, names), 'orders-0@3');
+  assert.equal(summarizeMessage(ApiKey.Fetch, fetch, names), 'orders-0@3');
 });

@@ -6,14 +6,14 @@ import { APIS, ApiKey, ErrorCode, errorName, uuidToString } from '@moldau/protoc
 /** Fields that contain secrets. */
 const SECRET_FIELDS: ReadonlySet<string> = new Set(['authBytes', 'hmac', 'saltedPassword', 'salt']);
 /** The value of an authorized-operations field that was not requested. */
-const NOT_ASKED = -2_147_483_648;
-const MOST_NAMES = 4;
-const MOST_FIELDS = 6;
+const OPERATIONS_OMITTED = -2_147_483_648;
+const MAX_NAMES = 4;
+const MAX_FIELDS = 6;
 
 /** Topic names by topic id, learned from messages that contain both. */
 export type TopicNames = ReadonlyMap<string, string>;
 /** Beyond this many topics, ids are shown instead of names. */
-const MOST_TOPICS = 100_000;
+const MAX_TOPICS = 100_000;
 
 /** Records the topic id-to-name mappings in a message. */
 export function learnTopicNames(message: Record<string, unknown>, names: Map<string, string>): void {
@@ -26,7 +26,7 @@ export function learnTopicNames(message: Record<string, unknown>, names: Map<str
         topicId instanceof Uint8Array &&
         typeof name === 'string' &&
         name !== '' &&
-        names.size < MOST_TOPICS
+        names.size < MAX_TOPICS
       )
         names.set(uuidToString(topicId), name);
     }
@@ -34,19 +34,19 @@ export function learnTopicNames(message: Record<string, unknown>, names: Map<str
 }
 
 /** Returns the one-line summary of a request or response. */
-export function summaryOf(
+export function summarizeMessage(
   apiKey: number,
   message: Record<string, unknown>,
   names: TopicNames = new Map(),
 ): string {
   if (apiKey === ApiKey.ApiVersions && Array.isArray(message.apiKeys))
     return `${message.apiKeys.length} APIs`;
-  const parts = [errorsText(message), ...plainFields(message), placesText(message, names)];
+  const parts = [formatErrors(message), ...formatScalarFields(message), formatPartitions(message, names)];
   return parts.filter((part) => part !== '').join('  ');
 }
 
 /** Counts each non-zero error code anywhere in the message. */
-export function errorsIn(
+export function countErrors(
   value: unknown,
   found: Map<number, number> = new Map(),
 ): ReadonlyMap<number, number> {
@@ -54,49 +54,49 @@ export function errorsIn(
   for (const [name, each] of Object.entries(value)) {
     if (name === 'errorCode' && typeof each === 'number') {
       if (each !== ErrorCode.NONE) found.set(each, (found.get(each) ?? 0) + 1);
-    } else errorsIn(each, found);
+    } else countErrors(each, found);
   }
   return found;
 }
 
-function errorsText(message: Record<string, unknown>): string {
-  return [...errorsIn(message)]
+function formatErrors(message: Record<string, unknown>): string {
+  return [...countErrors(message)]
     .map(([code, count]) => (count === 1 ? errorName(code) : `${errorName(code)} ×${count}`))
     .join(' ');
 }
 
-function plainFields(message: Record<string, unknown>): readonly string[] {
+function formatScalarFields(message: Record<string, unknown>): readonly string[] {
   return Object.entries(message)
-    .filter(([name, value]) => isTelling(name, value))
-    .slice(0, MOST_FIELDS)
-    .map(([name, value]) => `${name}=${SECRET_FIELDS.has(name) ? '***' : plainText(name, value)}`);
+    .filter(([name, value]) => isInformative(name, value))
+    .slice(0, MAX_FIELDS)
+    .map(([name, value]) => `${name}=${SECRET_FIELDS.has(name) ? '***' : formatValue(name, value)}`);
 }
 
-function isTelling(name: string, value: unknown): boolean {
+function isInformative(name: string, value: unknown): boolean {
   if (name === 'errorCode' || name === 'throttleTimeMs' ? value === 0 || name === 'errorCode' : false)
     return false;
-  if (value === null || value === '' || value === false || value === -1 || value === NOT_ASKED) return false;
+  if (value === null || value === '' || value === false || value === -1 || value === OPERATIONS_OMITTED) return false;
   if (Array.isArray(value)) return value.length > 0 && typeof value[0] !== 'object';
   return typeof value !== 'object' || (ArrayBuffer.isView(value) && value.byteLength > 0);
 }
 
-function plainText(name: string, value: unknown): string {
-  if (value instanceof Uint8Array) return bytesText(name, value);
+function formatValue(name: string, value: unknown): string {
+  if (value instanceof Uint8Array) return formatBytes(name, value);
   if (Array.isArray(value))
-    return value.length > MOST_NAMES ? `[${value.length}]` : `[${value.map(String).join(',')}]`;
+    return value.length > MAX_NAMES ? `[${value.length}]` : `[${value.map(String).join(',')}]`;
   return String(value);
 }
 
-function bytesText(name: string, value: Uint8Array): string {
+function formatBytes(name: string, value: Uint8Array): string {
   return value.length === 16 && /id$/i.test(name) ? uuidToString(value) : `${value.length} B`;
 }
 
 /** Formats the topics and partitions of a message: `orders-0 (120 B) orders-1 and 7 more`. */
-function placesText(message: Record<string, unknown>, names: TopicNames): string {
-  const places: string[] = [];
+function formatPartitions(message: Record<string, unknown>, names: TopicNames): string {
+  const labels: string[] = [];
   let more = 0;
-  const add = (place: string): void => {
-    if (places.length < MOST_NAMES) places.push(place);
+  const add = (label: string): void => {
+    if (labels.length < MAX_NAMES) labels.push(label);
     else more++;
   };
   for (const value of Object.values(message)) {
@@ -104,20 +104,20 @@ function placesText(message: Record<string, unknown>, names: TopicNames): string
     for (const each of value as unknown[]) {
       if (typeof each !== 'object' || each === null || ArrayBuffer.isView(each)) continue;
       const item = each as Record<string, unknown>;
-      const name = nameOf(item, names);
+      const name = findName(item, names);
       const partitions = Object.values(item).find(
-        (list) => Array.isArray(list) && list.length > 0 && partitionOf((list as unknown[])[0]) !== undefined,
+        (list) => Array.isArray(list) && list.length > 0 && findPartition((list as unknown[])[0]) !== undefined,
       ) as Record<string, unknown>[] | undefined;
       if (partitions === undefined) add(name ?? '…');
       else
         for (const partition of partitions)
-          add(`${name ?? ''}-${partitionOf(partition)}${detailOf(partition)}`);
+          add(`${name ?? ''}-${findPartition(partition)}${formatPartitionDetail(partition)}`);
     }
   }
-  return `${places.join(' ')}${more > 0 ? ` and ${more} more` : ''}`;
+  return `${labels.join(' ')}${more > 0 ? ` and ${more} more` : ''}`;
 }
 
-function nameOf(item: Record<string, unknown>, names: TopicNames): string | undefined {
+function findName(item: Record<string, unknown>, names: TopicNames): string | undefined {
   for (const field of [
     'name',
     'topic',
@@ -138,7 +138,7 @@ function nameOf(item: Record<string, unknown>, names: TopicNames): string | unde
   return names.get(text) ?? text;
 }
 
-function partitionOf(item: unknown): number | undefined {
+function findPartition(item: unknown): number | undefined {
   if (typeof item === 'number') return item;
   if (typeof item !== 'object' || item === null) return undefined;
   const { partitionIndex, partition, index } = item as Record<string, unknown>;
@@ -146,7 +146,7 @@ function partitionOf(item: unknown): number | undefined {
   return typeof found === 'number' ? found : undefined;
 }
 
-function detailOf(partition: Record<string, unknown>): string {
+function formatPartitionDetail(partition: Record<string, unknown>): string {
   if (typeof partition !== 'object') return '';
   const { records, fetchOffset, baseOffset, committedOffset, offset, leaderId } = partition;
   if (records instanceof Uint8Array) return ` (${records.length} B)`;
@@ -159,12 +159,12 @@ function detailOf(partition: Record<string, unknown>): string {
  * Converts a message for JSON output. Bytes become their length, UUIDs become text, secrets are masked and
  * empty tagged fields are omitted.
  */
-export function jsonOf(value: unknown, name = ''): unknown {
+export function toJson(value: unknown, name = ''): unknown {
   if (SECRET_FIELDS.has(name)) return '***';
   if (value instanceof Uint8Array) {
     return value.length === 16 && /id$/i.test(name) ? uuidToString(value) : { bytes: value.length };
   }
-  if (Array.isArray(value)) return value.map((each) => jsonOf(each, name));
+  if (Array.isArray(value)) return value.map((each) => toJson(each, name));
   if (typeof value !== 'object' || value === null) return value;
   return Object.fromEntries(
     Object.entries(value)
@@ -179,13 +179,13 @@ export function jsonOf(value: unknown, name = ''): unknown {
         field,
         field === 'errorCode' && typeof each === 'number' && each !== 0
           ? errorName(each)
-          : jsonOf(each, field),
+          : toJson(each, field),
       ]),
   );
 }
 
 /** Finds an API key by name, ignoring case, "-" and "_". */
-export function apiKeyOf(name: string): number | undefined {
+export function findApiKey(name: string): number | undefined {
   const plain = name.replace(/[-_]/g, '').toLowerCase();
   for (const api of Object.values(APIS))
     if (api !== undefined && api.name.toLowerCase() === plain) return api.key;

@@ -3,23 +3,23 @@
 
 import { connect as connectPlain, createServer, type Server, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
-import type { TlsSettings } from '../command/connection-options.ts';
-import { changeResponse, type Endpoint } from './change-response.ts';
-import type { Decoded } from './exchange.ts';
+import type { TlsConfig } from '../command/connection-options.ts';
+import { rewriteResponse, type Endpoint } from './change-response.ts';
+import type { DecodedMessage } from './exchange.ts';
 import { proxyConnection } from './proxied-connection.ts';
 
 export interface TraceEvents {
   connected(connection: number, broker: Endpoint): void;
   closed(connection: number, reason: Error | undefined): void;
-  request(connection: number, broker: Endpoint, request: Decoded): void;
-  response(connection: number, broker: Endpoint, response: Decoded, ms: number): void;
+  request(connection: number, broker: Endpoint, request: DecodedMessage): void;
+  response(connection: number, broker: Endpoint, response: DecodedMessage, ms: number): void;
   opaque(connection: number, bytes: number, direction: 'request' | 'response'): void;
 }
 
 export interface TraceOptions {
   readonly listen: Endpoint;
   readonly broker: Endpoint;
-  readonly tls: TlsSettings | undefined;
+  readonly tls: TlsConfig | undefined;
   readonly events: TraceEvents;
 }
 
@@ -87,8 +87,8 @@ export class TraceProxy {
       request: (request) => events.request(connection, broker, request),
       response: (response, ms) => events.response(connection, broker, response, ms),
       opaque: (bytes, direction) => events.opaque(connection, bytes, direction),
-      change: ({ apiKey, message }) =>
-        changeResponse(apiKey, message!, async (address) => (await this.#listenFor(address, 0)).endpoint),
+      rewrite: ({ apiKey, message }) =>
+        rewriteResponse(apiKey, message!, async (address) => (await this.#listenFor(address, 0)).endpoint),
     });
     events.closed(connection, reason);
   }

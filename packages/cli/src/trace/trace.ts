@@ -5,13 +5,13 @@
 import { once } from 'node:events';
 import type { Command } from 'commander';
 import { usageFailure } from '../command/command-failure.ts';
-import { clientCommand, runs, type CommandContext } from '../command/client-command.ts';
-import { bytesText } from '../output/number-text.ts';
-import { visible } from '../output/table.ts';
-import { gatherList } from '../values/count.ts';
-import type { Decoded } from './exchange.ts';
+import { clientCommand, commandAction, type CommandContext } from '../command/client-command.ts';
+import { formatByteSize } from '../output/number-text.ts';
+import { escapeControlChars } from '../output/table.ts';
+import { collectList } from '../values/count.ts';
+import type { DecodedMessage } from './exchange.ts';
 import type { Endpoint } from './change-response.ts';
-import { apiKeyOf, errorsIn, jsonOf, learnTopicNames, summaryOf } from './summary.ts';
+import { findApiKey, countErrors, toJson, learnTopicNames, summarizeMessage } from './summary.ts';
 import { TraceProxy, type TraceEvents } from './trace-proxy.ts';
 
 interface TraceOptions {
@@ -28,13 +28,13 @@ export function addTrace(parent: Command): void {
         'Broker addresses in responses are rewritten so that all traffic passes through the proxy. The client side does not use TLS.',
     )
     .option('--listen <host:port>', 'the proxy\'s listen address (port 0 picks a free port)', 'localhost:0')
-    .option('-a, --api <name>', 'only this API (produce, fetch, …); may be repeated', gatherList)
+    .option('-a, --api <name>', 'only this API (produce, fetch, …); may be repeated', collectList)
     .option('--errors', 'only responses with an error')
     .option('--full', 'print whole messages instead of summaries')
     .action(
-      runs<TraceOptions>(async (context, options) => {
+      commandAction<TraceOptions>(async (context, options) => {
         const apis = options.api?.map((name) => {
-          const key = apiKeyOf(name);
+          const key = findApiKey(name);
           if (key === undefined)
             throw usageFailure(
               `There is no API ${name}.`,
@@ -44,8 +44,8 @@ export function addTrace(parent: Command): void {
         });
         const [first] = context.connection.brokers;
         const proxy = new TraceProxy({
-          listen: endpointOf(options.listen),
-          broker: endpointOf(first!),
+          listen: parseEndpoint(options.listen),
+          broker: parseEndpoint(first!),
           tls: context.connection.tls,
           events: new TracePrinter(context, options, apis === undefined ? undefined : new Set(apis)),
         });
@@ -59,7 +59,7 @@ export function addTrace(parent: Command): void {
     );
 }
 
-function endpointOf(text: string): Endpoint {
+function parseEndpoint(text: string): Endpoint {
   const match = /^(?:\[([^\]]+)\]|([^:]+)):(\d+)$/.exec(text);
   const port = Number(match?.[3]);
   if (match === null || port > 65_535) throw usageFailure(`"${text}" is not of the form host:port.`);
@@ -79,73 +79,73 @@ class TracePrinter implements TraceEvents {
   }
 
   connected(connection: number, { host, port }: Endpoint): void {
-    this.#event(connection, `connected to ${host}:${port}`);
+    this.#printEvent(connection, `connected to ${host}:${port}`);
   }
 
   closed(connection: number, reason: Error | undefined): void {
-    this.#event(connection, reason === undefined ? 'closed' : `closed: ${reason.message}`);
+    this.#printEvent(connection, reason === undefined ? 'closed' : `closed: ${reason.message}`);
   }
 
   opaque(connection: number, bytes: number, direction: 'request' | 'response'): void {
-    this.#event(
+    this.#printEvent(
       connection,
       `${direction === 'request' ? '→' : '←'} ${bytes} bytes that are not a Kafka message (SASL token?)`,
     );
   }
 
-  request(connection: number, broker: Endpoint, request: Decoded): void {
+  request(connection: number, broker: Endpoint, request: DecodedMessage): void {
     if (this.#options.errors === true) return;
-    this.#line(connection, broker, request, undefined);
+    this.#printMessage(connection, broker, request, undefined);
   }
 
-  response(connection: number, broker: Endpoint, response: Decoded, ms: number): void {
+  response(connection: number, broker: Endpoint, response: DecodedMessage, ms: number): void {
     if (response.message !== undefined) learnTopicNames(response.message, this.#topics);
     if (
       this.#options.errors === true &&
       response.problem === undefined &&
-      errorsIn(response.message).size === 0
+      countErrors(response.message).size === 0
     )
       return;
-    this.#line(connection, broker, response, ms);
+    this.#printMessage(connection, broker, response, ms);
   }
 
-  #event(connection: number, text: string): void {
+  #printEvent(connection: number, formatMessage: string): void {
     const { output, terminal } = this.#context;
     if (output.format === 'json' || this.#apis !== undefined || this.#options.errors === true) return;
-    void output.write(`${terminal.style('dim', `${now()} ${connection} ${text}`)}\n`);
+    void output.write(`${terminal.style('dim', `${formatTimeOfDay()} ${connection} ${formatMessage}`)}\n`);
     void output.flush();
   }
 
-  #line(connection: number, broker: Endpoint, decoded: Decoded, ms: number | undefined): void {
+  #printMessage(connection: number, broker: Endpoint, decoded: DecodedMessage, ms: number | undefined): void {
     if (this.#apis !== undefined && !this.#apis.has(decoded.apiKey)) return;
     const { output } = this.#context;
     void output.write(
       output.format === 'json'
-        ? jsonLine(connection, broker, decoded, ms)
-        : this.#text(connection, decoded, ms),
+        ? formatJsonLine(connection, broker, decoded, ms)
+        : this.#formatMessage(connection, decoded, ms),
     );
     void output.flush();
   }
 
-  #text(connection: number, decoded: Decoded, ms: number | undefined): string {
+  #formatMessage(connection: number, decoded: DecodedMessage, ms: number | undefined): string {
     const { terminal } = this.#context;
     const { api, apiKey, version, correlationId, clientId, message, problem, bytes } = decoded;
-    const failed = message !== undefined && errorsIn(message).size > 0;
+    const failed = message !== undefined && countErrors(message).size > 0;
     const arrow =
       ms === undefined ? terminal.style('cyan', '→') : terminal.style(failed ? 'red' : 'green', '←');
-    const took = ms === undefined ? '' : `  ${ms.toFixed(1)} ms`;
-    const who = ms === undefined && clientId !== null ? `  ${terminal.style('dim', visible(clientId))}` : '';
+    const latency = ms === undefined ? '' : `  ${ms.toFixed(1)} ms`;
+    const client = ms === undefined && clientId !== null ? `  ${terminal.style('dim', escapeControlChars(clientId))}` : '';
     const name = terminal.style('bold', `${api} v${version}`);
-    const head = `${now()} ${connection} ${arrow} ${name} #${correlationId}  ${bytesText(bytes)}${took}${who}`;
+    const head = `${formatTimeOfDay()} ${connection} ${arrow} ${name} #${correlationId}  ${formatByteSize(bytes)}${latency}${client}`;
     if (problem !== undefined) return `${head}  ${terminal.style('red', `cannot be decoded: ${problem}`)}\n`;
     if (this.#options.full === true)
-      return `${head}\n${indented(JSON.stringify(jsonOf(message), null, 2))}\n`;
-    const summary = visible(summaryOf(apiKey, message!, this.#topics));
+      return `${head}\n${indent(JSON.stringify(toJson(message), null, 2))}\n`;
+    const summary = escapeControlChars(summarizeMessage(apiKey, message!, this.#topics));
     return `${head}${summary === '' ? '' : '  '}${failed ? terminal.style('red', summary) : summary}\n`;
   }
 }
 
-function jsonLine(connection: number, broker: Endpoint, decoded: Decoded, ms: number | undefined): string {
+function formatJsonLine(connection: number, broker: Endpoint, decoded: DecodedMessage, ms: number | undefined): string {
   const { message, problem, apiKey: _apiKey, ...rest } = decoded;
   return `${JSON.stringify({
     at: new Date().toISOString(),
@@ -154,9 +154,9 @@ function jsonLine(connection: number, broker: Endpoint, decoded: Decoded, ms: nu
     direction: ms === undefined ? 'request' : 'response',
     ...rest,
     ...(ms === undefined ? {} : { ms: Math.round(ms * 1000) / 1000 }),
-    ...(problem === undefined ? { message: jsonOf(message) } : { problem }),
+    ...(problem === undefined ? { message: toJson(message) } : { problem }),
   })}\n`;
 }
 
-const now = (): string => new Date().toISOString().slice(11, 23);
-const indented = (text: string): string => text.replace(/^/gm, '    ');
+const formatTimeOfDay = (): string => new Date().toISOString().slice(11, 23);
+const indent = (text: string): string => text.replace(/^/gm, '    ');

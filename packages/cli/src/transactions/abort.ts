@@ -9,9 +9,9 @@ import type { Admin } from '@moldau/client/admin/admin.ts';
 import type { ActiveProducer } from '@moldau/client/admin/transactions/describe-producers.ts';
 import type { TopicPartition } from '@moldau/client';
 import { CommandFailure, notFound, usageFailure } from '../command/command-failure.ts';
-import { clientCommand, destructive, runs, type CommandContext } from '../command/client-command.ts';
+import { clientCommand, addYesOption, commandAction, type CommandContext } from '../command/client-command.ts';
 import { EXIT } from '../command/exit-code.ts';
-import { countFrom } from '../values/count.ts';
+import { integerInRange } from '../values/count.ts';
 
 interface AbortOptions {
   readonly start?: number;
@@ -19,16 +19,16 @@ interface AbortOptions {
 }
 
 export function addTransactionsAbort(parent: Command): void {
-  destructive(clientCommand(parent, 'abort <id-or-topic> [partition]'))
+  addYesOption(clientCommand(parent, 'abort <id-or-topic> [partition]'))
     .description(
       'Abort the open transaction of a transactional id and fence its producer, for example after the producer has crashed. ' +
         'With a topic and a partition, abort a hanging transaction, which "moldau transactions list --hanging" finds. ' +
         'A hanging transaction is unknown to its coordinator and blocks read_committed consumers indefinitely.',
     )
-    .option('--start <offset>', 'select the hanging transaction that starts at this offset', countFrom(0))
-    .option('--producer <id>', 'select the hanging transaction of this producer id', countFrom(0))
+    .option('--start <offset>', 'select the hanging transaction that starts at this offset', integerInRange(0))
+    .option('--producer <id>', 'select the hanging transaction of this producer id', integerInRange(0))
     .action(
-      runs<AbortOptions>(async (context, options, name: string, partition: string | undefined) => {
+      commandAction<AbortOptions>(async (context, options, name: string, partition: string | undefined) => {
         if (partition === undefined) return abortById(context, options, name);
         if (!/^\d+$/.test(partition)) throw usageFailure(`"${partition}" is not a partition number.`);
         return abortHanging(context, options, { topic: name, partition: Number(partition) });
@@ -50,67 +50,67 @@ async function abortById(context: CommandContext, options: AbortOptions, id: str
       `${id} has no open transaction: its state is ${state}.`,
       '"moldau transactions list --state Ongoing" lists the open transactions.',
     );
-  const places = partitions.map(({ topic, partition }) => `${topic}-${partition}`);
+  const partitionNames = partitions.map(({ topic, partition }) => `${topic}-${partition}`);
   await context.confirm(
-    `The transaction of ${id} will be aborted. Its records in ` + `${places.join(', ') || 'no partition'} will be discarded, and its producer will be fenced.`,
+    `The transaction of ${id} will be aborted. Its records in ` + `${partitionNames.join(', ') || 'no partition'} will be discarded, and its producer will be fenced.`,
   );
   await transactions.fence(id, context.call);
   await context.output.show({
     data: { transactionalId: id, partitions },
-    tables: [`aborted: ${id} in ${places.join(', ') || 'no partition'}`],
+    tables: [`aborted: ${id} in ${partitionNames.join(', ') || 'no partition'}`],
   });
 }
 
 async function abortHanging(
   context: CommandContext,
   options: AbortOptions,
-  place: TopicPartition,
+  topicPartition: TopicPartition,
 ): Promise<void> {
-  const { topic, partition } = place;
+  const { topic, partition } = topicPartition;
   const admin = await context.admin();
-  const producer = await openThere(context, admin, options, place);
-  await refuseKnown(context, admin, place, producer.producerId);
+  const producer = await findOpenTransaction(context, admin, options, topicPartition);
+  await assertHanging(context, admin, topicPartition, producer.producerId);
   const { producerId, producerEpoch, coordinatorEpoch, transactionStart } = producer;
   await context.confirm(
     `The transaction of producer ${producerId} in ${topic}-${partition} from offset ` + `${transactionStart} will be aborted. Its records in this partition will be discarded.`,
   );
-  const marked = { topic, partition, producerId, producerEpoch, coordinatorEpoch };
-  await admin.transactions.abort(marked, context.call);
+  const abortSpec = { topic, partition, producerId, producerEpoch, coordinatorEpoch };
+  await admin.transactions.abort(abortSpec, context.call);
   await context.output.show({
     data: { topic, partition, producerId, startOffset: transactionStart },
     tables: [`aborted: ${topic}-${partition} from offset ${transactionStart}`],
   });
 }
 
-async function openThere(
+async function findOpenTransaction(
   context: CommandContext,
   admin: Admin,
   options: AbortOptions,
-  place: TopicPartition,
+  topicPartition: TopicPartition,
 ): Promise<ActiveProducer> {
-  const where = `${place.topic}-${place.partition}`;
-  const wanted = (await admin.transactions.describeProducers(place, context.call)).filter(
+  const partitionName = `${topicPartition.topic}-${topicPartition.partition}`;
+  const matching = (await admin.transactions.describeProducers(topicPartition, context.call)).filter(
     ({ transactionStart, producerId }) =>
       transactionStart !== undefined &&
       (options.start === undefined || transactionStart === options.start) &&
       (options.producer === undefined || producerId === options.producer),
   );
-  const [found] = wanted;
+  const [found] = matching;
   if (found === undefined)
     throw notFound(
-      `No such transaction is open in ${where}.`,
+      `No such transaction is open in ${partitionName}.`,
       '"moldau transactions list --hanging" lists the hanging transactions.',
     );
-  if (wanted.length === 1) return found;
-  const starts = wanted.map(({ transactionStart }) => transactionStart).join(', ');
+  if (matching.length === 1) return found;
+  const starts = matching.map(({ transactionStart }) => transactionStart).join(', ');
   throw usageFailure(
-    `${wanted.length} transactions are open in ${where}, from offsets ${starts}.`,
+    `${matching.length} transactions are open in ${partitionName}, from offsets ${starts}.`,
     'Select one with --start.',
   );
 }
 
 /** @throws CommandFailure if a coordinator knows the transaction and will complete it */
-async function refuseKnown(
+async function assertHanging(
   context: CommandContext,
   { transactions }: Admin,
   { topic, partition }: TopicPartition,

@@ -1,15 +1,15 @@
 // `moldau transactions describe`.
 
 import type { Command } from 'commander';
-import { clientCommand, runs } from '../command/client-command.ts';
-import { succeeded } from '../command/outcomes.ts';
-import { durationText, timeText } from '../output/number-text.ts';
+import { clientCommand, commandAction } from '../command/client-command.ts';
+import { collectResults } from '../command/outcomes.ts';
+import { formatDuration, formatTimestamp } from '../output/number-text.ts';
 
 export function addTransactionsDescribe(parent: Command): void {
   clientCommand(parent, 'describe <transactional-ids...>').action(
-    runs(async (context, _options, ids: string[]) => {
+    commandAction(async (context, _options, ids: string[]) => {
       const admin = await context.admin();
-      const { done, exitCode } = succeeded(
+      const { done, exitCode } = collectResults(
         context,
         await admin.transactions.describe(ids, context.call),
         (id) => `transactional id ${id}`,
@@ -23,8 +23,8 @@ export function addTransactionsDescribe(parent: Command): void {
               ['transactional id', each.transactionalId],
               ['state', each.state],
               ['producer', `${each.producerId}, epoch ${each.producerEpoch}`],
-              ['timeout', durationText(each.timeout)],
-              ['open since', each.startedAt === undefined ? null : timeText(each.startedAt)],
+              ['timeout', formatDuration(each.timeout)],
+              ['open since', each.startedAt === undefined ? null : formatTimestamp(each.startedAt)],
               [
                 'partitions',
                 each.partitions.map(({ topic, partition }) => `${topic}-${partition}`).join(', '),

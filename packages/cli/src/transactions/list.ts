@@ -1,18 +1,18 @@
 // `moldau transactions list`: lists transactions, or finds hanging ones with --hanging.
 
 import type { Command } from 'commander';
-import { clientCommand, runs } from '../command/client-command.ts';
-import { durationText, timeText } from '../output/number-text.ts';
-import { gatherList } from '../values/count.ts';
+import { clientCommand, commandAction } from '../command/client-command.ts';
+import { formatDuration, formatTimestamp } from '../output/number-text.ts';
+import { collectList } from '../values/count.ts';
 import { parseDuration } from '../values/duration.ts';
 
 export function addTransactionsList(parent: Command): void {
   clientCommand(parent, 'list')
-    .option('-s, --state <state>', 'only transactions in this state (Ongoing, …); may be repeated', gatherList)
+    .option('-s, --state <state>', 'only transactions in this state (Ongoing, …); may be repeated', collectList)
     .option('--hanging', 'find transactions that are open in a partition but unknown to their coordinator')
     .option('--older-than <duration>', 'with --hanging: only those open for longer than this', parseDuration)
     .action(
-      runs<{ state?: readonly string[]; hanging?: boolean; olderThan?: number }>(async (context, options) => {
+      commandAction<{ state?: readonly string[]; hanging?: boolean; olderThan?: number }>(async (context, options) => {
         const admin = await context.admin();
         if (options.hanging === true) {
           const olderThan = options.olderThan === undefined ? {} : { olderThan: options.olderThan };
@@ -34,8 +34,8 @@ export function addTransactionsList(parent: Command): void {
                   partition,
                   producerId,
                   startOffset,
-                  timeText(lastTimestamp),
-                  durationText(Date.now() - lastTimestamp),
+                  formatTimestamp(lastTimestamp),
+                  formatDuration(Date.now() - lastTimestamp),
                 ]),
                 empty: 'There are no hanging transactions.',
               },

@@ -1,11 +1,11 @@
 // `moldau users list`.
 
 import type { Command } from 'commander';
-import { clientCommand, runs } from '../command/client-command.ts';
+import { clientCommand, commandAction } from '../command/client-command.ts';
 
 export function addUsersList(parent: Command): void {
   clientCommand(parent, 'list').action(
-    runs(async (context) => {
+    commandAction(async (context) => {
       const users = await (await context.admin()).users.list(context.call);
       await context.output.show({
         data: users,

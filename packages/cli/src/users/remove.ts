@@ -2,15 +2,15 @@
 
 import type { Command } from 'commander';
 import { notFound } from '../command/command-failure.ts';
-import { clientCommand, destructive, runs } from '../command/client-command.ts';
-import { succeeded } from '../command/outcomes.ts';
-import { namesText } from '../output/names-text.ts';
+import { clientCommand, addYesOption, commandAction } from '../command/client-command.ts';
+import { collectResults } from '../command/outcomes.ts';
+import { formatNames } from '../output/names-text.ts';
 
 export function addUsersRemove(parent: Command): void {
-  destructive(clientCommand(parent, 'remove <users...>'))
+  addYesOption(clientCommand(parent, 'remove <users...>'))
     .description('Delete the SCRAM credentials of users.')
     .action(
-      runs(async (context, _options, names: string[]) => {
+      commandAction(async (context, _options, names: string[]) => {
         const admin = await context.admin();
         const known = await admin.users.list(context.call);
         const unknown = names.filter((name) => !known.some(({ user }) => user === name));
@@ -19,11 +19,11 @@ export function addUsersRemove(parent: Command): void {
             `There is no user ${unknown.join(', ')}.`,
             '"moldau users list" lists the users.',
           );
-        await context.confirm(`${namesText('user', names)} will no longer be able to authenticate.`);
+        await context.confirm(`${formatNames('user', names)} will no longer be able to authenticate.`);
         const credentials = known
           .filter(({ user }) => names.includes(user))
           .flatMap(({ user, credentials: each }) => each.map(({ mechanism }) => ({ user, mechanism })));
-        const { done, exitCode } = succeeded(
+        const { done, exitCode } = collectResults(
           context,
           await admin.users.delete(credentials, context.call),
           (user) => `user ${user}`,

@@ -5,8 +5,8 @@ import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { Option, type Command } from 'commander';
 import { usageFailure } from '../command/command-failure.ts';
-import { clientCommand, runs, type CommandContext } from '../command/client-command.ts';
-import { countFrom } from '../values/count.ts';
+import { clientCommand, commandAction, type CommandContext } from '../command/client-command.ts';
+import { integerInRange } from '../values/count.ts';
 
 interface SetOptions {
   readonly mechanism: 'SCRAM-SHA-256' | 'SCRAM-SHA-512';
@@ -29,17 +29,17 @@ export function addUsersSet(parent: Command): void {
         .choices(['SCRAM-SHA-256', 'SCRAM-SHA-512'])
         .default('SCRAM-SHA-512'),
     )
-    .option('--iterations <n>', 'SCRAM iteration count; more iterations make guessing slower', countFrom(4096, 16_384))
+    .option('--iterations <n>', 'SCRAM iteration count; more iterations make guessing slower', integerInRange(4096, 16_384))
     .option('--generate', 'generate a random password and print it once')
     .option('--password-env <name>', 'read the password from this environment variable')
     .option('--password-file <file>', 'read the password from this file')
     .action(
-      runs<SetOptions>(async (context, options, user: string) => {
+      commandAction<SetOptions>(async (context, options, user: string) => {
         const { mechanism, iterations, generate } = options;
         const password =
           generate === true
             ? randomBytes(GENERATED_BYTES).toString('base64url')
-            : await passwordOf(context, options, user);
+            : await readPassword(context, options, user);
         await (
           await context.admin()
         ).users.set(
@@ -57,7 +57,7 @@ export function addUsersSet(parent: Command): void {
     );
 }
 
-async function passwordOf(context: CommandContext, options: SetOptions, user: string): Promise<string> {
+async function readPassword(context: CommandContext, options: SetOptions, user: string): Promise<string> {
   const { passwordEnv, passwordFile } = options;
   if (passwordEnv !== undefined) {
     const password = process.env[passwordEnv];
@@ -72,8 +72,8 @@ async function passwordOf(context: CommandContext, options: SetOptions, user: st
       throw usageFailure(`Cannot read the password file: ${(error as Error).message}`);
     }
   }
-  if (!context.terminal.canAsk)
+  if (!context.terminal.canPrompt)
     throw usageFailure('No password was specified. Pass --generate, --password-env or --password-file.');
-  const { askSecret } = await import('./ask-secret.ts');
-  return askSecret(`Password for ${user}: `, context.signal);
+  const { promptSecret } = await import('./ask-secret.ts');
+  return promptSecret(`Password for ${user}: `, context.signal);
 }

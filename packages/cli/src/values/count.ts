@@ -3,11 +3,11 @@
 import { InvalidArgumentError } from 'commander';
 
 /** Creates a parser for integers from `min` to `max`, inclusive. */
-export function countFrom(least: number, most: number = Number.MAX_SAFE_INTEGER): (text: string) => number {
+export function integerInRange(min: number, max: number = Number.MAX_SAFE_INTEGER): (text: string) => number {
   return (text) => {
     const value = Number(text);
-    if (!/^-?\d+$/.test(text) || !Number.isSafeInteger(value) || value < least || value > most) {
-      const limit = most === Number.MAX_SAFE_INTEGER ? `from ${least}` : `from ${least} to ${most}`;
+    if (!/^-?\d+$/.test(text) || !Number.isSafeInteger(value) || value < min || value > max) {
+      const limit = max === Number.MAX_SAFE_INTEGER ? `from ${min}` : `from ${min} to ${max}`;
       throw new InvalidArgumentError(`Expected an integer ${limit}.`);
     }
     return value;
@@ -15,11 +15,11 @@ export function countFrom(least: number, most: number = Number.MAX_SAFE_INTEGER)
 }
 
 /** Collects the values of a repeatable option. */
-export const gather = (value: string, all: readonly string[] = []): string[] => [...all, value];
+export const collect = (value: string, previous: readonly string[] = []): string[] => [...previous, value];
 
 /** Collects the values of a repeatable option, each of which may be a comma-separated list. */
-export const gatherList = (value: string, all: readonly string[] = []): string[] => [
-  ...all,
+export const collectList = (value: string, previous: readonly string[] = []): string[] => [
+  ...previous,
   ...value
     .split(',')
     .map((part) => part.trim())
@@ -27,7 +27,7 @@ export const gatherList = (value: string, all: readonly string[] = []): string[]
 ];
 
 /** Parses a list with ranges, such as `0,3,5-8`. @throws InvalidArgumentError */
-export function parseNumbers(text: string): number[] {
+export function parseNumberList(text: string): number[] {
   const numbers: number[] = [];
   for (const part of text.split(',')) {
     const match = /^(\d{1,9})(?:-(\d{1,9}))?$/.exec(part.trim());
@@ -42,11 +42,11 @@ export function parseNumbers(text: string): number[] {
 }
 
 /** Collects the `name=value` pairs of a repeatable option. @throws InvalidArgumentError */
-export function gatherPairs(
+export function collectPairs(
   text: string,
-  all: Readonly<Record<string, string>> = {},
+  previous: Readonly<Record<string, string>> = {},
 ): Record<string, string> {
   const at = text.indexOf('=');
   if (at <= 0) throw new InvalidArgumentError('Expected name=value.');
-  return { ...all, [text.slice(0, at).trim()]: text.slice(at + 1) };
+  return { ...previous, [text.slice(0, at).trim()]: text.slice(at + 1) };
 }

@@ -13,7 +13,7 @@ const UNIT_MS: Readonly<Record<string, number>> = {
  * Parses `500ms`, `30s`, `5m`, `2h`, `7d`, a combination (`1h30m`) or a plain number of ms. Returns ms, or
  * undefined if the text is invalid.
  */
-export function durationOf(text: string): number | undefined {
+export function tryParseDuration(text: string): number | undefined {
   if (/^\d+$/.test(text)) return Number(text);
   if (!/^(?:\d+(?:\.\d+)?(?:ms|[smhdw]))+$/.test(text)) return undefined;
   let sum = 0;
@@ -25,7 +25,7 @@ export function durationOf(text: string): number | undefined {
 
 /** Like tryParseDuration, for options. @throws InvalidArgumentError */
 export function parseDuration(text: string): number {
-  const duration = durationOf(text);
+  const duration = tryParseDuration(text);
   if (duration === undefined) {
     throw new InvalidArgumentError('Expected a duration such as 500ms, 30s, 5m, 2h or 7d.');
   }

@@ -1,14 +1,14 @@
-import { durationOf } from './duration.ts';
+import { tryParseDuration } from './duration.ts';
 
 /**
  * Parses ISO 8601 (`2026-11-24T10:00`, local time unless it has a zone), a Unix timestamp in ms, `now`, or a
  * relative time (`-2h`, `now-30m`). Returns a Unix timestamp in ms, or undefined if the text is invalid.
  */
-export function momentOf(text: string, now: number): number | undefined {
+export function tryParseTime(text: string, now: number): number | undefined {
   if (text === 'now') return now;
   const ago = /^(?:now)?-(.+)$/.exec(text);
   if (ago !== null) {
-    const duration = durationOf(ago[1]!);
+    const duration = tryParseDuration(ago[1]!);
     return duration === undefined ? undefined : now - duration;
   }
   if (/^\d{5,}$/.test(text)) return Number(text);
@@ -19,5 +19,5 @@ export function momentOf(text: string, now: number): number | undefined {
 }
 
 /** Lists the accepted time formats, for error messages. */
-export const MOMENT_FORMS =
+export const TIME_FORMATS =
   '2026-11-24T10:00, 2026-11-24T10:00Z, -2h (two hours ago) or a Unix timestamp in ms';

@@ -2,12 +2,12 @@
 
 import { chmodSync, renameSync, writeFileSync } from 'node:fs';
 
-const OWNER = 0o600;
+const OWNER_ONLY_MODE = 0o600;
 
-export function writeOwnersFile(path: string, text: string, mode: number = OWNER): void {
-  const beside = `${path}.${process.pid}.new`;
-  writeFileSync(beside, text, { mode });
+export function writePrivateFile(path: string, text: string, mode: number = OWNER_ONLY_MODE): void {
+  const tempPath = `${path}.${process.pid}.new`;
+  writeFileSync(tempPath, text, { mode });
   // The mode of writeFileSync applies only to a new file and is reduced by the umask.
-  chmodSync(beside, mode);
-  renameSync(beside, path);
+  chmodSync(tempPath, mode);
+  renameSync(tempPath, path);
 }

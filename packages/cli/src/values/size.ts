@@ -18,7 +18,7 @@ const UNIT_BYTES: Readonly<Record<string, number>> = {
  * Parses `1048576`, `64k`, `10MB` (decimal) or `1MiB` (binary). Returns bytes, or undefined if the text is
  * invalid.
  */
-export function sizeOf(text: string): number | undefined {
+export function tryParseSize(text: string): number | undefined {
   const match = /^(\d+(?:\.\d+)?)\s*([a-z]*)$/i.exec(text);
   const unit = UNIT_BYTES[match?.[2]?.toLowerCase() ?? '-'];
   if (match === null || unit === undefined) return undefined;
@@ -28,7 +28,7 @@ export function sizeOf(text: string): number | undefined {
 
 /** Like tryParseSize, for options. @throws InvalidArgumentError */
 export function parseSize(text: string): number {
-  const size = sizeOf(text);
+  const size = tryParseSize(text);
   if (size === undefined) throw new InvalidArgumentError('Expected a size such as 1000, 64KiB, 10MB or 1GiB.');
   return size;
 }

@@ -8,12 +8,12 @@ import type { DescribeFeaturesOptions, Feature, FeatureUpdate } from './cluster-
 import type { QuorumAdmin } from './cluster-info/quorum.ts';
 import type { ConfigsAdmin } from './configs/configs-admin.ts';
 import type { CallOptions } from './core/call-options.ts';
-import { AdminDoor } from './core/door.ts';
-import { loadedWhenCalled } from './core/loaded-when-called.ts';
+import { AdminContext } from './core/door.ts';
+import { lazyLoad } from './core/loaded-when-called.ts';
 import type { OneOrMany, Results } from './core/results.ts';
 import type { GroupsAdmin } from './groups/groups-admin.ts';
 import type { LogDirsAdmin } from './log-dirs/log-dirs.ts';
-import type { ListOffsetsOptions, OffsetAnswer, OffsetQuestion } from './offsets/list-offsets.ts';
+import type { ListOffsetsOptions, ListOffsetsResult, OffsetSpec } from './offsets/list-offsets.ts';
 import type { QuotasAdmin } from './quotas/quotas.ts';
 import type { AlterReassignmentsOptions, Reassignment } from './reassignments/alter-reassignments.ts';
 import type { ElectionType } from './reassignments/elect-leaders.ts';
@@ -67,7 +67,7 @@ export interface Admin {
 
 export interface OffsetsAdmin {
   /** Looks up the earliest or latest offset of partitions, or the offset for a timestamp. */
-  readonly list: OneOrMany<OffsetQuestion, OffsetAnswer, ListOffsetsOptions, TopicPartition>;
+  readonly list: OneOrMany<OffsetSpec, ListOffsetsResult, ListOffsetsOptions, TopicPartition>;
 }
 
 export interface TransactionsAdmin {
@@ -130,9 +130,9 @@ export interface ClusterAdmin {
 }
 
 export function createAdmin(cluster: Cluster): Admin {
-  const door = new AdminDoor(cluster);
+  const context = new AdminContext(cluster);
   return {
-    topics: loadedWhenCalled<TopicsAdmin>(
+    topics: lazyLoad<TopicsAdmin>(
       {
         list: true,
         describe: true,
@@ -143,12 +143,12 @@ export function createAdmin(cluster: Cluster): Admin {
         empty: true,
         apply: true,
       },
-      async () => (await import('./topics/topics-admin.ts')).topicsAdmin(door),
+      async () => (await import('./topics/topics-admin.ts')).topicsAdmin(context),
     ),
-    configs: loadedWhenCalled<ConfigsAdmin>({ describe: true, alter: true, listResources: true }, async () =>
-      (await import('./configs/configs-admin.ts')).configsAdmin(door),
+    configs: lazyLoad<ConfigsAdmin>({ describe: true, alter: true, listResources: true }, async () =>
+      (await import('./configs/configs-admin.ts')).configsAdmin(context),
     ),
-    groups: loadedWhenCalled<GroupsAdmin>(
+    groups: lazyLoad<GroupsAdmin>(
       {
         list: true,
         describe: true,
@@ -161,70 +161,70 @@ export function createAdmin(cluster: Cluster): Admin {
         removeMembers: true,
         export: true,
       },
-      async () => (await import('./groups/groups-admin.ts')).groupsAdmin(door),
+      async () => (await import('./groups/groups-admin.ts')).groupsAdmin(context),
     ),
-    offsets: loadedWhenCalled<OffsetsAdmin>({ list: true }, async () => {
+    offsets: lazyLoad<OffsetsAdmin>({ list: true }, async () => {
       const { listOffsets } = await import('./offsets/list-offsets.ts');
-      return { list: listOffsets(door) };
+      return { list: listOffsets(context) };
     }),
-    quotas: loadedWhenCalled<QuotasAdmin>({ describe: true, alter: true }, async () =>
-      (await import('./quotas/quotas.ts')).quotasAdmin(door),
+    quotas: lazyLoad<QuotasAdmin>({ describe: true, alter: true }, async () =>
+      (await import('./quotas/quotas.ts')).quotasAdmin(context),
     ),
-    acls: loadedWhenCalled<AclsAdmin>({ list: true, create: true, delete: true }, async () =>
-      (await import('./security/acls.ts')).aclsAdmin(door),
+    acls: lazyLoad<AclsAdmin>({ list: true, create: true, delete: true }, async () =>
+      (await import('./security/acls.ts')).aclsAdmin(context),
     ),
-    users: loadedWhenCalled<UsersAdmin>({ list: true, describe: true, set: true, delete: true }, async () =>
-      (await import('./security/users.ts')).usersAdmin(door),
+    users: lazyLoad<UsersAdmin>({ list: true, describe: true, set: true, delete: true }, async () =>
+      (await import('./security/users.ts')).usersAdmin(context),
     ),
-    transactions: transactionsAdmin(door),
-    reassignments: reassignmentsAdmin(door),
-    logDirs: loadedWhenCalled<LogDirsAdmin>({ describe: true, move: true }, async () =>
-      (await import('./log-dirs/log-dirs.ts')).logDirsAdmin(door),
+    transactions: transactionsAdmin(context),
+    reassignments: reassignmentsAdmin(context),
+    logDirs: lazyLoad<LogDirsAdmin>({ describe: true, move: true }, async () =>
+      (await import('./log-dirs/log-dirs.ts')).logDirsAdmin(context),
     ),
-    cluster: clusterAdmin(door),
-    quorum: loadedWhenCalled<QuorumAdmin>({ describe: true, addVoter: true, removeVoter: true }, async () =>
-      (await import('./cluster-info/quorum.ts')).quorumAdmin(door),
+    cluster: clusterAdmin(context),
+    quorum: lazyLoad<QuorumAdmin>({ describe: true, addVoter: true, removeVoter: true }, async () =>
+      (await import('./cluster-info/quorum.ts')).quorumAdmin(context),
     ),
-    tokens: loadedWhenCalled<TokensAdmin>({ create: true, renew: true, expire: true, list: true }, async () =>
-      (await import('./tokens/delegation-tokens.ts')).tokensAdmin(door),
+    tokens: lazyLoad<TokensAdmin>({ create: true, renew: true, expire: true, list: true }, async () =>
+      (await import('./tokens/delegation-tokens.ts')).tokensAdmin(context),
     ),
-    shareGroups: loadedWhenCalled<ShareGroupsAdmin>(
+    shareGroups: lazyLoad<ShareGroupsAdmin>(
       { offsets: true, alterOffsets: true, deleteOffsets: true },
-      async () => (await import('./share-groups/share-groups.ts')).shareGroupsAdmin(door),
+      async () => (await import('./share-groups/share-groups.ts')).shareGroupsAdmin(context),
     ),
   };
 }
 
-function transactionsAdmin(door: AdminDoor): TransactionsAdmin {
-  return loadedWhenCalled<TransactionsAdmin>(
+function transactionsAdmin(context: AdminContext): TransactionsAdmin {
+  return lazyLoad<TransactionsAdmin>(
     { list: true, describe: true, describeProducers: true, fence: true, abort: true, findHanging: true },
     async () => {
       const apis = await import('./transactions/list-transactions.ts');
       return {
-        list: (options) => apis.listTransactions(door, options),
-        describe: apis.describeTransactions(door),
-        describeProducers: apis.describeProducers(door),
-        fence: apis.fenceProducers(door),
-        abort: (transaction, options) => apis.abortTransaction(door, transaction, options),
-        findHanging: (options) => apis.findHanging(door, options),
+        list: (options) => apis.listTransactions(context, options),
+        describe: apis.describeTransactions(context),
+        describeProducers: apis.describeProducers(context),
+        fence: apis.fenceProducers(context),
+        abort: (transaction, options) => apis.abortTransaction(context, transaction, options),
+        findHanging: (options) => apis.findHanging(context, options),
       };
     },
   );
 }
 
-function reassignmentsAdmin(door: AdminDoor): ReassignmentsAdmin {
-  return loadedWhenCalled<ReassignmentsAdmin>({ alter: true, list: true, electLeaders: true }, async () => {
+function reassignmentsAdmin(context: AdminContext): ReassignmentsAdmin {
+  return lazyLoad<ReassignmentsAdmin>({ alter: true, list: true, electLeaders: true }, async () => {
     const apis = await import('./reassignments/alter-reassignments.ts');
     return {
-      alter: apis.alterReassignments(door),
-      list: (options) => apis.listReassignments(door, options),
-      electLeaders: (type, partitions, options) => apis.electLeaders(door, type, partitions, options),
+      alter: apis.alterReassignments(context),
+      list: (options) => apis.listReassignments(context, options),
+      electLeaders: (type, partitions, options) => apis.electLeaders(context, type, partitions, options),
     };
   });
 }
 
-function clusterAdmin(door: AdminDoor): ClusterAdmin {
-  return loadedWhenCalled<ClusterAdmin>(
+function clusterAdmin(context: AdminContext): ClusterAdmin {
+  return lazyLoad<ClusterAdmin>(
     {
       describe: true,
       features: true,
@@ -239,11 +239,11 @@ function clusterAdmin(door: AdminDoor): ClusterAdmin {
         import('./cluster-info/quorum.ts'),
       ]);
       return {
-        describe: (options) => cluster.describeCluster(door, options),
-        features: (options) => cluster.describeFeatures(door, options),
-        updateFeatures: (updates, options) => cluster.updateFeatures(door, updates, options),
-        unregisterBroker: (id, options) => quorum.unregisterBroker(door, id, options),
-        unregisterController: (id, options) => quorum.unregisterController(door, id, options),
+        describe: (options) => cluster.describeCluster(context, options),
+        features: (options) => cluster.describeFeatures(context, options),
+        updateFeatures: (updates, options) => cluster.updateFeatures(context, updates, options),
+        unregisterBroker: (id, options) => quorum.unregisterBroker(context, id, options),
+        unregisterController: (id, options) => quorum.unregisterController(context, id, options),
       };
     },
   );

@@ -11,19 +11,19 @@
 import type { Clock, Random, Timer } from '@moldau/runtime';
 
 import { BrokerLink } from '../connection/broker-link.ts';
-import { retold } from '../connection/connect-error.ts';
+import { withDetails } from '../connection/connect-error.ts';
 import type { KafkaConnection } from '../connection/kafka-connection.ts';
 import type { PendingRequest } from '../connection/pending-request.ts';
 import { clientError, type KafkaError } from '../errors/kafka-error.ts';
 import { sameEndpoint } from './cluster-image.ts';
 import type { BrokerInfo, RequestOptions } from './cluster.ts';
 
-export type Lane = NonNullable<RequestOptions['lane']>;
+export type ConnectionKey = NonNullable<RequestOptions['connectionKey']>;
 
 /** If a connection attempt takes this long, another broker is tried in parallel. */
-const TRY_ANOTHER_AFTER = 1_000;
+const PARALLEL_CONNECT_DELAY_MS = 1_000;
 
-export interface BrokersOptions {
+export interface BrokerPoolOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly bootstrap: readonly { readonly host: string; readonly port: number }[];
@@ -37,7 +37,7 @@ export interface BrokersOptions {
    */
   onUnreachable(broker: KnownBroker, error: KafkaError, waiting: PendingRequest[]): void;
   /** Called when a connection to a known broker is lost. */
-  onBroken(broker: BrokerInfo): void;
+  onDisconnected(broker: BrokerInfo): void;
   onConnected(connection: KafkaConnection): void;
 }
 
@@ -49,12 +49,12 @@ export class KnownBroker {
   /** Monotonic time of the first failed connection attempt, in ms. */
   failingSince = Infinity;
   readonly main: BrokerLink;
-  readonly #links = new Map<Lane, BrokerLink>();
-  readonly #make: (lane: Lane) => BrokerLink;
+  readonly #links = new Map<ConnectionKey, BrokerLink>();
+  readonly #createLink: (connectionKey: ConnectionKey) => BrokerLink;
 
-  constructor(info: BrokerInfo, link: (lane: Lane) => BrokerLink) {
+  constructor(info: BrokerInfo, link: (connectionKey: ConnectionKey) => BrokerLink) {
     this.info = info;
-    this.#make = link;
+    this.#createLink = link;
     this.main = this.link('main');
   }
 
@@ -64,22 +64,22 @@ export class KnownBroker {
   }
 
   /** Drops an idle link. Otherwise one link would remain for every group member that ever existed. */
-  forget(lane: Lane): void {
-    if (lane !== 'main' && this.#links.get(lane)?.state === 'idle') this.#links.delete(lane);
+  removeIdleLink(connectionKey: ConnectionKey): void {
+    if (connectionKey !== 'main' && this.#links.get(connectionKey)?.state === 'idle') this.#links.delete(connectionKey);
   }
 
-  link(lane: Lane): BrokerLink {
-    let link = this.#links.get(lane);
+  link(connectionKey: ConnectionKey): BrokerLink {
+    let link = this.#links.get(connectionKey);
     if (link === undefined) {
-      link = this.#make(lane);
-      this.#links.set(lane, link);
+      link = this.#createLink(connectionKey);
+      this.#links.set(connectionKey, link);
     }
     return link;
   }
 }
 
-export class Brokers {
-  readonly #options: BrokersOptions;
+export class BrokerPool {
+  readonly #options: BrokerPoolOptions;
   readonly #known = new Map<number, KnownBroker>();
   readonly #bootstrap: KnownBroker[];
   /** Brokers that are no longer in the metadata but still have open connections. */
@@ -89,14 +89,14 @@ export class Brokers {
   /** Whether any broker has ever been reached. */
   #everReached = false;
   #waitingForAny: PendingRequest[] = [];
-  #impatience: Timer | undefined;
+  #parallelConnectTimer: Timer | undefined;
   #lastError: KafkaError | undefined;
   #closed = false;
 
-  constructor(options: BrokersOptions) {
+  constructor(options: BrokerPoolOptions) {
     this.#options = options;
     this.#bootstrap = options.bootstrap.map(({ host, port }) =>
-      this.#make({ id: -1, host, port, rack: null }),
+      this.#createBroker({ id: -1, host, port, rack: null }),
     );
   }
 
@@ -120,16 +120,16 @@ export class Brokers {
   }
 
   /** Sends a request to broker `id`. Returns false if the broker is unknown. */
-  submit(id: number, lane: Lane, request: PendingRequest): boolean {
+  submit(id: number, connectionKey: ConnectionKey, request: PendingRequest): boolean {
     const broker = this.#known.get(id);
     if (broker === undefined) return false;
-    broker.link(lane).submit(request);
+    broker.link(connectionKey).submit(request);
     return true;
   }
 
   /** Sends a request only if a connection to the broker exists. Returns false otherwise. */
-  submitConnected(id: number, lane: Lane, request: PendingRequest): boolean {
-    const connection = this.#known.get(id)?.link(lane).connection;
+  submitConnected(id: number, connectionKey: ConnectionKey, request: PendingRequest): boolean {
+    const connection = this.#known.get(id)?.link(connectionKey).connection;
     if (connection === undefined) return false;
     connection.submit(request);
     return true;
@@ -137,13 +137,13 @@ export class Brokers {
 
   /** Sends a request over the least loaded connection, or queues it until any broker is connected. */
   submitAny(request: PendingRequest): void {
-    const connection = this.#leastLoaded();
+    const connection = this.#minLoaded();
     if (connection !== undefined) {
       connection.submit(request);
       return;
     }
     this.#waitingForAny.push(request);
-    this.#seek();
+    this.#connectToAny();
   }
 
   /** Applies the broker list from new metadata. */
@@ -153,7 +153,7 @@ export class Brokers {
       if (info === undefined || !sameEndpoint(broker.info, info)) this.#retire(id, broker);
     }
     for (const info of brokers.values()) {
-      if (!this.#known.has(info.id)) this.#known.set(info.id, this.#adopt(info) ?? this.#make(info));
+      if (!this.#known.has(info.id)) this.#known.set(info.id, this.#reuseBootstrapConnection(info) ?? this.#createBroker(info));
     }
   }
 
@@ -174,7 +174,7 @@ export class Brokers {
 
   close(error: KafkaError): void {
     this.#closed = true;
-    this.#impatience?.cancel();
+    this.#parallelConnectTimer?.cancel();
     this.#waitingForAny = [];
     for (const broker of [...this.#known.values(), ...this.#bootstrap, ...this.#retired]) {
       for (const link of broker.links) link.close(error);
@@ -182,42 +182,42 @@ export class Brokers {
   }
 
   /** Reuses a bootstrap connection for a broker that has the same address. */
-  #adopt(info: BrokerInfo): KnownBroker | undefined {
+  #reuseBootstrapConnection(info: BrokerInfo): KnownBroker | undefined {
     const index = this.#bootstrap.findIndex(
-      (each) => sameEndpoint(each.info, info) && each.main.connection !== undefined,
+      (entry) => sameEndpoint(entry.info, info) && entry.main.connection !== undefined,
     );
     const broker = this.#bootstrap[index];
     if (broker === undefined) return undefined;
-    this.#bootstrap[index] = this.#make(broker.info);
+    this.#bootstrap[index] = this.#createBroker(broker.info);
     broker.info = info;
     broker.main.connection!.broker = info.id;
     return broker;
   }
 
-  #make(info: BrokerInfo): KnownBroker {
+  #createBroker(info: BrokerInfo): KnownBroker {
     const { clock, random, reconnectBackoff } = this.#options;
-    const broker: KnownBroker = new KnownBroker(info, (lane) => {
+    const broker: KnownBroker = new KnownBroker(info, (connectionKey) => {
       return new BrokerLink({
         clock,
         random,
         reconnectBackoff,
         connect: () =>
           this.#options.connect(broker.info.id, info.host, info.port).catch((error: KafkaError) => {
-            throw this.#explained(broker, error);
+            throw this.#refineError(broker, error);
           }),
-        onReady: (link) => this.#linkReady(broker, lane, link),
-        onFailed: (_, error, waiting) => this.#linkFailed(broker, lane, error, waiting),
-        onBroken: (link, connection) => {
+        onReady: (link) => this.#onLinkReady(broker, connectionKey, link),
+        onFailed: (_, error, waiting) => this.#onLinkFailed(broker, connectionKey, error, waiting),
+        onDisconnected: (link, connection) => {
           this.#ready.delete(link);
-          broker.forget(lane);
-          if (this.#retired.has(broker) && broker.links.every((each) => each.connection === undefined)) {
+          broker.removeIdleLink(connectionKey);
+          if (this.#retired.has(broker) && broker.links.every((entry) => entry.connection === undefined)) {
             this.#retired.delete(broker);
           }
-          if (!this.#closed && broker.info.id >= 0 && !connection.onPurpose)
-            this.#options.onBroken(broker.info);
+          if (!this.#closed && broker.info.id >= 0 && !connection.closedByClient)
+            this.#options.onDisconnected(broker.info);
         },
         onIdle: () => {
-          if (this.#waitingForAny.length > 0) this.#seek();
+          if (this.#waitingForAny.length > 0) this.#connectToAny();
         },
       });
     });
@@ -225,14 +225,14 @@ export class Brokers {
   }
 
   /** Adjusts a connection error based on the history of the address. */
-  #explained(broker: KnownBroker, error: KafkaError): KafkaError {
+  #refineError(broker: KnownBroker, error: KafkaError): KafkaError {
     // A non-Kafka response from a former broker address is transient, unlike a wrong port. For example, a
     // load balancer may respond while the broker restarts.
-    if (error.code === 'PROTOCOL_ERROR' && this.#wasKafka(broker)) return retold(error, { retriable: true });
+    if (error.code === 'PROTOCOL_ERROR' && this.#wasKafka(broker)) return withDetails(error, { retriable: true });
     const { id, host, port } = broker.info;
     if (broker.reached || id < 0 || error.code === 'CLOSED') return error;
     // A common misconfiguration: the bootstrap address works, but the advertised address does not.
-    return retold(error, {
+    return withDetails(error, {
       retriable: error.retriable,
       hint: `The broker advertises ${host}:${port}, which is not reachable from this machine. Check its ` + 'advertised.listeners.',
     });
@@ -265,29 +265,29 @@ export class Brokers {
     if (connected) this.#retired.add(broker);
   }
 
-  #linkReady(broker: KnownBroker, lane: Lane, link: BrokerLink): void {
+  #onLinkReady(broker: KnownBroker, connectionKey: ConnectionKey, link: BrokerLink): void {
     const connection = link.connection!;
     broker.reached = true;
     this.#everReached = true;
-    this.#hurry(broker.info);
-    if (lane === 'main') {
+    this.#skipBackoff(broker.info);
+    if (connectionKey === 'main') {
       this.#ready.add(link);
       this.#lastError = undefined;
       for (const request of this.#waitingForAny.splice(0)) connection.submit(request);
-      if (broker.info.id >= 0) this.#leaveBootstrap();
+      if (broker.info.id >= 0) this.#closeBootstrapConnections();
     }
     this.#options.onConnected(connection);
   }
 
   /** Skips the reconnect backoff of all links to an address that has just worked. */
-  #hurry(info: BrokerInfo): void {
+  #skipBackoff(info: BrokerInfo): void {
     for (const broker of [...this.#known.values(), ...this.#bootstrap]) {
-      if (sameEndpoint(broker.info, info)) for (const link of broker.links) link.hurry();
+      if (sameEndpoint(broker.info, info)) for (const link of broker.links) link.skipBackoff();
     }
   }
 
   /** Closes idle bootstrap connections, which are not needed once an advertised address works. */
-  #leaveBootstrap(): void {
+  #closeBootstrapConnections(): void {
     for (const { main } of this.#bootstrap) {
       const { connection } = main;
       if (connection !== undefined && connection.load === 0) {
@@ -298,23 +298,23 @@ export class Brokers {
     }
   }
 
-  #linkFailed(broker: KnownBroker, lane: Lane, error: KafkaError, waiting: PendingRequest[]): void {
+  #onLinkFailed(broker: KnownBroker, connectionKey: ConnectionKey, error: KafkaError, waiting: PendingRequest[]): void {
     if (this.#closed) return;
-    if (lane === 'main' && this.#ready.size === 0) {
+    if (connectionKey === 'main' && this.#ready.size === 0) {
       this.#lastError = error;
       for (const request of this.#waitingForAny) request.failure = error;
       // Fail immediately on a non-retriable error, because waiting will not fix it.
       if (!error.retriable) for (const request of this.#waitingForAny.splice(0)) request.reject(error);
-      if (this.#waitingForAny.length > 0) this.#seek();
+      if (this.#waitingForAny.length > 0) this.#connectToAny();
     }
     if (broker.info.id < 0) return;
     const now = this.#options.clock.monotonic();
     broker.failingSince = Math.min(broker.failingSince, now);
-    const hopeless = !broker.reached && now - broker.failingSince >= this.#options.advertisedTimeout;
-    this.#options.onUnreachable(broker, hopeless ? retold(error, { retriable: false }) : error, waiting);
+    const timedOut = !broker.reached && now - broker.failingSince >= this.#options.advertisedTimeout;
+    this.#options.onUnreachable(broker, timedOut ? withDetails(error, { retriable: false }) : error, waiting);
   }
 
-  #leastLoaded(): KafkaConnection | undefined {
+  #minLoaded(): KafkaConnection | undefined {
     let best: KafkaConnection | undefined;
     let ties = 1;
     for (const link of this.#ready) {
@@ -331,26 +331,26 @@ export class Brokers {
   }
 
   /** Starts connecting to one more broker for the requests that can go to any broker. */
-  #seek(): void {
+  #connectToAny(): void {
     this.#waitingForAny = this.#waitingForAny.filter((request) => !request.settled);
     if (this.#waitingForAny.length === 0 || this.#closed) return;
     const known = [...this.#known.values()];
     if (
       [...known, ...this.#bootstrap].some(({ main }) => main.state === 'connecting') &&
-      this.#impatience !== undefined
+      this.#parallelConnectTimer !== undefined
     )
       return;
-    const next = this.#pick(known) ?? this.#pick(this.#bootstrap);
+    const next = this.#pickIdle(known) ?? this.#pickIdle(this.#bootstrap);
     // If all brokers are backing off, the first one to finish calls this method again.
     next?.main.start();
-    this.#impatience?.cancel();
-    this.#impatience = this.#options.clock.setTimer(TRY_ANOTHER_AFTER, () => {
-      this.#impatience = undefined;
-      this.#seek();
+    this.#parallelConnectTimer?.cancel();
+    this.#parallelConnectTimer = this.#options.clock.setTimer(PARALLEL_CONNECT_DELAY_MS, () => {
+      this.#parallelConnectTimer = undefined;
+      this.#connectToAny();
     });
   }
 
-  #pick(brokers: readonly KnownBroker[]): KnownBroker | undefined {
+  #pickIdle(brokers: readonly KnownBroker[]): KnownBroker | undefined {
     const idle = brokers.filter(({ main }) => main.state === 'idle');
     return idle.length === 0 ? undefined : idle[this.#options.random.integer(idle.length)];
   }

@@ -17,11 +17,11 @@ export function waitAtMost(
   clock: Clock,
   ms: number,
   work: Promise<unknown>,
-  late: () => void = () => {},
+  onTimeout: () => void = () => {},
 ): Promise<void> {
   return new Promise<void>((resolve) => {
     const timer = clock.setTimer(Math.max(0, ms), () => {
-      late();
+      onTimeout();
       resolve();
     });
     work

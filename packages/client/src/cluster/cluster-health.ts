@@ -29,16 +29,16 @@ export interface ClusterHealth {
  *
  * @throws KafkaError ABORTED if the signal is aborted
  */
-export async function askHealth(
+export async function checkHealth(
   cluster: Pick<Cluster, 'request' | 'clock'>,
   options: { readonly signal?: AbortSignal | undefined; readonly timeout?: number },
 ): Promise<ClusterHealth> {
-  const begin = cluster.clock.monotonic();
+  const start = cluster.clock.monotonic();
   const message = newMetadataRequest({ topics: [], allowAutoTopicCreation: false });
   try {
-    const answer = await cluster.request('any', API, message, { ...options, minVersion: MIN_VERSION });
-    const latency = cluster.clock.monotonic() - begin;
-    return { healthy: true, latency, brokers: answer.message.brokers.length, error: undefined };
+    const response = await cluster.request('any', API, message, { ...options, minVersion: MIN_VERSION });
+    const latency = cluster.clock.monotonic() - start;
+    return { healthy: true, latency, brokers: response.message.brokers.length, error: undefined };
   } catch (error) {
     if (!(error instanceof KafkaError) || error.code === 'ABORTED') throw error;
     return { healthy: false, latency: undefined, brokers: 0, error };

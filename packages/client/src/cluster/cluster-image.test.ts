@@ -14,7 +14,7 @@ import type { ClusterImage } from './cluster.ts';
 
 const keepAll = (): boolean => true;
 
-function answered(
+function mergeResponse(
   before: ClusterImage,
   id: number,
   leaderId: number,
@@ -35,21 +35,21 @@ const leaders = (image: ClusterImage): number[] | undefined =>
   image.topics.get('t')?.partitions.map(({ leader }) => leader);
 
 it('ignores older leader epochs and fills partition gaps', () => {
-  const first = answered(EMPTY_IMAGE, 1, 5, 7);
+  const first = mergeResponse(EMPTY_IMAGE, 1, 5, 7);
   assert.deepEqual(leaders(first), [-1, -1, 5]);
-  assert.deepEqual(leaders(answered(first, 1, 6, 6)), [-1, -1, 5]);
-  assert.deepEqual(leaders(answered(first, 1, 6, 7)), [-1, -1, 6]);
-  assert.deepEqual(leaders(answered(first, 1, 6, -1)), [-1, -1, 6], 'a broker without epochs');
+  assert.deepEqual(leaders(mergeResponse(first, 1, 6, 6)), [-1, -1, 5]);
+  assert.deepEqual(leaders(mergeResponse(first, 1, 6, 7)), [-1, -1, 6]);
+  assert.deepEqual(leaders(mergeResponse(first, 1, 6, -1)), [-1, -1, 6], 'a broker without epochs');
 });
 
 it('resets leader epochs when the topic id changes', () => {
-  assert.deepEqual(leaders(answered(answered(EMPTY_IMAGE, 1, 5, 7), 2, 6, 0)), [-1, -1, 6]);
+  assert.deepEqual(leaders(mergeResponse(mergeResponse(EMPTY_IMAGE, 1, 5, 7), 2, 6, 0)), [-1, -1, 6]);
 });
 
 it('removes a deleted topic and keeps a topic that has a transient error', () => {
-  const first = answered(EMPTY_IMAGE, 1, 5, 7);
-  assert.equal(leaders(answered(first, 1, 6, 8, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)), undefined);
-  assert.deepEqual(leaders(answered(first, 1, 6, 8, ErrorCode.LEADER_NOT_AVAILABLE)), [-1, -1, 5]);
+  const first = mergeResponse(EMPTY_IMAGE, 1, 5, 7);
+  assert.equal(leaders(mergeResponse(first, 1, 6, 8, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)), undefined);
+  assert.deepEqual(leaders(mergeResponse(first, 1, 6, 8, ErrorCode.LEADER_NOT_AVAILABLE)), [-1, -1, 5]);
   const other = mergeMetadata(first, newMetadataResponse(), keepAll);
   assert.deepEqual(leaders(other.image), [-1, -1, 5]);
   assert.equal(mergeMetadata(first, newMetadataResponse(), () => false).image.topics.size, 0);
@@ -58,17 +58,17 @@ it('removes a deleted topic and keeps a topic that has a transient error', () =>
 it('rejects an out-of-range partition index without allocating for it', () => {
   for (const partitionIndex of [-1, 20_000, 2 ** 31 - 1]) {
     const partitions = [newMetadataResponsePartition({ partitionIndex, leaderId: 1, leaderEpoch: 1 })];
-    const answer = newMetadataResponse({ topics: [newMetadataResponseTopic({ name: 't', partitions })] });
+    const response = newMetadataResponse({ topics: [newMetadataResponseTopic({ name: 't', partitions })] });
     assert.throws(
-      () => mergeMetadata(EMPTY_IMAGE, answer, keepAll),
+      () => mergeMetadata(EMPTY_IMAGE, response, keepAll),
       (error) => error instanceof KafkaError && error.code === 'PROTOCOL_ERROR' && error.topic === 't',
     );
   }
 });
 
 it('treats a topic without partitions as still being created', () => {
-  const answer = newMetadataResponse({ topics: [newMetadataResponseTopic({ name: 't' })] });
-  const { image, errors } = mergeMetadata(EMPTY_IMAGE, answer, keepAll);
+  const response = newMetadataResponse({ topics: [newMetadataResponseTopic({ name: 't' })] });
+  const { image, errors } = mergeMetadata(EMPTY_IMAGE, response, keepAll);
   assert.equal(image.topics.size, 0);
   assert.equal(errors.get('t'), ErrorCode.LEADER_NOT_AVAILABLE);
 });

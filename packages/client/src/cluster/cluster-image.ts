@@ -33,7 +33,7 @@ export interface MergedMetadata {
  * Maximum number of partitions that a response may omit from a topic. A broker that has just learned of the
  * topic can omit some. They get no leader.
  */
-const MOST_LEFT_OUT = 10_000;
+const MAX_OMITTED_PARTITIONS = 10_000;
 
 /**
  * Merges a response into the image. Only topics for which `keep` returns true are retained.
@@ -41,14 +41,14 @@ const MOST_LEFT_OUT = 10_000;
  * @throws KafkaError PROTOCOL_ERROR if a partition index is out of range
  */
 export function mergeMetadata(
-  before: ClusterImage,
-  answer: MetadataResponse,
+  previous: ClusterImage,
+  response: MetadataResponse,
   keep: (topic: string) => boolean,
 ): MergedMetadata {
   const errors = new Map<string, number>();
   const topics = new Map<string, TopicInfo>();
-  for (const [name, topic] of before.topics) if (keep(name)) topics.set(name, topic);
-  for (const topic of answer.topics) {
+  for (const [name, topic] of previous.topics) if (keep(name)) topics.set(name, topic);
+  for (const topic of response.topics) {
     const { name } = topic;
     if (name === null) continue;
     // A topic without partitions is still being created.
@@ -58,20 +58,20 @@ export function mergeMetadata(
         : topic.errorCode;
     if (errorCode !== 0) errors.set(name, errorCode);
     if (errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION) topics.delete(name);
-    else if (errorCode === 0 && keep(name)) topics.set(name, mergeTopic(before.topics.get(name), topic));
+    else if (errorCode === 0 && keep(name)) topics.set(name, mergeTopic(previous.topics.get(name), topic));
   }
   const image: ClusterImage = {
-    clusterId: answer.clusterId,
-    controller: answer.controllerId,
-    brokers: brokersOf(answer),
+    clusterId: response.clusterId,
+    controller: response.controllerId,
+    brokers: toBrokerMap(response),
     topics,
   };
   return { image, errors };
 }
 
-export function brokersOf(answer: MetadataResponse): Map<number, BrokerInfo> {
+export function toBrokerMap(response: MetadataResponse): Map<number, BrokerInfo> {
   return new Map(
-    answer.brokers.map(({ nodeId, host, port, rack }) => [nodeId, { id: nodeId, host, port, rack }]),
+    response.brokers.map(({ nodeId, host, port, rack }) => [nodeId, { id: nodeId, host, port, rack }]),
   );
 }
 
@@ -80,20 +80,20 @@ export function brokersOf(answer: MetadataResponse): Map<number, BrokerInfo> {
  *
  * @throws KafkaError PROTOCOL_ERROR if a partition index is out of range
  */
-export function mergeTopic(before: TopicInfo | undefined, topic: MetadataResponseTopic): TopicInfo {
-  const known = before !== undefined && sameTopic(before.id, topic.topicId) ? before : undefined;
+export function mergeTopic(previous: TopicInfo | undefined, topic: MetadataResponseTopic): TopicInfo {
+  const known = previous !== undefined && sameTopic(previous.id, topic.topicId) ? previous : undefined;
   let count = 0;
   for (const { partitionIndex } of topic.partitions) {
-    if (partitionIndex < 0 || partitionIndex >= topic.partitions.length + MOST_LEFT_OUT)
+    if (partitionIndex < 0 || partitionIndex >= topic.partitions.length + MAX_OMITTED_PARTITIONS)
       throw clientError('PROTOCOL_ERROR', `the Metadata response has an invalid partition index ${partitionIndex}`, {
         topic: topic.name ?? undefined,
       });
     count = Math.max(count, partitionIndex + 1);
   }
-  const partitions: PartitionInfo[] = Array.from({ length: count }, (_, partition) => noLeader(partition));
-  for (const answered of topic.partitions) {
-    const { partitionIndex } = answered;
-    partitions[partitionIndex] = newerOf(known?.partitions[partitionIndex], partitionOf(answered));
+  const partitions: PartitionInfo[] = Array.from({ length: count }, (_, partition) => leaderlessPartition(partition));
+  for (const received of topic.partitions) {
+    const { partitionIndex } = received;
+    partitions[partitionIndex] = pickNewer(known?.partitions[partitionIndex], toPartitionInfo(received));
   }
   return {
     name: topic.name ?? '',
@@ -111,14 +111,14 @@ export function mergeTopic(before: TopicInfo | undefined, topic: MetadataRespons
  * Set `inPlace` if no listener has seen `image` yet. Its topic map is then mutated instead of copied, which
  * matters because one response can name thousands of leaders.
  */
-export function moveLeader(
+export function updateLeader(
   image: ClusterImage,
   name: string,
   partition: number,
   leader: number,
   leaderEpoch: number,
   endpoint: BrokerInfo | undefined,
-  fresh = false,
+  inPlace = false,
 ): ClusterImage {
   const topic = image.topics.get(name);
   const known = topic?.partitions[partition];
@@ -126,7 +126,7 @@ export function moveLeader(
     return image;
   if (endpoint === undefined && !image.brokers.has(leader)) return image;
   const partitions = topic.partitions.with(partition, { ...known, leader, leaderEpoch });
-  const topics = fresh ? (image.topics as Map<string, TopicInfo>) : new Map(image.topics);
+  const topics = inPlace ? (image.topics as Map<string, TopicInfo>) : new Map(image.topics);
   topics.set(name, { ...topic, partitions });
   const brokers =
     endpoint === undefined || sameEndpoint(image.brokers.get(leader), endpoint)
@@ -135,31 +135,31 @@ export function moveLeader(
   return { ...image, topics, brokers };
 }
 
-export function sameEndpoint(one: BrokerInfo | undefined, other: BrokerInfo): boolean {
-  return one !== undefined && one.host === other.host && one.port === other.port;
+export function sameEndpoint(first: BrokerInfo | undefined, other: BrokerInfo): boolean {
+  return first !== undefined && first.host === other.host && first.port === other.port;
 }
 
 /** Topics without ids (before Kafka 2.8) are compared by name only. */
-function sameTopic(one: Uint8Array, other: Uint8Array): boolean {
-  return isZeroUuid(one) || isZeroUuid(other) || uuidEquals(one, other);
+function sameTopic(first: Uint8Array, other: Uint8Array): boolean {
+  return isZeroUuid(first) || isZeroUuid(other) || uuidEquals(first, other);
 }
 
-function newerOf(known: PartitionInfo | undefined, answered: PartitionInfo): PartitionInfo {
-  const older = known !== undefined && answered.leaderEpoch >= 0 && answered.leaderEpoch < known.leaderEpoch;
-  return older ? known : answered;
+function pickNewer(known: PartitionInfo | undefined, received: PartitionInfo): PartitionInfo {
+  const older = known !== undefined && received.leaderEpoch >= 0 && received.leaderEpoch < known.leaderEpoch;
+  return older ? known : received;
 }
 
-function partitionOf(answered: MetadataResponsePartition): PartitionInfo {
+function toPartitionInfo(received: MetadataResponsePartition): PartitionInfo {
   return {
-    partition: answered.partitionIndex,
-    leader: answered.errorCode === ErrorCode.LEADER_NOT_AVAILABLE ? -1 : answered.leaderId,
-    leaderEpoch: answered.leaderEpoch,
-    replicas: answered.replicaNodes,
-    isr: answered.isrNodes,
-    offline: answered.offlineReplicas,
+    partition: received.partitionIndex,
+    leader: received.errorCode === ErrorCode.LEADER_NOT_AVAILABLE ? -1 : received.leaderId,
+    leaderEpoch: received.leaderEpoch,
+    replicas: received.replicaNodes,
+    isr: received.isrNodes,
+    offline: received.offlineReplicas,
   };
 }
 
-function noLeader(partition: number): PartitionInfo {
+function leaderlessPartition(partition: number): PartitionInfo {
   return { partition, leader: -1, leaderEpoch: -1, replicas: [], isr: [], offline: [] };
 }

@@ -1,22 +1,22 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 
-import { clusterSettings, type ClusterOptions } from './cluster-options.ts';
+import { resolveClusterConfig, type ClusterOptions } from './cluster-options.ts';
 
 const brokers = ['a:9'];
 
 void it('rounds requestTimeout to an int32 and rejects invalid values', () => {
-  assert.equal(clusterSettings({ brokers, requestTimeout: 1_000 / 3 }).requestTimeout, 334);
-  assert.equal(clusterSettings({ brokers, requestTimeout: Infinity }).requestTimeout, 2 ** 31 - 1);
+  assert.equal(resolveClusterConfig({ brokers, requestTimeout: 1_000 / 3 }).requestTimeout, 334);
+  assert.equal(resolveClusterConfig({ brokers, requestTimeout: Infinity }).requestTimeout, 2 ** 31 - 1);
   for (const requestTimeout of [Number.NaN, -1, '5'])
-    assert.throws(() => clusterSettings({ brokers, requestTimeout } as unknown as ClusterOptions), {
+    assert.throws(() => resolveClusterConfig({ brokers, requestTimeout } as unknown as ClusterOptions), {
       code: 'INVALID_ARGUMENT',
     });
 });
 
 void it('rejects a clientId that is not a string', () => {
   for (const clientId of [42, null, {}])
-    assert.throws(() => clusterSettings({ brokers, clientId } as unknown as ClusterOptions), {
+    assert.throws(() => resolveClusterConfig({ brokers, clientId } as unknown as ClusterOptions), {
       code: 'INVALID_ARGUMENT',
     });
 });

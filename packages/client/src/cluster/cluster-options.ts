@@ -77,7 +77,7 @@ export interface ClusterOptions {
 }
 
 /** Validated options with defaults applied. */
-export interface ClusterSettings {
+export interface ClusterConfig {
   readonly bootstrap: readonly { readonly host: string; readonly port: number }[];
   readonly clientId: string;
   readonly requestTimeout: number;
@@ -102,11 +102,11 @@ const DEFAULT_PORT = 9092;
  *
  * @throws KafkaError INVALID_ARGUMENT if an option is invalid
  */
-export function clusterSettings(options: ClusterOptions): ClusterSettings {
+export function resolveClusterConfig(options: ClusterOptions): ClusterConfig {
   if (!Array.isArray(options.brokers) || options.brokers.length === 0) {
-    const what =
+    const reason =
       typeof (options.brokers as unknown) === 'string' ? 'must be an array, got a string' : 'must contain at least one address';
-    throw clientError('INVALID_ARGUMENT', `\`brokers\` ${what}`, {
+    throw clientError('INVALID_ARGUMENT', `\`brokers\` ${reason}`, {
       hint: 'Pass at least one address, for example `brokers: [\'localhost:9092\']`.',
     });
   }
@@ -117,25 +117,25 @@ export function clusterSettings(options: ClusterOptions): ClusterSettings {
     bootstrap: options.brokers.map((address) => parseAddress(String(address))),
     clientId,
     // Some requests carry this timeout as an int32.
-    requestTimeout: Math.min(2 ** 31 - 1, Math.ceil(time('requestTimeout', options.requestTimeout, 30_000))),
-    connectTimeout: time('connectTimeout', options.connectTimeout, 10_000),
-    advertisedTimeout: time('advertisedTimeout', options.advertisedTimeout, Infinity),
+    requestTimeout: Math.min(2 ** 31 - 1, Math.ceil(durationOption('requestTimeout', options.requestTimeout, 30_000))),
+    connectTimeout: durationOption('connectTimeout', options.connectTimeout, 10_000),
+    advertisedTimeout: durationOption('advertisedTimeout', options.advertisedTimeout, Infinity),
     retryBackoff: {
-      initial: time('retryBackoff.initial', options.retryBackoff?.initial, 100),
-      max: time('retryBackoff.max', options.retryBackoff?.max, 1_000),
+      initial: durationOption('retryBackoff.initial', options.retryBackoff?.initial, 100),
+      max: durationOption('retryBackoff.max', options.retryBackoff?.max, 1_000),
     },
     reconnectBackoff: {
-      initial: time('reconnectBackoff.initial', options.reconnectBackoff?.initial, 50),
-      max: time('reconnectBackoff.max', options.reconnectBackoff?.max, 1_000),
+      initial: durationOption('reconnectBackoff.initial', options.reconnectBackoff?.initial, 50),
+      max: durationOption('reconnectBackoff.max', options.reconnectBackoff?.max, 1_000),
     },
-    metadataMaxAge: time('metadataMaxAge', options.metadataMaxAge, 300_000),
-    metadataIdle: time('metadataIdle', options.metadataIdle, 300_000),
-    rebootstrapAfter: time('rebootstrapAfter', options.rebootstrapAfter, 300_000),
+    metadataMaxAge: durationOption('metadataMaxAge', options.metadataMaxAge, 300_000),
+    metadataIdle: durationOption('metadataIdle', options.metadataIdle, 300_000),
+    rebootstrapAfter: durationOption('rebootstrapAfter', options.rebootstrapAfter, 300_000),
     clusterCheck: options.clusterCheck ?? true,
-    closeTimeout: time('closeTimeout', options.closeTimeout, 8_000),
-    connectionIdle: time('connectionIdle', options.connectionIdle, 540_000),
-    maxResponseBytes: count('maxResponseBytes', options.maxResponseBytes, 128 * 1024 * 1024),
-    maxInFlight: count('maxInFlight', options.maxInFlight, 100),
+    closeTimeout: durationOption('closeTimeout', options.closeTimeout, 8_000),
+    connectionIdle: durationOption('connectionIdle', options.connectionIdle, 540_000),
+    maxResponseBytes: countOption('maxResponseBytes', options.maxResponseBytes, 128 * 1024 * 1024),
+    maxInFlight: countOption('maxInFlight', options.maxInFlight, 100),
   };
 }
 
@@ -152,8 +152,8 @@ function parseAddress(text: string): { host: string; port: number } {
   return { host, port };
 }
 
-function time(name: string, value: number | undefined, otherwise: number): number {
-  if (value === undefined) return otherwise;
+function durationOption(name: string, value: number | undefined, fallback: number): number {
+  if (value === undefined) return fallback;
   if (typeof value === 'number' && value >= 0) return value;
   throw clientError(
     'INVALID_ARGUMENT',
@@ -161,8 +161,8 @@ function time(name: string, value: number | undefined, otherwise: number): numbe
   );
 }
 
-function count(name: string, value: number | undefined, otherwise: number): number {
-  if (value === undefined) return otherwise;
+function countOption(name: string, value: number | undefined, fallback: number): number {
+  if (value === undefined) return fallback;
   if (Number.isSafeInteger(value) && value > 0) return value;
   throw clientError('INVALID_ARGUMENT', `\`${name}\` must be a positive integer, got ${String(value)}`);
 }

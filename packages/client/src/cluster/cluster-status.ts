@@ -2,7 +2,7 @@
 
 import type { KafkaError } from '../errors/kafka-error.ts';
 import type { LinkState } from '../connection/broker-link.ts';
-import type { Brokers, KnownBroker } from './brokers.ts';
+import type { BrokerPool, KnownBroker } from './brokers.ts';
 
 export interface BrokerStatus {
   /** The broker id, or -1 for a bootstrap address. */
@@ -35,9 +35,9 @@ export interface ClusterStatus {
   readonly brokers: readonly BrokerStatus[];
 }
 
-export function brokerStatuses(brokers: Brokers): readonly BrokerStatus[] {
+export function brokerStatuses(brokers: BrokerPool): readonly BrokerStatus[] {
   const known = [...brokers.known.values()];
-  return (known.length > 0 ? known : brokers.bootstrap).map(statusOf);
+  return (known.length > 0 ? known : brokers.bootstrap).map(toBrokerStatus);
 }
 
 export function overallState(brokers: readonly BrokerStatus[]): ClusterStatus['state'] {
@@ -46,7 +46,7 @@ export function overallState(brokers: readonly BrokerStatus[]): ClusterStatus['s
   return brokers.some(({ state }) => state === 'connecting') ? 'connecting' : 'idle';
 }
 
-function statusOf({ info, main, links }: KnownBroker): BrokerStatus {
+function toBrokerStatus({ info, main, links }: KnownBroker): BrokerStatus {
   const open = links.flatMap(({ connection }) => connection ?? []);
   return {
     id: info.id,

@@ -32,7 +32,7 @@ export type Target =
   | { readonly coordinator: CoordinatorType; readonly key: string };
 
 /** Key of a connection that is dedicated to one consumer or group member. See numbered-lanes.ts. */
-export type NumberedLane = `${'fetch' | 'group'} ${number}`;
+export type DedicatedConnectionKey = `${'fetch' | 'group'} ${number}`;
 
 export interface RequestOptions {
   /** Rejects the request with ABORTED. The broker may still execute a request that was already written. */
@@ -50,7 +50,7 @@ export interface RequestOptions {
   /**
    * Time in ms for which the broker may delay its response (Fetch, JoinGroup). It is added to the timeout.
    */
-  readonly brokerWaits?: number;
+  readonly brokerWaitMs?: number;
   /**
    * Selects one of several connections to the broker, so that a long poll does not block other requests.
    * Default: `main`.
@@ -58,15 +58,15 @@ export interface RequestOptions {
    * Group requests use `group`. Each consumer has a dedicated connection for Fetch. Each member has one for
    * JoinGroup and SyncGroup, which wait for other members that may belong to the same client.
    */
-  readonly lane?: 'main' | 'group' | NumberedLane;
+  readonly connectionKey?: 'main' | 'group' | DedicatedConnectionKey;
   /**
    * Closes the connection if the request times out or is aborted after it was submitted. Responses arrive in
    * order, so later requests would be blocked too, and the connection may be dead. Default: false.
    */
-  readonly endsConnection?: boolean;
+  readonly disconnectOnTimeout?: boolean;
 }
 
-export interface BrokerAnswer<Response> {
+export interface BrokerResponse<Response> {
   readonly message: Response;
   /** The negotiated API version. */
   readonly version: number;
@@ -145,7 +145,7 @@ export interface Cluster {
     api: ApiCodecs<Request, Response>,
     message: Request | ((version: number) => Request),
     options?: RequestOptions,
-  ): Promise<BrokerAnswer<Response>>;
+  ): Promise<BrokerResponse<Response>>;
 
   /**
    * Returns the highest version of `api` that both sides support, or undefined if there is none. Connects if
@@ -189,7 +189,7 @@ export interface Cluster {
    * Applies a leader hint from a Produce or Fetch response (KIP-951). The image changes immediately.
    * Listeners are notified at the end of the tick.
    */
-  leaderMoved(
+  updateLeader(
     topic: string,
     partition: number,
     leader: number,
@@ -200,7 +200,7 @@ export interface Cluster {
    * Invalidates a cached coordinator after NOT_COORDINATOR or COORDINATOR_NOT_AVAILABLE. The next request
    * looks it up again.
    */
-  coordinatorMoved(type: CoordinatorType, key: string): void;
+  invalidateCoordinator(type: CoordinatorType, key: string): void;
   /** Calls `listener` with every new image. Returns a function that unsubscribes. */
   onImage(listener: (image: ClusterImage) => void): () => void;
 }

@@ -24,7 +24,7 @@ const KEY_TYPES: Readonly<Record<CoordinatorType, number>> = { group: 0, transac
 /** The first FindCoordinator version that supports each key type. */
 const FIRST_VERSIONS: Readonly<Record<CoordinatorType, number>> = { group: 0, transaction: 1, share: 6 };
 /** The first version that accepts multiple keys. */
-const BATCHED_FROM = 4;
+const FIRST_BATCHED_VERSION = 4;
 
 const API = { request: findCoordinatorRequest, response: findCoordinatorResponse };
 
@@ -37,19 +37,19 @@ interface Lookup {
 
 export interface FoundCoordinator extends BrokerInfo {}
 
-export interface CoordinatorsOptions {
+export interface CoordinatorCacheOptions {
   readonly cluster: Pick<Cluster, 'request' | 'clock' | 'random' | 'retryBackoff'>;
   /** Called with the requests that were waiting for the coordinator. */
   onFound(coordinator: BrokerInfo, waiting: readonly PendingRequest[]): void;
 }
 
-export class Coordinators {
-  readonly #options: CoordinatorsOptions;
+export class CoordinatorCache {
+  readonly #options: CoordinatorCacheOptions;
   readonly #found = new Map<string, number>();
   readonly #lookups = new Map<string, Lookup>();
-  #collecting: Lookup[] = [];
+  #batch: Lookup[] = [];
 
-  constructor(options: CoordinatorsOptions) {
+  constructor(options: CoordinatorCacheOptions) {
     this.#options = options;
   }
 
@@ -58,7 +58,7 @@ export class Coordinators {
     return this.#found.get(cacheKey(type, key));
   }
 
-  forget(type: CoordinatorType, key: string): void {
+  invalidate(type: CoordinatorType, key: string): void {
     this.#found.delete(cacheKey(type, key));
   }
 
@@ -70,50 +70,50 @@ export class Coordinators {
       lookup.waiting.push(request);
       return;
     }
-    const fresh: Lookup = { type, key, waiting: [request], failures: 0 };
-    this.#lookups.set(id, fresh);
-    this.#collect(fresh);
+    const newLookup: Lookup = { type, key, waiting: [request], failures: 0 };
+    this.#lookups.set(id, newLookup);
+    this.#enqueue(newLookup);
   }
 
-  #collect(lookup: Lookup): void {
-    this.#collecting.push(lookup);
-    if (this.#collecting.length > 1) return;
+  #enqueue(lookup: Lookup): void {
+    this.#batch.push(lookup);
+    if (this.#batch.length > 1) return;
     queueMicrotask(() => {
-      const collected = this.#collecting;
-      this.#collecting = [];
+      const collected = this.#batch;
+      this.#batch = [];
       for (const type of Object.keys(KEY_TYPES) as CoordinatorType[]) {
-        const ofType = collected.filter((each) => each.type === type);
-        if (ofType.length > 0) void this.#ask(type, ofType);
+        const ofType = collected.filter((entry) => entry.type === type);
+        if (ofType.length > 0) void this.#sendFindCoordinator(type, ofType);
       }
     });
   }
 
-  async #ask(type: CoordinatorType, lookups: readonly Lookup[]): Promise<void> {
+  async #sendFindCoordinator(type: CoordinatorType, lookups: readonly Lookup[]): Promise<void> {
     const minVersion =
-      lookups.length > 1 ? Math.max(BATCHED_FROM, FIRST_VERSIONS[type]) : FIRST_VERSIONS[type];
+      lookups.length > 1 ? Math.max(FIRST_BATCHED_VERSION, FIRST_VERSIONS[type]) : FIRST_VERSIONS[type];
     try {
       const { message, version } = await this.#options.cluster.request(
         'any',
         API,
-        (spoken: number) => requestFor(type, lookups, spoken),
+        (negotiated: number) => buildFindCoordinatorRequest(type, lookups, negotiated),
         { minVersion },
       );
-      for (const lookup of lookups) this.#answered(lookup, message, version);
+      for (const lookup of lookups) this.#handleResponse(lookup, message, version);
     } catch (error) {
       // An old broker needs one request per key.
       if (lookups.length > 1 && error instanceof KafkaError && error.code === 'UNSUPPORTED_BY_BROKER') {
-        for (const lookup of lookups) void this.#ask(type, [lookup]);
+        for (const lookup of lookups) void this.#sendFindCoordinator(type, [lookup]);
       } else {
-        for (const lookup of lookups) this.#failed(lookup, error);
+        for (const lookup of lookups) this.#handleFailure(lookup, error);
       }
     }
   }
 
-  #answered(lookup: Lookup, answer: FindCoordinatorResponse, version: number): void {
+  #handleResponse(lookup: Lookup, response: FindCoordinatorResponse, version: number): void {
     const { type, key } = lookup;
-    const found = version >= BATCHED_FROM ? answer.coordinators.find((each) => each.key === key) : answer;
+    const found = version >= FIRST_BATCHED_VERSION ? response.coordinators.find((entry) => entry.key === key) : response;
     if (found === undefined || found.errorCode !== 0) {
-      this.#failed(
+      this.#handleFailure(
         lookup,
         brokerError(found?.errorCode ?? -1, {
           message: found?.errorMessage ?? null,
@@ -129,32 +129,32 @@ export class Coordinators {
     this.#options.onFound({ id: nodeId, host, port, rack: null }, lookup.waiting);
   }
 
-  #failed(lookup: Lookup, error: unknown): void {
+  #handleFailure(lookup: Lookup, error: unknown): void {
     const { clock, random, retryBackoff } = this.#options.cluster;
-    const again =
+    const retriable =
       error instanceof KafkaError &&
       (error.retriable || (error.errorCode !== undefined && isRetriable(error.errorCode)));
     lookup.waiting = lookup.waiting.filter((request) => !request.settled);
-    if (!again || lookup.waiting.length === 0) {
+    if (!retriable || lookup.waiting.length === 0) {
       this.#lookups.delete(cacheKey(lookup.type, lookup.key));
       for (const request of lookup.waiting) request.reject(error);
       return;
     }
     for (const request of lookup.waiting) request.failure = error;
     lookup.failures++;
-    clock.setTimer(backoff(retryBackoff, lookup.failures, random), () => this.#collect(lookup));
+    clock.setTimer(backoff(retryBackoff, lookup.failures, random), () => this.#enqueue(lookup));
   }
 }
 
 const cacheKey = (type: CoordinatorType, key: string): string => `${type}:${key}`;
 
-function requestFor(
+function buildFindCoordinatorRequest(
   type: CoordinatorType,
   lookups: readonly Lookup[],
   version: number,
 ): FindCoordinatorRequest {
   const keyType = KEY_TYPES[type];
-  return version >= BATCHED_FROM
+  return version >= FIRST_BATCHED_VERSION
     ? newFindCoordinatorRequest({ keyType, coordinatorKeys: lookups.map(({ key }) => key) })
     : newFindCoordinatorRequest({ keyType, key: lookups[0]!.key });
 }

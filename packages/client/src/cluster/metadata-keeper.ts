@@ -28,14 +28,14 @@ import type { Timer } from '@moldau/runtime';
 
 import { backoff } from '../connection/backoff.ts';
 import { brokerError, clientError, KafkaError } from '../errors/kafka-error.ts';
-import { mergeMetadata, moveLeader } from './cluster-image.ts';
+import { mergeMetadata, updateLeader } from './cluster-image.ts';
 import type { BrokerInfo, Cluster, ClusterImage } from './cluster.ts';
 
 const API = { request: metadataRequest, response: metadataResponse };
 /** The first Metadata version that can disable topic auto-creation. */
 const MIN_VERSION = 4;
 
-export interface MetadataKeeperOptions {
+export interface MetadataCacheOptions {
   readonly cluster: Pick<Cluster, 'request' | 'clock' | 'random' | 'retryBackoff' | 'requestTimeout'>;
   readonly metadataMaxAge: number;
   readonly metadataIdle: number;
@@ -48,48 +48,48 @@ export interface MetadataKeeperOptions {
   rebootstrap(): void;
 }
 
-interface Waiting {
+interface RefreshWaiter {
   /** Whether the caller waits for a request that allows auto-creation. */
   readonly create: boolean;
   readonly resolve: (image: ClusterImage) => void;
   readonly reject: (error: unknown) => void;
 }
 
-interface Wanted {
+interface TrackedTopic {
   /** Monotonic times of the last use and the last refresh, in ms. */
   usedAt: number;
-  answeredAt: number;
+  refreshedAt: number;
   /** The topic's error code in the last response. */
   errorCode: number;
 }
 
-export class MetadataKeeper {
-  readonly #options: MetadataKeeperOptions;
-  readonly #wanted = new Map<string, Wanted>();
+export class MetadataCache {
+  readonly #options: MetadataCacheOptions;
+  readonly #tracked = new Map<string, TrackedTopic>();
   #image: ClusterImage;
-  #waiting: Waiting[] = [];
+  #waiters: RefreshWaiter[] = [];
   /** Topics for the next request. `#fullRefresh` adds all tracked topics. */
   #names = new Set<string>();
-  #everything = false;
+  #fullRefresh = false;
   #create = new Set<string>();
   /** Whether the last request allowed auto-creation. */
-  #createdLast = false;
-  #asking = false;
+  #lastWasAutoCreate = false;
+  #refreshing = false;
   /** Whether leader hints from this tick still have to be published. */
-  #moving = false;
+  #publishPending = false;
   /** Whether the next request is waiting for its backoff timer. */
-  #pausing = false;
+  #backingOff = false;
   #timer: Timer | undefined;
   #failures = 0;
-  #quick = 0;
-  #answeredAt = -Infinity;
+  #rapidRefreshes = 0;
+  #refreshedAt = -Infinity;
   /** Monotonic time of the last full refresh. */
-  #allAskedAt = -Infinity;
-  #silentSince: number | undefined;
+  #lastFullRefreshAt = -Infinity;
+  #failingSince: number | undefined;
   #lastError: KafkaError | undefined;
   #closed = false;
 
-  constructor(image: ClusterImage, options: MetadataKeeperOptions) {
+  constructor(image: ClusterImage, options: MetadataCacheOptions) {
     this.#image = image;
     this.#options = options;
   }
@@ -99,8 +99,8 @@ export class MetadataKeeper {
   }
 
   /** Monotonic time of the last response, or undefined before the first. */
-  get answeredAt(): number | undefined {
-    return this.#answeredAt === -Infinity ? undefined : this.#answeredAt;
+  get refreshedAt(): number | undefined {
+    return this.#refreshedAt === -Infinity ? undefined : this.#refreshedAt;
   }
 
   /** The error of the last request, or undefined if it succeeded. */
@@ -109,185 +109,185 @@ export class MetadataKeeper {
   }
 
   /** Marks topics as in use. Returns those that are missing or stale. */
-  use(names: readonly string[]): string[] {
+  track(names: readonly string[]): string[] {
     const now = this.#options.cluster.clock.monotonic();
     const stale: string[] = [];
     for (const name of names) {
-      let wanted = this.#wanted.get(name);
-      if (wanted === undefined) {
-        wanted = { usedAt: now, answeredAt: -Infinity, errorCode: 0 };
-        this.#wanted.set(name, wanted);
+      let tracked = this.#tracked.get(name);
+      if (tracked === undefined) {
+        tracked = { usedAt: now, refreshedAt: -Infinity, errorCode: 0 };
+        this.#tracked.set(name, tracked);
       }
-      wanted.usedAt = now;
-      if (!this.#image.topics.has(name) || now - wanted.answeredAt > this.#options.metadataMaxAge)
+      tracked.usedAt = now;
+      if (!this.#image.topics.has(name) || now - tracked.refreshedAt > this.#options.metadataMaxAge)
         stale.push(name);
     }
     return stale;
   }
 
   /** Returns the topic's error code from the last response. */
-  errorOf(name: string): number {
-    return this.#wanted.get(name)?.errorCode ?? 0;
+  getErrorCode(name: string): number {
+    return this.#tracked.get(name)?.errorCode ?? 0;
   }
 
   /** Refreshes the given topics (default: all tracked topics) and resolves with the new image. */
   refresh(names?: readonly string[], autoCreate = false): Promise<ClusterImage> {
     if (this.#closed) return Promise.reject(clientError('CLOSED', 'the client is closed'));
-    if (names === undefined) this.#everything = true;
+    if (names === undefined) this.#fullRefresh = true;
     else for (const name of names) (autoCreate ? this.#create : this.#names).add(name);
     return new Promise((resolve, reject) => {
-      this.#waiting.push({ create: names !== undefined && autoCreate, resolve, reject });
+      this.#waiters.push({ create: names !== undefined && autoCreate, resolve, reject });
       this.#start();
     });
   }
 
   /** Fetches all topics of the cluster without caching them. */
-  async all(options: { signal?: AbortSignal | undefined; timeout?: number }): Promise<MetadataResponse> {
+  async fetchAll(options: { signal?: AbortSignal | undefined; timeout?: number }): Promise<MetadataResponse> {
     const message = newMetadataRequest({ topics: null, allowAutoTopicCreation: false });
-    const answer = await this.#options.cluster.request('any', API, message, {
+    const response = await this.#options.cluster.request('any', API, message, {
       ...options,
       minVersion: MIN_VERSION,
     });
-    const failure = answer.message.errorCode;
+    const failure = response.message.errorCode;
     if (failure !== 0) throw brokerError(failure);
-    this.#apply({ ...answer.message, topics: [] }, []);
-    return answer.message;
+    this.#apply({ ...response.message, topics: [] }, []);
+    return response.message;
   }
 
-  leaderMoved(
+  updateLeader(
     topic: string,
     partition: number,
     leader: number,
     leaderEpoch: number,
     endpoint: BrokerInfo | undefined,
   ): void {
-    const image = moveLeader(this.#image, topic, partition, leader, leaderEpoch, endpoint, this.#moving);
+    const image = updateLeader(this.#image, topic, partition, leader, leaderEpoch, endpoint, this.#publishPending);
     if (image === this.#image) return;
     this.#image = image;
     this.#options.onLeaderMoved(image);
-    if (this.#moving) return;
-    this.#moving = true;
+    if (this.#publishPending) return;
+    this.#publishPending = true;
     // One response may name thousands of leaders. Notify listeners once, because each of them scans all
     // topics.
     queueMicrotask(() => {
-      if (this.#moving && !this.#closed) this.#publish(this.#image);
+      if (this.#publishPending && !this.#closed) this.#publish(this.#image);
     });
   }
 
   close(error: KafkaError): void {
     this.#closed = true;
     this.#timer?.cancel();
-    for (const { reject } of this.#waiting.splice(0)) reject(error);
+    for (const { reject } of this.#waiters.splice(0)) reject(error);
   }
 
   #start(): void {
     // Callers are blocked on unknown topics, so those skip the backoff.
     const urgent = this.#names.size > 0 || this.#create.size > 0;
-    if (this.#closed || (this.#asking && !(this.#pausing && urgent))) return;
-    this.#asking = true;
+    if (this.#closed || (this.#refreshing && !(this.#backingOff && urgent))) return;
+    this.#refreshing = true;
     this.#timer?.cancel();
     const { clock, random, retryBackoff } = this.#options.cluster;
     // Back off exponentially between refreshes in quick succession.
-    const pause = urgent || this.#quick === 0 ? 0 : backoff(retryBackoff, this.#quick, random);
-    const due = this.#answeredAt + pause - clock.monotonic();
-    this.#pausing = due > 0 && !urgent;
-    if (this.#pausing) this.#timer = clock.setTimer(due, () => void this.#ask());
+    const delay = urgent || this.#rapidRefreshes === 0 ? 0 : backoff(retryBackoff, this.#rapidRefreshes, random);
+    const due = this.#refreshedAt + delay - clock.monotonic();
+    this.#backingOff = due > 0 && !urgent;
+    if (this.#backingOff) this.#timer = clock.setTimer(due, () => void this.#runRefresh());
     // Defer to a microtask so that calls in the same tick share one request.
-    else queueMicrotask(() => void this.#ask());
+    else queueMicrotask(() => void this.#runRefresh());
   }
 
-  async #ask(): Promise<void> {
+  async #runRefresh(): Promise<void> {
     if (this.#closed) return;
-    this.#pausing = false;
+    this.#backingOff = false;
     const { clock, random, retryBackoff } = this.#options.cluster;
     // Topics with auto-creation get a separate request, so that other topics are not created by accident. The
     // two kinds alternate, so neither starves.
     const create =
-      this.#create.size > 0 && !(this.#createdLast && (this.#names.size > 0 || this.#everything));
-    this.#createdLast = create;
-    const waiting = this.#waiting.filter((one) => one.create === create);
-    this.#waiting = this.#waiting.filter((one) => one.create !== create);
-    const everything = this.#everything && !create;
+      this.#create.size > 0 && !(this.#lastWasAutoCreate && (this.#names.size > 0 || this.#fullRefresh));
+    this.#lastWasAutoCreate = create;
+    const waiters = this.#waiters.filter((waiter) => waiter.create === create);
+    this.#waiters = this.#waiters.filter((waiter) => waiter.create !== create);
+    const fullRefresh = this.#fullRefresh && !create;
     const names = create ? this.#create : this.#names;
     if (create) this.#create = new Set();
     else {
       this.#names = new Set();
-      this.#everything = false;
+      this.#fullRefresh = false;
     }
-    if (everything || this.#allAskedAt === -Infinity) this.#allAskedAt = clock.monotonic();
-    if (everything) {
-      this.#forgetUnused();
-      for (const name of this.#wanted.keys()) names.add(name);
+    if (fullRefresh || this.#lastFullRefreshAt === -Infinity) this.#lastFullRefreshAt = clock.monotonic();
+    if (fullRefresh) {
+      this.#evictUnused();
+      for (const name of this.#tracked.keys()) names.add(name);
     }
     try {
-      await this.#exchange([...names], create);
+      await this.#fetchMetadata([...names], create);
     } catch (error) {
       this.#failures++;
       if (error instanceof KafkaError) this.#lastError = error;
       const fatal = !(error instanceof KafkaError) || !(error.retriable || error.code === 'TIMED_OUT');
-      if (fatal) for (const { reject } of waiting) reject(error);
+      if (fatal) for (const { reject } of waiters) reject(error);
       else {
-        this.#waiting.unshift(...waiting);
-        this.#everything ||= everything;
+        this.#waiters.unshift(...waiters);
+        this.#fullRefresh ||= fullRefresh;
         for (const name of names) (create ? this.#create : this.#names).add(name);
       }
-      this.#considerRebootstrap();
-      this.#asking = false;
-      if (this.#waiting.length > 0 && !this.#closed) {
-        this.#asking = true;
-        this.#timer = clock.setTimer(backoff(retryBackoff, this.#failures, random), () => void this.#ask());
+      this.#maybeRebootstrap();
+      this.#refreshing = false;
+      if (this.#waiters.length > 0 && !this.#closed) {
+        this.#refreshing = true;
+        this.#timer = clock.setTimer(backoff(retryBackoff, this.#failures, random), () => void this.#runRefresh());
       } else if (!this.#closed) {
         // No caller is waiting and an immediate retry would fail too. Keep the periodic refresh going.
-        this.#allAskedAt = clock.monotonic();
+        this.#lastFullRefreshAt = clock.monotonic();
         this.#schedule();
       }
       return;
     }
     this.#failures = 0;
     this.#lastError = undefined;
-    this.#asking = false;
-    for (const { resolve } of waiting) resolve(this.#image);
-    if (this.#waiting.length > 0) this.#start();
+    this.#refreshing = false;
+    for (const { resolve } of waiters) resolve(this.#image);
+    if (this.#waiters.length > 0) this.#start();
     else this.#schedule();
   }
 
-  async #exchange(names: readonly string[], autoCreate: boolean): Promise<void> {
+  async #fetchMetadata(names: readonly string[], autoCreate: boolean): Promise<void> {
     const { cluster } = this.#options;
     const message = newMetadataRequest({
       topics: names.map((name) => newMetadataRequestTopic({ name })),
       allowAutoTopicCreation: autoCreate,
     });
-    const { message: answer } = await cluster.request('any', API, message, { minVersion: MIN_VERSION });
-    if (answer.errorCode === ErrorCode.REBOOTSTRAP_REQUIRED) {
+    const { message: response } = await cluster.request('any', API, message, { minVersion: MIN_VERSION });
+    if (response.errorCode === ErrorCode.REBOOTSTRAP_REQUIRED) {
       this.#options.rebootstrap();
-      throw brokerError(answer.errorCode, { retriable: true });
+      throw brokerError(response.errorCode, { retriable: true });
     }
-    if (answer.errorCode !== 0) throw brokerError(answer.errorCode);
-    if (answer.brokers.length === 0) {
+    if (response.errorCode !== 0) throw brokerError(response.errorCode);
+    if (response.brokers.length === 0) {
       // A broker that is starting up may return an empty broker list.
       throw clientError('CONNECTION_FAILED', 'the Metadata response lists no brokers yet', { retriable: true });
     }
     const now = cluster.clock.monotonic();
-    this.#quick = now - this.#answeredAt > cluster.retryBackoff.max ? 1 : this.#quick + 1;
-    this.#answeredAt = now;
-    this.#silentSince = undefined;
-    this.#apply(answer, names);
+    this.#rapidRefreshes = now - this.#refreshedAt > cluster.retryBackoff.max ? 1 : this.#rapidRefreshes + 1;
+    this.#refreshedAt = now;
+    this.#failingSince = undefined;
+    this.#apply(response, names);
   }
 
-  #apply(answer: MetadataResponse, names: readonly string[]): void {
+  #apply(response: MetadataResponse, names: readonly string[]): void {
     const now = this.#options.cluster.clock.monotonic();
-    const { image, errors } = mergeMetadata(this.#image, answer, (name) => this.#wanted.has(name));
+    const { image, errors } = mergeMetadata(this.#image, response, (name) => this.#tracked.has(name));
     for (const name of names) {
-      const wanted = this.#wanted.get(name);
-      if (wanted === undefined) continue;
-      wanted.answeredAt = now;
-      wanted.errorCode = errors.get(name) ?? 0;
+      const tracked = this.#tracked.get(name);
+      if (tracked === undefined) continue;
+      tracked.refreshedAt = now;
+      tracked.errorCode = errors.get(name) ?? 0;
     }
     this.#publish(image);
   }
 
   #publish(image: ClusterImage): void {
-    this.#moving = false;
+    this.#publishPending = false;
     this.#image = image;
     this.#options.onImage(image);
   }
@@ -295,7 +295,7 @@ export class MetadataKeeper {
   /** Schedules the next periodic refresh. */
   #schedule(): void {
     const { cluster, metadataMaxAge } = this.#options;
-    const due = this.#allAskedAt + metadataMaxAge - cluster.clock.monotonic();
+    const due = this.#lastFullRefreshAt + metadataMaxAge - cluster.clock.monotonic();
     this.#timer?.cancel();
     this.#timer = cluster.clock.setTimer(Math.max(0, due), () => {
       this.refresh().catch(() => {
@@ -304,17 +304,17 @@ export class MetadataKeeper {
     });
   }
 
-  #forgetUnused(): void {
+  #evictUnused(): void {
     const { cluster, metadataIdle } = this.#options;
     const now = cluster.clock.monotonic();
-    for (const [name, { usedAt }] of this.#wanted) if (now - usedAt > metadataIdle) this.#wanted.delete(name);
+    for (const [name, { usedAt }] of this.#tracked) if (now - usedAt > metadataIdle) this.#tracked.delete(name);
   }
 
-  #considerRebootstrap(): void {
+  #maybeRebootstrap(): void {
     const now = this.#options.cluster.clock.monotonic();
-    this.#silentSince ??= now;
-    if (now - this.#silentSince < this.#options.rebootstrapAfter) return;
-    this.#silentSince = now;
+    this.#failingSince ??= now;
+    if (now - this.#failingSince < this.#options.rebootstrapAfter) return;
+    this.#failingSince = now;
     this.#options.rebootstrap();
   }
 }

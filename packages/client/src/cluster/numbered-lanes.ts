@@ -5,21 +5,21 @@
 // - A key has at most one holder at a time.
 // - Released numbers are reused, so the number of keys never exceeds the peak number of holders.
 
-import type { Cluster, NumberedLane } from './cluster.ts';
+import type { Cluster, DedicatedConnectionKey } from './cluster.ts';
 
-const taken = new WeakMap<Cluster, Set<NumberedLane>>();
+const keysInUse = new WeakMap<Cluster, Set<DedicatedConnectionKey>>();
 
-export interface TakenLane {
-  readonly name: NumberedLane;
+export interface ConnectionKeyLease {
+  readonly name: DedicatedConnectionKey;
   release(): void;
 }
 
-export function takeLane(cluster: Cluster, kind: 'fetch' | 'group'): TakenLane {
-  let names = taken.get(cluster);
-  if (names === undefined) taken.set(cluster, (names = new Set()));
+export function acquireConnectionKey(cluster: Cluster, kind: 'fetch' | 'group'): ConnectionKeyLease {
+  let names = keysInUse.get(cluster);
+  if (names === undefined) keysInUse.set(cluster, (names = new Set()));
   let number = 0;
   while (names.has(`${kind} ${number}`)) number++;
-  const name: NumberedLane = `${kind} ${number}`;
+  const name: DedicatedConnectionKey = `${kind} ${number}`;
   names.add(name);
   return { name, release: () => names.delete(name) };
 }

@@ -34,7 +34,7 @@ import {
 } from '@moldau/protocol/generated/api-versions.ts';
 
 import { KafkaError } from '../errors/kafka-error.ts';
-import { inEachWorld, ScriptedBroker, type World } from '../testing/scripted-broker.ts';
+import { forEachSeed, ScriptedBroker, type Simulation } from '../testing/scripted-broker.ts';
 import type { ClusterOptions } from './cluster-options.ts';
 import type { Target } from './cluster.ts';
 import { openCluster, type OpenCluster } from './open-cluster.ts';
@@ -45,8 +45,8 @@ const FIND = { request: findCoordinatorRequest, response: findCoordinatorRespons
 const VERSIONS = { request: apiVersionsRequest, response: apiVersionsResponse };
 
 /** Brokers 1, 2 and 3 on hosts `b1`, `b2` and `b3`. Each returns its id as the Heartbeat error code. */
-class Story {
-  readonly world: World;
+class ClusterFixture {
+  readonly simulation: Simulation;
   readonly brokers: ScriptedBroker[];
   /** The broker list in Metadata responses. */
   advertised = [1, 2, 3].map((nodeId) =>
@@ -57,10 +57,10 @@ class Story {
   coordinator = 2;
   errorCode = 0;
 
-  constructor(world: World) {
-    this.world = world;
+  constructor(simulation: Simulation) {
+    this.simulation = simulation;
     this.brokers = [1, 2, 3].map((id) => {
-      const broker = new ScriptedBroker(world, { host: `b${id}`, port: 9092 });
+      const broker = new ScriptedBroker(simulation, { host: `b${id}`, port: 9092 });
       return broker
         .on(METADATA, (request, version) => this.#metadata(request, version))
         .on(HEARTBEAT, () => newHeartbeatResponse({ errorCode: id }))
@@ -70,7 +70,7 @@ class Story {
           return version < 4
             ? newFindCoordinatorResponse(key === '' ? { errorCode: 1 } : found)
             : newFindCoordinatorResponse({
-                coordinators: coordinatorKeys.map((each) => newCoordinator({ key: each, ...found })),
+                coordinators: coordinatorKeys.map((entry) => newCoordinator({ key: entry, ...found })),
               });
         });
     });
@@ -81,7 +81,7 @@ class Story {
   }
 
   open(options: Partial<ClusterOptions> = {}): OpenCluster {
-    const { scheduler, network } = this.world;
+    const { scheduler, network } = this.simulation;
     const runtime = {
       clock: scheduler.clock,
       random: scheduler.random.fork(),
@@ -97,7 +97,7 @@ class Story {
   }
 
   topic(name: string, leaders: readonly [leader: number, epoch: number][], id = 1): void {
-    this.topics = this.topics.filter((each) => each.name !== name);
+    this.topics = this.topics.filter((entry) => entry.name !== name);
     this.topics.push(
       newMetadataResponseTopic({
         name,
@@ -109,8 +109,8 @@ class Story {
     );
   }
 
-  asked(api: string): number {
-    return this.brokers.reduce((sum, { asked }) => sum + asked.filter((each) => each === api).length, 0);
+  requestCount(api: string): number {
+    return this.brokers.reduce((sum, { requestedApis: requestCount }) => sum + requestCount.filter((entry) => entry === api).length, 0);
   }
 
   #metadata({ topics }: MetadataRequest, version: number): MetadataResponse {
@@ -125,7 +125,7 @@ class Story {
           ? this.topics
           : names.map(
               (name) =>
-                this.topics.find((each) => each.name === name) ??
+                this.topics.find((entry) => entry.name === name) ??
                 newMetadataResponseTopic({
                   name,
                   topicId: ZERO_UUID,
@@ -136,22 +136,22 @@ class Story {
   }
 }
 
-function story(
+function scenario(
   name: string,
-  body: (story: Story) => Promise<void>,
+  body: (scenario: ClusterFixture) => Promise<void>,
   listening: readonly number[] = [1, 2, 3],
 ): void {
   void it(name, () =>
-    inEachWorld(async (world) => {
-      const told = new Story(world);
-      for (const id of listening) await told.broker(id).listen();
-      await body(told);
+    forEachSeed(async (simulation) => {
+      const context = new ClusterFixture(simulation);
+      for (const id of listening) await context.broker(id).listen();
+      await body(context);
     }),
   );
 }
 
 /** Sends a heartbeat. Returns the id of the broker that responded, or the error code. */
-async function ask(cluster: OpenCluster, target: Target, timeout = 5_000): Promise<number | string> {
+async function sendHeartbeat(cluster: OpenCluster, target: Target, timeout = 5_000): Promise<number | string> {
   try {
     const { message, broker } = await cluster.request(target, HEARTBEAT, newHeartbeatRequest(), { timeout });
     if (typeof target === 'number') assert.equal(broker, target);
@@ -165,225 +165,225 @@ async function ask(cluster: OpenCluster, target: Target, timeout = 5_000): Promi
 const group = (key: string): Target => ({ coordinator: 'group', key });
 
 describe('a cluster', () => {
-  story('routes each request to its target', async (told) => {
-    const cluster = told.open();
-    assert.deepEqual(await Promise.all([2, 3, 1].map((id) => ask(cluster, id))), [2, 3, 1]);
-    assert.equal(await ask(cluster, 'controller'), 1);
-    assert.equal(await ask(cluster, group('g')), 2);
-    assert.equal(told.broker(1).accepted, 1, 'the bootstrap connection is reused for broker 1');
+  scenario('routes each request to its target', async (context) => {
+    const cluster = context.open();
+    assert.deepEqual(await Promise.all([2, 3, 1].map((id) => sendHeartbeat(cluster, id))), [2, 3, 1]);
+    assert.equal(await sendHeartbeat(cluster, 'controller'), 1);
+    assert.equal(await sendHeartbeat(cluster, group('g')), 2);
+    assert.equal(context.broker(1).accepted, 1, 'the bootstrap connection is reused for broker 1');
     await cluster.close();
   });
 
-  story('uses whichever bootstrap address responds', async (told) => {
-    const cluster = told.open({ brokers: ['nowhere:1', 'b3:9092', 'b2:9092'] });
-    assert.equal(await ask(cluster, 1, 2_000), 1);
+  scenario('uses whichever bootstrap address responds', async (context) => {
+    const cluster = context.open({ brokers: ['nowhere:1', 'b3:9092', 'b2:9092'] });
+    assert.equal(await sendHeartbeat(cluster, 1, 2_000), 1);
     await cluster.close();
   });
 
-  story(
+  scenario(
     'retries with backoff until the brokers start',
-    async (told) => {
-      const cluster = told.open();
-      const answer = ask(cluster, 2, 60_000);
-      await told.world.sleep(30_000);
+    async (context) => {
+      const cluster = context.open();
+      const response = sendHeartbeat(cluster, 2, 60_000);
+      await context.simulation.sleep(30_000);
       assert.equal(cluster.status().state, 'unreachable');
-      for (const broker of told.brokers) await broker.listen();
-      assert.equal(await answer, 2);
+      for (const broker of context.brokers) await broker.listen();
+      assert.equal(await response, 2);
       assert.equal(cluster.status().state, 'connected');
       await cluster.close();
     },
     [],
   );
 
-  story('keeps retrying while a load balancer responds in place of a broker', async (told) => {
-    const cluster = told.open();
-    assert.equal(await ask(cluster, group('g')), 2);
-    await told.broker(2).stop();
-    const balancer = await told.world.network.host('b2').listen({ host: 'b2', port: 9092 }, (connection) => ({
+  scenario('keeps retrying while a load balancer responds in place of a broker', async (context) => {
+    const cluster = context.open();
+    assert.equal(await sendHeartbeat(cluster, group('g')), 2);
+    await context.broker(2).stop();
+    const balancer = await context.simulation.network.host('b2').listen({ host: 'b2', port: 9092 }, (connection) => ({
       data: () => void connection.write([Buffer.from('HTTP/1.1 503 Service Unavailable')]),
       drain: () => {},
       closed: () => {},
     }));
-    await told.world.sleep(50);
-    const answer = ask(cluster, group('g'), 60_000);
-    await told.world.sleep(10_000);
+    await context.simulation.sleep(50);
+    const response = sendHeartbeat(cluster, group('g'), 60_000);
+    await context.simulation.sleep(10_000);
     await balancer.close();
-    await told.broker(2).listen();
-    assert.equal(await answer, 2);
+    await context.broker(2).listen();
+    assert.equal(await response, 2);
     await cluster.close();
   });
 
-  story('fails a request for a stopped broker after refreshing metadata', async (told) => {
-    told.topic('t', [[2, 5]]);
-    const cluster = told.open();
+  scenario('fails a request for a stopped broker after refreshing metadata', async (context) => {
+    context.topic('t', [[2, 5]]);
+    const cluster = context.open();
     await cluster.topics(['t']);
-    assert.equal(await ask(cluster, 2), 2);
-    await told.broker(2).stop();
-    await told.world.sleep(50);
-    told.topic('t', [[3, 6]]);
-    assert.equal(await ask(cluster, 2), 'CONNECTION_FAILED');
+    assert.equal(await sendHeartbeat(cluster, 2), 2);
+    await context.broker(2).stop();
+    await context.simulation.sleep(50);
+    context.topic('t', [[3, 6]]);
+    assert.equal(await sendHeartbeat(cluster, 2), 'CONNECTION_FAILED');
     assert.equal(cluster.image.topics.get('t')?.partitions[0]?.leader, 3);
-    await told.broker(2).listen();
-    await told.world.sleep(2_000);
-    assert.equal(await ask(cluster, 2), 2);
+    await context.broker(2).listen();
+    await context.simulation.sleep(2_000);
+    assert.equal(await sendHeartbeat(cluster, 2), 2);
     await cluster.close();
   });
 
-  story('reports an unreachable advertised address', async (told) => {
-    told.advertised[1] = newMetadataResponseBroker({ nodeId: 2, host: 'internal', port: 9 });
-    const cluster = told.open();
+  scenario('reports an unreachable advertised address', async (context) => {
+    context.advertised[1] = newMetadataResponseBroker({ nodeId: 2, host: 'internal', port: 9 });
+    const cluster = context.open();
     await assert.rejects(cluster.request(2, HEARTBEAT, newHeartbeatRequest()), {
       code: 'CONNECTION_FAILED',
       retriable: true,
       message: /advertised\.listeners/,
     });
-    assert.equal(await ask(cluster, 9), 'CONNECTION_FAILED');
+    assert.equal(await sendHeartbeat(cluster, 9), 'CONNECTION_FAILED');
     assert.match(String(cluster.status().brokers.find(({ id }) => id === 2)?.lastError), /internal:9/);
     await cluster.close();
   });
 
-  story('fails permanently after advertisedTimeout if the address has never worked', async (told) => {
-    told.advertised = [newMetadataResponseBroker({ nodeId: 2, host: 'internal', port: 9 })];
-    const cluster = told.open({ advertisedTimeout: 3_000 });
-    const begun = cluster.clock.monotonic();
+  scenario('fails permanently after advertisedTimeout if the address has never worked', async (context) => {
+    context.advertised = [newMetadataResponseBroker({ nodeId: 2, host: 'internal', port: 9 })];
+    const cluster = context.open({ advertisedTimeout: 3_000 });
+    const startedAt = cluster.clock.monotonic();
     const joining = cluster.request(group('g'), HEARTBEAT, newHeartbeatRequest(), { timeout: 60_000 });
     const failed = assert.rejects(joining, {
       code: 'CONNECTION_FAILED',
       retriable: false,
       message: /cannot connect to internal:9: .*advertised\.listeners/,
     });
-    await told.world.sleep(1_000);
+    await context.simulation.sleep(1_000);
     assert.match(String(cluster.unreachable), /internal:9/, 'even though the bootstrap address works');
     await failed;
-    const took = cluster.clock.monotonic() - begun;
-    assert.ok(took >= 3_000 && took < 6_000, `${took} ms`);
+    const elapsed = cluster.clock.monotonic() - startedAt;
+    assert.ok(elapsed >= 3_000 && elapsed < 6_000, `${elapsed} ms`);
     assert.equal((await cluster.health()).healthy, true);
     // The address becomes reachable.
-    const late = new ScriptedBroker(told.world, { host: 'internal', port: 9 });
-    await late.on(HEARTBEAT, () => newHeartbeatResponse({ errorCode: 2 })).listen();
-    await told.world.sleep(1_500);
-    assert.equal(await ask(cluster, group('g')), 2);
+    const lateBroker = new ScriptedBroker(context.simulation, { host: 'internal', port: 9 });
+    await lateBroker.on(HEARTBEAT, () => newHeartbeatResponse({ errorCode: 2 })).listen();
+    await context.simulation.sleep(1_500);
+    assert.equal(await sendHeartbeat(cluster, group('g')), 2);
     assert.equal(cluster.unreachable, undefined);
     await cluster.close();
   });
 
-  story('does not apply advertisedTimeout to a broker that was reachable before', async (told) => {
-    const cluster = told.open({ advertisedTimeout: 3_000 });
-    assert.equal(await ask(cluster, group('g')), 2);
-    await told.broker(2).stop();
-    await told.world.sleep(50);
-    const answer = ask(cluster, group('g'), 60_000);
-    await told.world.sleep(10_000);
-    await told.broker(2).listen();
-    assert.equal(await answer, 2);
+  scenario('does not apply advertisedTimeout to a broker that was reachable before', async (context) => {
+    const cluster = context.open({ advertisedTimeout: 3_000 });
+    assert.equal(await sendHeartbeat(cluster, group('g')), 2);
+    await context.broker(2).stop();
+    await context.simulation.sleep(50);
+    const response = sendHeartbeat(cluster, group('g'), 60_000);
+    await context.simulation.sleep(10_000);
+    await context.broker(2).listen();
+    assert.equal(await response, 2);
     await cluster.close();
   });
 
-  story('reports the connection error when a request times out during reconnect backoff', async (told) => {
-    const cluster = told.open();
-    assert.equal(await ask(cluster, 2), 2);
-    await told.broker(2).stop();
-    await told.world.sleep(50);
-    assert.equal(await ask(cluster, 2), 'CONNECTION_FAILED');
+  scenario('reports the connection error when a request times out during reconnect backoff', async (context) => {
+    const cluster = context.open();
+    assert.equal(await sendHeartbeat(cluster, 2), 2);
+    await context.broker(2).stop();
+    await context.simulation.sleep(50);
+    assert.equal(await sendHeartbeat(cluster, 2), 'CONNECTION_FAILED');
     await assert.rejects(cluster.request(2, HEARTBEAT, newHeartbeatRequest(), { timeout: 1 }), {
       message: /TIMED_OUT.*connection refused/,
     });
     await cluster.close();
   });
 
-  story('follows a broker to its new address', async (told) => {
-    const cluster = told.open();
-    assert.equal(await ask(cluster, 2), 2);
-    told.advertised[1] = newMetadataResponseBroker({ nodeId: 2, host: 'b3', port: 9092 });
+  scenario('follows a broker to its new address', async (context) => {
+    const cluster = context.open();
+    assert.equal(await sendHeartbeat(cluster, 2), 2);
+    context.advertised[1] = newMetadataResponseBroker({ nodeId: 2, host: 'b3', port: 9092 });
     await cluster.refreshMetadata('moved');
-    assert.equal(await ask(cluster, 2), 3);
+    assert.equal(await sendHeartbeat(cluster, 2), 3);
     await cluster.close();
   });
 
-  story('rebootstraps on REBOOTSTRAP_REQUIRED (KIP-1102)', async (told) => {
-    const cluster = told.open();
-    await ask(cluster, 3);
-    told.errorCode = ErrorCode.REBOOTSTRAP_REQUIRED;
+  scenario('rebootstraps on REBOOTSTRAP_REQUIRED (KIP-1102)', async (context) => {
+    const cluster = context.open();
+    await sendHeartbeat(cluster, 3);
+    context.errorCode = ErrorCode.REBOOTSTRAP_REQUIRED;
     const refreshed = cluster.refreshMetadata('x');
-    await told.world.sleep(300);
-    assert.equal(told.broker(3).connections.size, 0);
-    told.errorCode = 0;
+    await context.simulation.sleep(300);
+    assert.equal(context.broker(3).connections.size, 0);
+    context.errorCode = 0;
     await refreshed;
-    assert.equal(await ask(cluster, 3), 3);
+    assert.equal(await sendHeartbeat(cluster, 3), 3);
     await cluster.close();
   });
 
-  story('rebootstraps after rebootstrapAfter without a Metadata response', async (told) => {
-    const cluster = told.open({ rebootstrapAfter: 3_000, brokers: ['b1:9092'] });
+  scenario('rebootstraps after rebootstrapAfter without a Metadata response', async (context) => {
+    const cluster = context.open({ rebootstrapAfter: 3_000, brokers: ['b1:9092'] });
     await cluster.refreshMetadata('start');
-    told.advertised = [newMetadataResponseBroker({ nodeId: 7, host: 'gone', port: 1 })];
+    context.advertised = [newMetadataResponseBroker({ nodeId: 7, host: 'gone', port: 1 })];
     await cluster.refreshMetadata('x');
-    await told.broker(1).stop();
-    await told.world.sleep(10_000);
-    told.advertised = [newMetadataResponseBroker({ nodeId: 1, host: 'b1', port: 9092 })];
-    await told.broker(1).listen();
-    assert.equal(await ask(cluster, 'any'), 1);
+    await context.broker(1).stop();
+    await context.simulation.sleep(10_000);
+    context.advertised = [newMetadataResponseBroker({ nodeId: 1, host: 'b1', port: 9092 })];
+    await context.broker(1).listen();
+    assert.equal(await sendHeartbeat(cluster, 'any'), 1);
     await cluster.close();
   });
 
   for (const clusterCheck of [true, false])
-    story(
+    scenario(
       `with clusterCheck=${clusterCheck}, ${clusterCheck ? 'avoids' : 'uses'} an address that now ` + 'belongs to another broker',
-      async (told) => {
+      async (context) => {
         for (const id of [1, 2, 3])
-          told
+          context
             .broker(id)
             .on(VERSIONS, ({ clusterId, nodeId }) =>
               clusterId === null || (clusterId === 'c' && nodeId === id)
-                ? told.broker(id).apiVersions()
+                ? context.broker(id).apiVersions()
                 : newApiVersionsResponse({ errorCode: ErrorCode.REBOOTSTRAP_REQUIRED }),
             );
-        const correct = told.advertised;
-        told.advertised = correct.map((each) => (each.nodeId === 2 ? { ...each, host: 'b3' } : each));
-        const cluster = told.open({ clusterCheck });
+        const correct = context.advertised;
+        context.advertised = correct.map((entry) => (entry.nodeId === 2 ? { ...entry, host: 'b3' } : entry));
+        const cluster = context.open({ clusterCheck });
         await cluster.refreshMetadata('start');
-        told.advertised = correct;
-        assert.equal(await ask(cluster, 2), clusterCheck ? 'REBOOTSTRAP_REQUIRED' : 3);
-        if (clusterCheck) assert.equal(await ask(cluster, 2), 2);
+        context.advertised = correct;
+        assert.equal(await sendHeartbeat(cluster, 2), clusterCheck ? 'REBOOTSTRAP_REQUIRED' : 3);
+        if (clusterCheck) assert.equal(await sendHeartbeat(cluster, 2), 2);
         await cluster.close();
       },
     );
 
-  story('rejects all pending requests on close', async (told) => {
-    told.broker(2).on(HEARTBEAT, () => undefined);
-    const cluster = told.open();
-    const answers = [
-      ask(cluster, 2),
-      ask(cluster, group('g')),
+  scenario('rejects all pending requests on close', async (context) => {
+    context.broker(2).on(HEARTBEAT, () => undefined);
+    const cluster = context.open();
+    const responses = [
+      sendHeartbeat(cluster, 2),
+      sendHeartbeat(cluster, group('g')),
       cluster.topics(['missing']).catch((error: KafkaError) => error.code),
     ];
-    await told.world.sleep(100);
+    await context.simulation.sleep(100);
     await cluster.close();
-    assert.deepEqual(await Promise.all([...answers, ask(cluster, 1)]), [
+    assert.deepEqual(await Promise.all([...responses, sendHeartbeat(cluster, 1)]), [
       'CLOSED',
       'CLOSED',
       'CLOSED',
       'CLOSED',
     ]);
     assert.equal(cluster.closed.aborted, true);
-    await told.world.sleep(100);
-    assert.equal(told.broker(1).connections.size, 0);
+    await context.simulation.sleep(100);
+    assert.equal(context.broker(1).connections.size, 0);
   });
 
-  story('reports its health', async (told) => {
-    const cluster = told.open();
+  scenario('reports its health', async (context) => {
+    const cluster = context.open();
     const { healthy, latency, brokers } = await cluster.health();
     assert.deepEqual([healthy, brokers], [true, 3]);
     assert.ok(latency! > 0);
-    for (const broker of told.brokers) await broker.stop();
-    await told.world.sleep(50);
-    const ill = await cluster.health({ timeout: 1_000 });
-    assert.equal(ill.healthy, false);
-    assert.match(String(ill.error), /TIMED_OUT.*connection refused/);
+    for (const broker of context.brokers) await broker.stop();
+    await context.simulation.sleep(50);
+    const unhealthy = await cluster.health({ timeout: 1_000 });
+    assert.equal(unhealthy.healthy, false);
+    assert.match(String(unhealthy.error), /TIMED_OUT.*connection refused/);
     // The second request times out before the next connection attempt. It still reports the last connection
     // error.
     for (const to of ['any', 2] as const) {
-      await ask(cluster, to, 100);
+      await sendHeartbeat(cluster, to, 100);
       await assert.rejects(cluster.request(to, HEARTBEAT, newHeartbeatRequest(), { timeout: 1 }), {
         message: /TIMED_OUT.*connection refused/,
       });
@@ -393,148 +393,148 @@ describe('a cluster', () => {
     assert.equal((await cluster.health()).error?.code, 'CLOSED');
   });
 
-  story('leaks no timer or connection when closed while connecting', async (told) => {
-    told.world.network.partition('client', 'b1');
-    const cluster = told.open({ connectTimeout: 60_000 });
-    const answer = ask(cluster, 'any', 60_000);
-    await told.world.sleep(100);
+  scenario('leaks no timer or connection when closed while connecting', async (context) => {
+    context.simulation.network.partition('client', 'b1');
+    const cluster = context.open({ connectTimeout: 60_000 });
+    const response = sendHeartbeat(cluster, 'any', 60_000);
+    await context.simulation.sleep(100);
     await cluster.close();
-    assert.equal(await answer, 'CLOSED');
-    await told.world.sleep(20_000);
-    assert.equal(told.world.scheduler.clock.pending, 0);
+    assert.equal(await response, 'CLOSED');
+    await context.simulation.sleep(20_000);
+    assert.equal(context.simulation.scheduler.clock.pending, 0);
   });
 
-  story('closes when its signal is aborted', async (told) => {
+  scenario('closes when its signal is aborted', async (context) => {
     const signal = new AbortController();
-    const cluster = told.open({ signal: signal.signal });
-    assert.equal(await ask(cluster, 1), 1);
+    const cluster = context.open({ signal: signal.signal });
+    assert.equal(await sendHeartbeat(cluster, 1), 1);
     signal.abort();
-    assert.equal(await ask(cluster, 1), 'CLOSED');
+    assert.equal(await sendHeartbeat(cluster, 1), 'CLOSED');
   });
 });
 
 describe('coordinators', () => {
-  story('are looked up in one batch per tick, and again after invalidation', async (told) => {
-    const cluster = told.open();
+  scenario('are looked up in one batch per tick, and again after invalidation', async (context) => {
+    const cluster = context.open();
     await cluster.refreshMetadata('start');
-    assert.deepEqual(await Promise.all(['a', 'b', 'a'].map((key) => ask(cluster, group(key)))), [2, 2, 2]);
-    assert.equal(told.asked('FindCoordinator'), 1);
-    told.coordinator = 3;
-    assert.equal(await ask(cluster, group('a')), 2);
-    cluster.coordinatorMoved('group', 'a');
-    assert.equal(await ask(cluster, group('a')), 3);
-    assert.equal(await ask(cluster, group('b')), 2);
+    assert.deepEqual(await Promise.all(['a', 'b', 'a'].map((key) => sendHeartbeat(cluster, group(key)))), [2, 2, 2]);
+    assert.equal(context.requestCount('FindCoordinator'), 1);
+    context.coordinator = 3;
+    assert.equal(await sendHeartbeat(cluster, group('a')), 2);
+    cluster.invalidateCoordinator('group', 'a');
+    assert.equal(await sendHeartbeat(cluster, group('a')), 3);
+    assert.equal(await sendHeartbeat(cluster, group('b')), 2);
     await cluster.close();
   });
 
-  story('are looked up again for the same request when their broker stops', async (told) => {
-    const cluster = told.open();
-    assert.equal(await ask(cluster, group('a')), 2);
-    await told.broker(2).stop();
-    await told.world.sleep(50);
-    told.coordinator = 3;
-    assert.equal(await ask(cluster, group('a')), 3);
+  scenario('are looked up again for the same request when their broker stops', async (context) => {
+    const cluster = context.open();
+    assert.equal(await sendHeartbeat(cluster, group('a')), 2);
+    await context.broker(2).stop();
+    await context.simulation.sleep(50);
+    context.coordinator = 3;
+    assert.equal(await sendHeartbeat(cluster, group('a')), 3);
     await cluster.close();
   });
 
-  story('are looked up one request per key on an old broker', async (told) => {
-    for (const broker of told.brokers) broker.on(VERSIONS, () => broker.apiVersions({ 10: 2 }));
-    const cluster = told.open();
-    assert.deepEqual(await Promise.all(['a', 'b'].map((key) => ask(cluster, group(key)))), [2, 2]);
-    assert.equal(told.asked('FindCoordinator'), 2);
+  scenario('are looked up one request per key on an old broker', async (context) => {
+    for (const broker of context.brokers) broker.on(VERSIONS, () => broker.apiVersions({ 10: 2 }));
+    const cluster = context.open();
+    assert.deepEqual(await Promise.all(['a', 'b'].map((key) => sendHeartbeat(cluster, group(key)))), [2, 2]);
+    assert.equal(context.requestCount('FindCoordinator'), 2);
     await cluster.close();
   });
 
-  story('are retried while unavailable, but not after an authorization error', async (told) => {
-    const answers = [
+  scenario('are retried while unavailable, but not after an authorization error', async (context) => {
+    const responses = [
       ErrorCode.COORDINATOR_NOT_AVAILABLE,
       ErrorCode.COORDINATOR_NOT_AVAILABLE,
       ErrorCode.GROUP_AUTHORIZATION_FAILED,
     ];
-    for (const broker of told.brokers) {
+    for (const broker of context.brokers) {
       broker.on(FIND, ({ coordinatorKeys }) =>
         newFindCoordinatorResponse({
           coordinators: coordinatorKeys.map((key) =>
-            newCoordinator({ key, errorCode: answers.shift() ?? 0 }),
+            newCoordinator({ key, errorCode: responses.shift() ?? 0 }),
           ),
         }),
       );
     }
-    const cluster = told.open();
-    assert.equal(await ask(cluster, group('a')), 'GROUP_AUTHORIZATION_FAILED');
-    assert.equal(told.asked('FindCoordinator'), 3);
+    const cluster = context.open();
+    assert.equal(await sendHeartbeat(cluster, group('a')), 'GROUP_AUTHORIZATION_FAILED');
+    assert.equal(context.requestCount('FindCoordinator'), 3);
     await cluster.close();
   });
 });
 
 describe('topics', () => {
-  story('are fetched once and cached', async (told) => {
-    told.topic('t', [
+  scenario('are fetched once and cached', async (context) => {
+    context.topic('t', [
       [1, 0],
       [2, 0],
     ]);
-    told.topic('u', [[3, 0]]);
-    const cluster = told.open();
+    context.topic('u', [[3, 0]]);
+    const cluster = context.open();
     await Promise.all([cluster.topics(['t']), cluster.topics(['t', 'u'])]);
-    assert.equal(told.asked('Metadata'), 1);
+    assert.equal(context.requestCount('Metadata'), 1);
     assert.deepEqual([...(await cluster.topics(['u', 't'])).keys()], ['u', 't']);
-    assert.equal(told.asked('Metadata'), 1);
+    assert.equal(context.requestCount('Metadata'), 1);
     assert.equal(cluster.topicName(new Uint8Array(16).fill(1)), 'u');
     await cluster.close();
   });
 
-  story('that are missing are omitted with allowMissing, and otherwise retried until the timeout', async (told) => {
-    const cluster = told.open();
+  scenario('that are missing are omitted with allowMissing, and otherwise retried until the timeout', async (context) => {
+    const cluster = context.open();
     assert.equal((await cluster.topics(['t'], { allowMissing: true })).size, 0);
     const waiting = cluster.topics(['t']);
-    await told.world.sleep(1_000);
-    told.topic('t', [[1, 0]]);
+    await context.simulation.sleep(1_000);
+    context.topic('t', [[1, 0]]);
     assert.equal((await waiting).size, 1);
     await assert.rejects(cluster.topics(['v'], { timeout: 700 }), {
       code: 'UNKNOWN_TOPIC_OR_PARTITION',
       topic: 'v',
     });
-    told.topics.push(
+    context.topics.push(
       newMetadataResponseTopic({ name: 'secret', errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED }),
     );
     await assert.rejects(cluster.topics(['secret']), { code: 'TOPIC_AUTHORIZATION_FAILED', topic: 'secret' });
     await cluster.close();
   });
 
-  story('are refreshed after metadataMaxAge and evicted after metadataIdle', async (told) => {
-    told.topic('t', [[1, 0]]);
-    const cluster = told.open({ metadataMaxAge: 1_000, metadataIdle: 2_500 });
+  scenario('are refreshed after metadataMaxAge and evicted after metadataIdle', async (context) => {
+    context.topic('t', [[1, 0]]);
+    const cluster = context.open({ metadataMaxAge: 1_000, metadataIdle: 2_500 });
     await cluster.topics(['t']);
-    told.topic('t', [[2, 1]]);
-    await told.world.sleep(1_100);
+    context.topic('t', [[2, 1]]);
+    await context.simulation.sleep(1_100);
     assert.equal(cluster.image.topics.get('t')?.partitions[0]?.leader, 2);
-    await told.world.sleep(3_000);
+    await context.simulation.sleep(3_000);
     assert.equal(cluster.image.topics.size, 0);
     await cluster.close();
   });
 
-  story('accept leader hints from Produce and Fetch responses (KIP-951)', async (told) => {
-    told.topic('t', [[1, 3]]);
-    const cluster = told.open();
+  scenario('accept leader hints from Produce and Fetch responses (KIP-951)', async (context) => {
+    context.topic('t', [[1, 3]]);
+    const cluster = context.open();
     await cluster.topics(['t']);
     const images: number[] = [];
     const stop = cluster.onImage(({ topics }) => images.push(topics.get('t')!.partitions[0]!.leader));
-    cluster.leaderMoved('t', 0, 2, 3);
-    cluster.leaderMoved('t', 0, 2, 4);
-    await told.world.sleep(1);
-    cluster.leaderMoved('t', 0, 4, 5, { id: 4, host: 'b3', port: 9092, rack: null });
-    await told.world.sleep(1);
+    cluster.updateLeader('t', 0, 2, 3);
+    cluster.updateLeader('t', 0, 2, 4);
+    await context.simulation.sleep(1);
+    cluster.updateLeader('t', 0, 4, 5, { id: 4, host: 'b3', port: 9092, rack: null });
+    await context.simulation.sleep(1);
     stop();
-    cluster.leaderMoved('t', 0, 1, 6);
-    await told.world.sleep(1);
+    cluster.updateLeader('t', 0, 1, 6);
+    await context.simulation.sleep(1);
     assert.deepEqual(images, [2, 4]);
     await cluster.close();
   });
 
-  story(
+  scenario(
     'time out with the connection error while no broker responds',
-    async (told) => {
-      const cluster = told.open();
+    async (context) => {
+      const cluster = context.open();
       await assert.rejects(cluster.topics(['t'], { timeout: 3_000 }), {
         code: 'TIMED_OUT',
         retriable: true,

@@ -20,12 +20,12 @@ import type { KafkaConnection } from '../connection/kafka-connection.ts';
 import { PendingRequest } from '../connection/pending-request.ts';
 import { Authenticator } from '../connection/sasl/authenticator.ts';
 import { clientError, type KafkaError } from '../errors/kafka-error.ts';
-import { Brokers } from './brokers.ts';
+import { BrokerPool } from './brokers.ts';
 import { EMPTY_IMAGE } from './cluster-image.ts';
-import { clusterSettings, type ClusterOptions, type ClusterSettings } from './cluster-options.ts';
+import { resolveClusterConfig, type ClusterOptions, type ClusterConfig } from './cluster-options.ts';
 import type {
   ApiCodecs,
-  BrokerAnswer,
+  BrokerResponse,
   BrokerInfo,
   Cluster,
   ClusterImage,
@@ -34,10 +34,10 @@ import type {
   Target,
   TopicInfo,
 } from './cluster.ts';
-import { askHealth, type ClusterHealth } from './cluster-health.ts';
+import { checkHealth, type ClusterHealth } from './cluster-health.ts';
 import { brokerStatuses, overallState, type ClusterStatus } from './cluster-status.ts';
-import { Coordinators } from './coordinators.ts';
-import { MetadataKeeper } from './metadata-keeper.ts';
+import { CoordinatorCache } from './coordinators.ts';
+import { MetadataCache } from './metadata-keeper.ts';
 import { closedError } from './patience.ts';
 import { RequestRouter } from './request-router.ts';
 import { TopicLookup, type TopicLookupOptions } from './topic-lookup.ts';
@@ -63,7 +63,7 @@ export interface OpenCluster extends Cluster {
  * @throws KafkaError INVALID_ARGUMENT if an option is invalid
  */
 export function openCluster(options: ClusterOptions): OpenCluster {
-  return new ConnectedCluster(clusterSettings(options), options);
+  return new ConnectedCluster(resolveClusterConfig(options), options);
 }
 
 class ConnectedCluster implements OpenCluster {
@@ -73,56 +73,56 @@ class ConnectedCluster implements OpenCluster {
   readonly requestTimeout: number;
   readonly retryBackoff: { readonly initial: number; readonly max: number };
   readonly closeTimeout: number;
-  readonly #settings: ClusterSettings;
+  readonly #config: ClusterConfig;
   readonly #network: Dialer;
   readonly #authenticator: Authenticator | undefined;
   readonly #closing = new AbortController();
   readonly #deadlines: Deadlines;
-  readonly #brokers: Brokers;
-  readonly #metadata: MetadataKeeper;
-  readonly #coordinators: Coordinators;
+  readonly #brokers: BrokerPool;
+  readonly #metadata: MetadataCache;
+  readonly #coordinators: CoordinatorCache;
   readonly #listeners = new Set<(image: ClusterImage) => void>();
   readonly #router: RequestRouter;
   readonly #topics: TopicLookup;
   #features: BrokerVersions | undefined;
 
-  constructor(settings: ClusterSettings, options: ClusterOptions) {
-    this.#settings = settings;
-    this.clientId = settings.clientId;
-    this.requestTimeout = settings.requestTimeout;
-    this.retryBackoff = settings.retryBackoff;
-    this.closeTimeout = settings.closeTimeout;
-    this.clock = options.runtime?.clock ?? new NodeClock({ holdsProcess: true });
+  constructor(config: ClusterConfig, options: ClusterOptions) {
+    this.#config = config;
+    this.clientId = config.clientId;
+    this.requestTimeout = config.requestTimeout;
+    this.retryBackoff = config.retryBackoff;
+    this.closeTimeout = config.closeTimeout;
+    this.clock = options.runtime?.clock ?? new NodeClock({ keepAlive: true });
     this.random = options.runtime?.random ?? new NodeClientRandom();
-    this.#network = options.runtime?.network ?? nodeDialer(options.tls);
+    this.#network = options.runtime?.network ?? createNodeDialer(options.tls);
     this.#authenticator =
       options.sasl === undefined
         ? undefined
-        : new Authenticator(options.sasl, this.clock, this.random, settings.connectTimeout);
+        : new Authenticator(options.sasl, this.clock, this.random, config.connectTimeout);
     this.#deadlines = new Deadlines(this.clock);
-    this.#brokers = new Brokers({
+    this.#brokers = new BrokerPool({
       clock: this.clock,
       random: this.random,
-      bootstrap: settings.bootstrap,
-      reconnectBackoff: settings.reconnectBackoff,
-      advertisedTimeout: settings.advertisedTimeout,
+      bootstrap: config.bootstrap,
+      reconnectBackoff: config.reconnectBackoff,
+      advertisedTimeout: config.advertisedTimeout,
       connect: (broker, host, port) => this.#connect(broker, host, port),
-      onUnreachable: (broker, error, waiting) => this.#router.unreachable(broker, error, waiting),
-      onBroken: () => {
+      onUnreachable: (broker, error, waiting) => this.#router.onUnreachable(broker, error, waiting),
+      onDisconnected: () => {
         void this.refreshMetadata('a connection was lost').catch(() => {});
       },
-      onConnected: (connection) => this.#learnFeatures(connection),
+      onConnected: (connection) => this.#updateFeatures(connection),
     });
-    this.#metadata = new MetadataKeeper(EMPTY_IMAGE, {
+    this.#metadata = new MetadataCache(EMPTY_IMAGE, {
       cluster: this,
-      metadataMaxAge: settings.metadataMaxAge,
-      metadataIdle: settings.metadataIdle,
-      rebootstrapAfter: settings.rebootstrapAfter,
+      metadataMaxAge: config.metadataMaxAge,
+      metadataIdle: config.metadataIdle,
+      rebootstrapAfter: config.rebootstrapAfter,
       onImage: (image) => this.#publish(image),
       onLeaderMoved: (image) => this.#brokers.update(image.brokers),
       rebootstrap: () => this.#brokers.rebootstrap(),
     });
-    this.#coordinators = new Coordinators({
+    this.#coordinators = new CoordinatorCache({
       cluster: this,
       onFound: (coordinator, waiting) => {
         if (!this.#brokers.known.has(coordinator.id)) {
@@ -157,8 +157,8 @@ class ConnectedCluster implements OpenCluster {
     api: ApiCodecs<Request, Response>,
     message: Request | ((version: number) => Request),
     options?: RequestOptions,
-  ): Promise<BrokerAnswer<Response>> {
-    return this.#submit(target, api, message, options) as Promise<BrokerAnswer<Response>>;
+  ): Promise<BrokerResponse<Response>> {
+    return this.#submit(target, api, message, options) as Promise<BrokerResponse<Response>>;
   }
 
   version(
@@ -187,25 +187,25 @@ class ConnectedCluster implements OpenCluster {
   }
 
   topicName(id: Uint8Array): string | undefined {
-    return this.#topics.nameOf(id);
+    return this.#topics.findName(id);
   }
 
   refreshMetadata(_reason: string): Promise<ClusterImage> {
     return this.#metadata.refresh();
   }
 
-  leaderMoved(
+  updateLeader(
     topic: string,
     partition: number,
     leader: number,
     leaderEpoch: number,
     endpoint?: BrokerInfo,
   ): void {
-    this.#metadata.leaderMoved(topic, partition, leader, leaderEpoch, endpoint);
+    this.#metadata.updateLeader(topic, partition, leader, leaderEpoch, endpoint);
   }
 
-  coordinatorMoved(type: CoordinatorType, key: string): void {
-    this.#coordinators.forget(type, key);
+  invalidateCoordinator(type: CoordinatorType, key: string): void {
+    this.#coordinators.invalidate(type, key);
   }
 
   onImage(listener: (image: ClusterImage) => void): () => void {
@@ -215,19 +215,19 @@ class ConnectedCluster implements OpenCluster {
 
   status(): ClusterStatus {
     const brokers = brokerStatuses(this.#brokers);
-    const { answeredAt } = this.#metadata;
+    const { refreshedAt } = this.#metadata;
     return {
       state: this.closed.aborted ? 'closed' : overallState(brokers),
       clusterId: this.image.clusterId,
       controller: this.image.controller,
-      metadataAge: answeredAt === undefined ? undefined : this.clock.monotonic() - answeredAt,
+      metadataAge: refreshedAt === undefined ? undefined : this.clock.monotonic() - refreshedAt,
       pending: this.#deadlines.size,
       brokers,
     };
   }
 
   health(options: { signal?: AbortSignal | undefined; timeout?: number } = {}): Promise<ClusterHealth> {
-    return askHealth(this, options);
+    return checkHealth(this, options);
   }
 
   close(): Promise<void> {
@@ -252,7 +252,7 @@ class ConnectedCluster implements OpenCluster {
   ): Promise<unknown> {
     if (this.#closing.signal.aborted) return Promise.reject(closedError());
     return new Promise((resolve, reject) => {
-      const timeout = (options?.timeout ?? this.requestTimeout) + (options?.brokerWaits ?? 0);
+      const timeout = (options?.timeout ?? this.requestTimeout) + (options?.brokerWaitMs ?? 0);
       const request = new PendingRequest(
         api.request,
         api.response,
@@ -265,15 +265,15 @@ class ConnectedCluster implements OpenCluster {
       );
       if (request.settled) return;
       this.#deadlines.add(request);
-      this.#router.send(request, target, options?.lane ?? 'main');
+      this.#router.send(request, target, options?.connectionKey ?? 'main');
     });
   }
 
   #connect(broker: number, host: string, port: number): Promise<KafkaConnection> {
     const { clientId, requestTimeout, connectTimeout, maxResponseBytes, maxInFlight, connectionIdle } =
-      this.#settings;
+      this.#config;
     const { clusterId } = this.image;
-    const isChecked = this.#settings.clusterCheck && clusterId !== null && broker >= 0;
+    const isChecked = this.#config.clusterCheck && clusterId !== null && broker >= 0;
     return openConnection({
       expectedBroker: isChecked ? { clusterId, nodeId: broker } : undefined,
       network: this.#network,
@@ -293,7 +293,7 @@ class ConnectedCluster implements OpenCluster {
     });
   }
 
-  #learnFeatures({ versions }: KafkaConnection): void {
+  #updateFeatures({ versions }: KafkaConnection): void {
     if (versions === undefined) return;
     if (this.#features === undefined || versions.featuresEpoch >= this.#features.featuresEpoch) {
       this.#features = versions;
@@ -316,7 +316,7 @@ class ConnectedCluster implements OpenCluster {
 }
 
 /** @throws KafkaError INVALID_ARGUMENT if a certificate or key cannot be parsed */
-function nodeDialer(options: ClusterOptions['tls']): Dialer {
+function createNodeDialer(options: ClusterOptions['tls']): Dialer {
   if (options === undefined || options === false) return new NodeNetwork();
   try {
     return new NodeTlsNetwork(options === true ? {} : options);

@@ -5,19 +5,19 @@
 
 import type { Clock } from '@moldau/runtime';
 
-import { aborted, clientError, type KafkaError } from '../errors/kafka-error.ts';
+import { abortedError, clientError, type KafkaError } from '../errors/kafka-error.ts';
 
-export interface Patience {
+export interface WaitOptions {
   readonly clock: Clock;
   /** Monotonic time, in ms. */
   readonly deadline: number;
   /** Creates the error to throw at the deadline. */
-  readonly late: () => KafkaError;
+  readonly timeoutError: () => KafkaError;
   readonly signal: AbortSignal | undefined;
   /** Aborted when the client closes. */
   readonly closed: AbortSignal;
   /** Name of the operation for error messages, such as `Metadata`. */
-  readonly what: string;
+  readonly operation: string;
 }
 
 /**
@@ -25,12 +25,12 @@ export interface Patience {
  *
  * @throws the promise's error, the error from `timeoutError`, or KafkaError ABORTED or CLOSED
  */
-export function waitFor<T>(promise: Promise<T>, patience: Patience): Promise<T> {
-  const { clock, deadline, late, signal, closed, what } = patience;
+export function waitFor<T>(promise: Promise<T>, options: WaitOptions): Promise<T> {
+  const { clock, deadline, timeoutError, signal, closed, operation } = options;
   if (signal?.aborted === true) {
     // The result is no longer awaited, so suppress an unhandled rejection.
     promise.catch(() => {});
-    return Promise.reject(aborted(signal, what));
+    return Promise.reject(abortedError(signal, operation));
   }
   return new Promise((resolve, reject) => {
     const finish = (settle: () => void): void => {
@@ -39,10 +39,10 @@ export function waitFor<T>(promise: Promise<T>, patience: Patience): Promise<T> 
       closed.removeEventListener('abort', onClosed);
       settle();
     };
-    const onAbort = (): void => finish(() => reject(aborted(signal!, what)));
+    const onAbort = (): void => finish(() => reject(abortedError(signal!, operation)));
     const onClosed = (): void => finish(() => reject(closedError()));
     const timer = clock.setTimer(Math.max(0, deadline - clock.monotonic()), () =>
-      finish(() => reject(late())),
+      finish(() => reject(timeoutError())),
     );
     signal?.addEventListener('abort', onAbort, { once: true });
     closed.addEventListener('abort', onClosed, { once: true });
@@ -58,8 +58,8 @@ export function closedError(): KafkaError {
 }
 
 /** Creates the TIMED_OUT error for an unreachable cluster, with the last connection error as its cause. */
-export function notReached(ms: number, lastError: KafkaError | undefined, topic?: string): KafkaError {
-  const why = lastError === undefined ? '' : `; the last attempt failed with ${lastError.message}`;
-  const message = `the cluster could not be reached within ${ms} ms${why}`;
+export function unreachableError(ms: number, lastError: KafkaError | undefined, topic?: string): KafkaError {
+  const reason = lastError === undefined ? '' : `; the last attempt failed with ${lastError.message}`;
+  const message = `the cluster could not be reached within ${ms} ms${reason}`;
   return clientError('TIMED_OUT', message, { retriable: true, topic, cause: lastError });
 }

@@ -1,6 +1,6 @@
 import type { Clock } from '@moldau/runtime';
 
-import { aborted } from '../errors/kafka-error.ts';
+import { abortedError } from '../errors/kafka-error.ts';
 import { closedError } from './patience.ts';
 
 /**
@@ -8,19 +8,19 @@ import { closedError } from './patience.ts';
  *
  * @throws KafkaError ABORTED if `signal` is aborted, or CLOSED if `context.closed` is
  */
-export function pause(
-  around: { readonly clock: Clock; readonly closed?: AbortSignal },
+export function cancellableSleep(
+  context: { readonly clock: Clock; readonly closed?: AbortSignal },
   delay: number,
   signal: AbortSignal | undefined,
-  what: string,
+  operation: string,
 ): Promise<void> {
-  const { clock, closed } = around;
+  const { clock, closed } = context;
   return new Promise((resolve, reject) => {
     const stop = (): void => {
       timer.cancel();
       signal?.removeEventListener('abort', stop);
       closed?.removeEventListener('abort', stop);
-      if (signal?.aborted === true) reject(aborted(signal, what));
+      if (signal?.aborted === true) reject(abortedError(signal, operation));
       else if (closed?.aborted === true) reject(closedError());
       else resolve();
     };

@@ -11,19 +11,19 @@
 
 import { clientError, type KafkaError } from '../errors/kafka-error.ts';
 import type { PendingRequest } from '../connection/pending-request.ts';
-import type { Brokers, KnownBroker, Lane } from './brokers.ts';
+import type { BrokerPool, KnownBroker, ConnectionKey } from './brokers.ts';
 import type { Cluster, Target } from './cluster.ts';
-import type { Coordinators } from './coordinators.ts';
+import type { CoordinatorCache } from './coordinators.ts';
 
 interface Route {
   readonly target: Target;
-  readonly lane: Lane;
+  readonly connectionKey: ConnectionKey;
 }
 
 export interface RequestRouterOptions {
   readonly cluster: Pick<Cluster, 'image' | 'clock' | 'retryBackoff' | 'refreshMetadata'>;
-  readonly brokers: Brokers;
-  readonly coordinators: Coordinators;
+  readonly brokers: BrokerPool;
+  readonly coordinators: CoordinatorCache;
 }
 
 export class RequestRouter {
@@ -34,10 +34,10 @@ export class RequestRouter {
     this.#options = options;
   }
 
-  send(request: PendingRequest, target: Target, lane: Lane): void {
+  send(request: PendingRequest, target: Target, connectionKey: ConnectionKey): void {
     // Fast path: the broker is known and connected.
-    if (typeof target === 'number' && this.#options.brokers.submitConnected(target, lane, request)) return;
-    this.#routes.set(request, { target, lane });
+    if (typeof target === 'number' && this.#options.brokers.submitConnected(target, connectionKey, request)) return;
+    this.#routes.set(request, { target, connectionKey });
     this.resume(request);
   }
 
@@ -45,31 +45,31 @@ export class RequestRouter {
   resume(request: PendingRequest): void {
     const route = this.#routes.get(request);
     if (request.settled || route === undefined) return;
-    const { target, lane } = route;
+    const { target, connectionKey } = route;
     const { brokers, coordinators, cluster } = this.#options;
     // Record the cause now, because the request may time out before the next connection attempt.
     request.failure ??= brokers.unreachable;
     if (target === 'any') {
       brokers.submitAny(request);
     } else if (target === 'controller') {
-      if (!brokers.submit(cluster.image.controller, lane, request)) this.#findController(request, lane);
+      if (!brokers.submit(cluster.image.controller, connectionKey, request)) this.#findController(request, connectionKey);
     } else if (typeof target === 'number') {
-      if (!brokers.submit(target, lane, request)) this.#findBroker(request, target, lane);
+      if (!brokers.submit(target, connectionKey, request)) this.#findBroker(request, target, connectionKey);
     } else {
       const { coordinator: type, key } = target;
       const found = coordinators.find(type, key);
-      if (found !== undefined && brokers.submit(found, lane, request)) return;
-      coordinators.forget(type, key);
+      if (found !== undefined && brokers.submit(found, connectionKey, request)) return;
+      coordinators.invalidate(type, key);
       coordinators.wait(type, key, request);
     }
   }
 
   /** Handles the requests that were queued for a broker that could not be reached. */
-  unreachable({ info }: KnownBroker, error: KafkaError, waiting: readonly PendingRequest[]): void {
+  onUnreachable({ info }: KnownBroker, error: KafkaError, waiting: readonly PendingRequest[]): void {
     for (const request of waiting) {
       request.failure = error;
       const target = this.#routes.get(request)?.target;
-      if (typeof target === 'object') this.#options.coordinators.forget(target.coordinator, target.key);
+      if (typeof target === 'object') this.#options.coordinators.invalidate(target.coordinator, target.key);
       // Fail immediately on a non-retriable error.
       if (!error.retriable) request.reject(error);
     }
@@ -83,9 +83,9 @@ export class RequestRouter {
     });
   }
 
-  #findBroker(request: PendingRequest, id: number, lane: Lane): void {
+  #findBroker(request: PendingRequest, id: number, connectionKey: ConnectionKey): void {
     this.#afterRefresh([request], `broker ${id} is not known`, () => {
-      if (request.settled || this.#options.brokers.submit(id, lane, request)) return;
+      if (request.settled || this.#options.brokers.submit(id, connectionKey, request)) return;
       request.reject(
         clientError('CONNECTION_FAILED', `the cluster has no broker ${id} at the moment`, {
           retriable: true,
@@ -95,17 +95,17 @@ export class RequestRouter {
     });
   }
 
-  #findController(request: PendingRequest, lane: Lane): void {
+  #findController(request: PendingRequest, connectionKey: ConnectionKey): void {
     const { cluster, brokers } = this.#options;
     this.#afterRefresh([request], 'the controller is not known', () => {
-      if (request.settled || brokers.submit(cluster.image.controller, lane, request)) return;
+      if (request.settled || brokers.submit(cluster.image.controller, connectionKey, request)) return;
       // No controller is elected at the moment.
       cluster.clock.setTimer(cluster.retryBackoff.initial, () => this.resume(request));
     });
   }
 
-  #afterRefresh(waiting: readonly PendingRequest[], reason: string, then: () => void): void {
-    this.#options.cluster.refreshMetadata(reason).then(then, (error: unknown) => {
+  #afterRefresh(waiting: readonly PendingRequest[], reason: string, onRefreshed: () => void): void {
+    this.#options.cluster.refreshMetadata(reason).then(onRefreshed, (error: unknown) => {
       for (const request of waiting) request.reject(error);
     });
   }

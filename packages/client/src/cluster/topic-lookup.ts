@@ -7,9 +7,9 @@ import { backoff } from '../connection/backoff.ts';
 import { brokerError, type KafkaError } from '../errors/kafka-error.ts';
 import { mergeTopic } from './cluster-image.ts';
 import type { Cluster, ClusterImage, TopicInfo } from './cluster.ts';
-import type { MetadataKeeper } from './metadata-keeper.ts';
-import { notReached, waitFor, type Patience } from './patience.ts';
-import { pause } from './pause.ts';
+import type { MetadataCache } from './metadata-keeper.ts';
+import { unreachableError, waitFor, type WaitOptions } from './patience.ts';
+import { cancellableSleep } from './pause.ts';
 
 export interface TopicLookupOptions {
   readonly signal?: AbortSignal | undefined;
@@ -20,14 +20,14 @@ export interface TopicLookupOptions {
 
 export class TopicLookup {
   readonly #cluster: Pick<Cluster, 'clock' | 'random' | 'requestTimeout' | 'retryBackoff' | 'closed'>;
-  readonly #metadata: MetadataKeeper;
+  readonly #metadata: MetadataCache;
   /** Returns the connection error if no broker is reachable. */
   readonly #unreachable: () => KafkaError | undefined;
   #names: { readonly image: ClusterImage; readonly byId: ReadonlyMap<string, string> } | undefined;
 
   constructor(
     cluster: Pick<Cluster, 'clock' | 'random' | 'requestTimeout' | 'retryBackoff' | 'closed'>,
-    metadata: MetadataKeeper,
+    metadata: MetadataCache,
     unreachable: () => KafkaError | undefined,
   ) {
     this.#unreachable = unreachable;
@@ -41,23 +41,23 @@ export class TopicLookup {
   ): Promise<ReadonlyMap<string, TopicInfo>> {
     const { clock, random, requestTimeout, retryBackoff, closed } = this.#cluster;
     const ms = timeout ?? requestTimeout;
-    let stale = this.#metadata.use(names);
-    const patience: Patience = {
+    let stale = this.#metadata.track(names);
+    const waitOptions: WaitOptions = {
       clock,
       deadline: clock.monotonic() + ms,
-      late: () => this.#late(stale, ms),
+      timeoutError: () => this.#timeoutError(stale, ms),
       signal,
       closed,
-      what: 'Metadata',
+      operation: 'Metadata',
     };
-    for (let tries = 1; stale.length > 0; tries++) {
-      await waitFor(this.#metadata.refresh(stale, autoCreate), patience);
+    for (let attempts = 1; stale.length > 0; attempts++) {
+      await waitFor(this.#metadata.refresh(stale, autoCreate), waitOptions);
       stale = stale.filter(
-        (name) => !this.#metadata.image.topics.has(name) && this.#mayComeAbout(name, allowMissing),
+        (name) => !this.#metadata.image.topics.has(name) && this.#shouldRetry(name, allowMissing),
       );
       if (stale.length === 0) break;
-      const delay = backoff(retryBackoff, tries, random);
-      await waitFor(pause({ clock }, delay, undefined, 'Metadata'), patience);
+      const delay = backoff(retryBackoff, attempts, random);
+      await waitFor(cancellableSleep({ clock }, delay, undefined, 'Metadata'), waitOptions);
     }
     const { topics } = this.#metadata.image;
     const found = new Map<string, TopicInfo>();
@@ -72,19 +72,19 @@ export class TopicLookup {
     readonly signal?: AbortSignal | undefined;
     readonly timeout?: number;
   }): Promise<readonly TopicInfo[]> {
-    const answer = await this.#metadata.all(options);
-    return answer.topics
+    const response = await this.#metadata.fetchAll(options);
+    return response.topics
       .filter(({ errorCode, name }) => errorCode === 0 && name !== null)
       .map((topic) => mergeTopic(this.#metadata.image.topics.get(topic.name ?? ''), topic));
   }
 
-  nameOf(id: Uint8Array): string | undefined {
+  findName(id: Uint8Array): string | undefined {
     const { image } = this.#metadata;
     if (this.#names?.image !== image) {
-      const byId = new Map([...image.topics.values()].map((topic) => [keyOf(topic.id), topic.name]));
+      const byId = new Map([...image.topics.values()].map((topic) => [toMapKey(topic.id), topic.name]));
       this.#names = { image, byId };
     }
-    return this.#names.byId.get(keyOf(id));
+    return this.#names.byId.get(toMapKey(id));
   }
 
   /**
@@ -92,16 +92,16 @@ export class TopicLookup {
    *
    * @throws KafkaError if the topic has a non-retriable error
    */
-  #mayComeAbout(name: string, allowMissing: boolean): boolean {
-    const code = this.#metadata.errorOf(name);
+  #shouldRetry(name: string, allowMissing: boolean): boolean {
+    const code = this.#metadata.getErrorCode(name);
     if (code === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION || code === 0) return !allowMissing;
     if (isRetriable(code)) return true;
     throw brokerError(code, { topic: name });
   }
 
-  #late(names: readonly string[], ms: number): KafkaError {
+  #timeoutError(names: readonly string[], ms: number): KafkaError {
     const [topic] = names;
-    const code = topic === undefined ? 0 : this.#metadata.errorOf(topic);
+    const code = topic === undefined ? 0 : this.#metadata.getErrorCode(topic);
     if (code === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION) {
       return brokerError(code, {
         topic,
@@ -110,11 +110,11 @@ export class TopicLookup {
       });
     }
     if (code !== 0) return brokerError(code, { topic });
-    return notReached(ms, this.#unreachable() ?? this.#metadata.lastError, topic);
+    return unreachableError(ms, this.#unreachable() ?? this.#metadata.lastError, topic);
   }
 }
 
 /** Converts a topic id to a Map key. */
-function keyOf(id: Uint8Array): string {
+function toMapKey(id: Uint8Array): string {
   return Buffer.from(id.buffer, id.byteOffset, id.byteLength).toString('latin1');
 }

@@ -30,7 +30,7 @@ export interface LinkOptions {
   /** Called when connecting fails. The callee takes over the queued requests in `waiting`. */
   onFailed(link: BrokerLink, error: KafkaError, waiting: PendingRequest[]): void;
   /** Called when the connection closes. */
-  onBroken(link: BrokerLink, connection: KafkaConnection): void;
+  onDisconnected(link: BrokerLink, connection: KafkaConnection): void;
   /** Called when the backoff ends and no request is queued. */
   onIdle(link: BrokerLink): void;
 }
@@ -78,17 +78,17 @@ export class BrokerLink {
     if (this.#state !== 'idle' || this.#closed) return;
     this.#state = 'connecting';
     this.#options.connect().then(
-      (connection) => this.#connected(connection),
-      (error: KafkaError) => this.#failed(error),
+      (connection) => this.#handleConnected(connection),
+      (error: KafkaError) => this.#handleFailure(error),
     );
   }
 
   /** Ends the backoff early, because another connection has reached the broker. */
-  hurry(): void {
+  skipBackoff(): void {
     if (this.#state !== 'backing off') return;
     this.#timer?.cancel();
     this.#failures = 0;
-    this.#backedOff();
+    this.#endBackoff();
   }
 
   /** Closes the link permanently. Returns the queued requests, which the caller must complete. */
@@ -102,37 +102,37 @@ export class BrokerLink {
     return this.#waiting.splice(0);
   }
 
-  #connected(connection: KafkaConnection): void {
+  #handleConnected(connection: KafkaConnection): void {
     if (this.#closed) {
       connection.close(clientError('CLOSED', 'the client was closed'));
       return;
     }
     if (!connection.open) {
-      this.#failed(clientError('CONNECTION_FAILED', 'the connection closed immediately after the handshake', { retriable: true }));
+      this.#handleFailure(clientError('CONNECTION_FAILED', 'the connection closed immediately after the handshake', { retriable: true }));
       return;
     }
     this.#state = 'connected';
     this.#failures = 0;
     this.#lastError = undefined;
     this.#connection = connection;
-    connection.onClosed = () => this.#broken(connection);
+    connection.onClosed = () => this.#handleDisconnect(connection);
     for (const request of this.#waiting.splice(0)) connection.submit(request);
     this.#options.onReady(this);
   }
 
-  #failed(error: KafkaError): void {
+  #handleFailure(error: KafkaError): void {
     if (this.#closed) return;
     const { clock, random, reconnectBackoff } = this.#options;
     this.#failures++;
     this.#lastError = error;
     this.#state = 'backing off';
-    this.#timer = clock.setTimer(backoff(reconnectBackoff, this.#failures, random), () => this.#backedOff());
+    this.#timer = clock.setTimer(backoff(reconnectBackoff, this.#failures, random), () => this.#endBackoff());
     const waiting = this.#waiting.splice(0).filter((request) => !request.settled);
     for (const request of waiting) request.failure = error;
     this.#options.onFailed(this, error, waiting);
   }
 
-  #backedOff(): void {
+  #endBackoff(): void {
     this.#state = 'idle';
     if (this.#waiting.some((request) => !request.settled)) this.start();
     else {
@@ -141,10 +141,10 @@ export class BrokerLink {
     }
   }
 
-  #broken(connection: KafkaConnection): void {
+  #handleDisconnect(connection: KafkaConnection): void {
     if (this.#connection !== connection) return;
     this.#connection = undefined;
     this.#state = 'idle';
-    this.#options.onBroken(this, connection);
+    this.#options.onDisconnected(this, connection);
   }
 }

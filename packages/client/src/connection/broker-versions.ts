@@ -4,7 +4,7 @@ import { APIS } from '@moldau/protocol';
 import type { ApiVersionsResponse } from '@moldau/protocol/generated/api-versions.ts';
 
 import { clientError, type KafkaError } from '../errors/kafka-error.ts';
-import { sinceKafka, versionSinceKafka } from './kafka-versions.ts';
+import { firstReleaseWithApi, firstReleaseWithVersion } from './kafka-versions.ts';
 
 interface VersionRange {
   readonly min: number;
@@ -12,7 +12,7 @@ interface VersionRange {
 }
 
 /** The version range that the caller supports. */
-export interface WantedVersions {
+export interface RequiredVersions {
   readonly apiKey: number;
   readonly min: number;
   readonly max: number;
@@ -25,14 +25,14 @@ export class BrokerVersions {
   /** A higher epoch means newer feature levels. -1 if the broker predates KIP-584. */
   readonly featuresEpoch: number;
 
-  constructor(answer: ApiVersionsResponse) {
-    for (const { apiKey, minVersion, maxVersion } of answer.apiKeys) {
+  constructor(response: ApiVersionsResponse) {
+    for (const { apiKey, minVersion, maxVersion } of response.apiKeys) {
       if (apiKey >= 0) this.#ranges[apiKey] = { min: minVersion, max: maxVersion };
     }
     this.features = new Map(
-      answer.finalizedFeatures.map(({ name, maxVersionLevel }) => [name, maxVersionLevel]),
+      response.finalizedFeatures.map(({ name, maxVersionLevel }) => [name, maxVersionLevel]),
     );
-    this.featuresEpoch = answer.finalizedFeaturesEpoch;
+    this.featuresEpoch = response.finalizedFeaturesEpoch;
   }
 
   /** Returns the highest version that both sides support, or undefined if there is none. */
@@ -44,22 +44,22 @@ export class BrokerVersions {
   }
 
   /** Creates the error for a `highest()` call that returned undefined. */
-  unsupported({ apiKey, min, max }: WantedVersions, broker: string): KafkaError {
+  unsupportedError({ apiKey, min, max }: RequiredVersions, broker: string): KafkaError {
     const api = APIS[apiKey]?.name ?? `API ${apiKey}`;
     const range = this.#ranges[apiKey];
-    const wanted = min === max ? `version ${min}` : `one of versions ${min} to ${max}`;
+    const required = min === max ? `version ${min}` : `one of versions ${min} to ${max}`;
     if (range === undefined) {
-      const since = sinceKafka(api);
+      const since = firstReleaseWithApi(api);
       return clientError('UNSUPPORTED_BY_BROKER', `the broker does not support ${api}, which this call requires`, {
         broker,
         hint: `It requires ${since === undefined ? 'a newer broker' : `Kafka ${since} or later`}, or the ` + 'feature is disabled on the broker.',
       });
     }
     const older = range.max < min;
-    const since = versionSinceKafka(api, min);
+    const since = firstReleaseWithVersion(api, min);
     return clientError(
       'UNSUPPORTED_BY_BROKER',
-      `this call requires ${wanted} of ${api}, but the broker supports ${range.min} to ${range.max}`,
+      `this call requires ${required} of ${api}, but the broker supports ${range.min} to ${range.max}`,
       {
         broker,
         hint: older

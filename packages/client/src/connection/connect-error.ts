@@ -5,86 +5,86 @@ import type { Address } from '@moldau/runtime';
 
 import { clientError, KafkaError, type KafkaErrorDetails } from '../errors/kafka-error.ts';
 
-export interface Reason {
-  readonly what: string;
+export interface FailureReason {
+  readonly description: string;
   readonly hint?: string | undefined;
   /** Whether the error may resolve without intervention. */
   readonly retriable: boolean;
 }
 
-const unreachable = 'Check that the address is correct and that no firewall blocks it.';
-const trust =
+const UNREACHABLE_HINT = 'Check that the address is correct and that no firewall blocks it.';
+const CA_HINT =
   'Pass the CA certificate as `tls: { ca }` (PEM). For tests only, use `tls: { ' + 'rejectUnauthorized: false }`.';
-const ownCertificate =
+const CLIENT_CERTIFICATE_HINT =
   'The cluster requires a trusted client certificate. Set `tls: { cert, key }` (PEM).';
 
-const REASONS: Readonly<Record<string, Omit<Reason, 'retriable'>>> = {
+const TRANSIENT_ERRORS: Readonly<Record<string, Omit<FailureReason, 'retriable'>>> = {
   ECONNREFUSED: {
-    what: 'connection refused',
+    description: 'connection refused',
     hint: 'Check that the broker is running and that the port is correct.',
   },
-  ENOTFOUND: { what: 'unknown host name', hint: 'Check the host name and this machine\'s DNS configuration.' },
-  EAI_AGAIN: { what: 'the DNS lookup failed', hint: 'Check this machine\'s DNS configuration.' },
-  ETIMEDOUT: { what: 'the connection timed out', hint: unreachable },
-  EHOSTUNREACH: { what: 'the host cannot be reached', hint: unreachable },
-  ENETUNREACH: { what: 'the network cannot be reached', hint: unreachable },
-  EPIPE: { what: 'the connection was reset' },
-  ECONNRESET: { what: 'the connection was reset' },
+  ENOTFOUND: { description: 'unknown host name', hint: 'Check the host name and this machine\'s DNS configuration.' },
+  EAI_AGAIN: { description: 'the DNS lookup failed', hint: 'Check this machine\'s DNS configuration.' },
+  ETIMEDOUT: { description: 'the connection timed out', hint: UNREACHABLE_HINT },
+  EHOSTUNREACH: { description: 'the host cannot be reached', hint: UNREACHABLE_HINT },
+  ENETUNREACH: { description: 'the network cannot be reached', hint: UNREACHABLE_HINT },
+  EPIPE: { description: 'the connection was reset' },
+  ECONNRESET: { description: 'the connection was reset' },
 };
 
 /** Errors that need a configuration change, so a retry cannot help. */
-const LASTING: Readonly<Record<string, Omit<Reason, 'retriable'>>> = {
+const PERMANENT_ERRORS: Readonly<Record<string, Omit<FailureReason, 'retriable'>>> = {
   ERR_SSL_WRONG_VERSION_NUMBER: {
-    what: 'the broker does not use TLS on this port',
+    description: 'the broker does not use TLS on this port',
     hint: 'Remove the `tls` option, or use the port of the TLS listener.',
   },
   ERR_SSL_PACKET_LENGTH_TOO_LONG: {
-    what: 'the broker does not use TLS on this port',
+    description: 'the broker does not use TLS on this port',
     hint: 'Remove the `tls` option, or use the port of the TLS listener.',
   },
   DEPTH_ZERO_SELF_SIGNED_CERT: {
-    what: "the broker's certificate is self-signed and not trusted",
-    hint: trust,
+    description: "the broker's certificate is self-signed and not trusted",
+    hint: CA_HINT,
   },
   SELF_SIGNED_CERT_IN_CHAIN: {
-    what: 'the broker\'s certificate is signed by an untrusted CA',
-    hint: trust,
+    description: 'the broker\'s certificate is signed by an untrusted CA',
+    hint: CA_HINT,
   },
   UNABLE_TO_VERIFY_LEAF_SIGNATURE: {
-    what: 'the broker\'s certificate is signed by an unknown CA',
-    hint: trust,
+    description: 'the broker\'s certificate is signed by an unknown CA',
+    hint: CA_HINT,
   },
   UNABLE_TO_GET_ISSUER_CERT: {
-    what: 'the broker\'s certificate is signed by an unknown CA',
-    hint: trust,
+    description: 'the broker\'s certificate is signed by an unknown CA',
+    hint: CA_HINT,
   },
   UNABLE_TO_GET_ISSUER_CERT_LOCALLY: {
-    what: 'the broker\'s certificate is signed by an unknown CA',
-    hint: trust,
+    description: 'the broker\'s certificate is signed by an unknown CA',
+    hint: CA_HINT,
   },
   CERT_HAS_EXPIRED: {
-    what: "the broker's certificate has expired",
+    description: "the broker's certificate has expired",
     hint: "Renew it, or check this machine's clock.",
   },
   CERT_NOT_YET_VALID: {
-    what: "the broker's certificate is not valid yet",
+    description: "the broker's certificate is not valid yet",
     hint: "Check this machine's clock.",
   },
   ERR_TLS_CERT_ALTNAME_INVALID: {
-    what: "the broker's certificate is for another host name",
+    description: "the broker's certificate is for another host name",
     hint: 'Connect to a name that the certificate lists, or pass that name as `tls: { servername }`.',
   },
 };
 
 /** TLS alerts from the broker, keyed by suffix because the prefix depends on the OpenSSL version. */
-const ALERTS: Readonly<Record<string, Omit<Reason, 'retriable'>>> = {
-  CERTIFICATE_REQUIRED: { what: 'the broker requires a client certificate', hint: ownCertificate },
-  BAD_CERTIFICATE: { what: 'the client certificate is missing or was rejected by the broker', hint: ownCertificate },
-  CERTIFICATE_UNKNOWN: { what: 'the broker does not trust the client certificate', hint: ownCertificate },
-  UNKNOWN_CA: { what: 'the broker does not trust the client certificate', hint: ownCertificate },
-  CERTIFICATE_EXPIRED: { what: 'the client certificate has expired', hint: 'Renew it.' },
+const TLS_ALERTS: Readonly<Record<string, Omit<FailureReason, 'retriable'>>> = {
+  CERTIFICATE_REQUIRED: { description: 'the broker requires a client certificate', hint: CLIENT_CERTIFICATE_HINT },
+  BAD_CERTIFICATE: { description: 'the client certificate is missing or was rejected by the broker', hint: CLIENT_CERTIFICATE_HINT },
+  CERTIFICATE_UNKNOWN: { description: 'the broker does not trust the client certificate', hint: CLIENT_CERTIFICATE_HINT },
+  UNKNOWN_CA: { description: 'the broker does not trust the client certificate', hint: CLIENT_CERTIFICATE_HINT },
+  CERTIFICATE_EXPIRED: { description: 'the client certificate has expired', hint: 'Renew it.' },
   PROTOCOL_VERSION: {
-    what: 'the client and the broker have no TLS version in common',
+    description: 'the client and the broker have no TLS version in common',
     hint: 'Set `tls: { minVersion, maxVersion }` to match the cluster.',
   },
 };
@@ -92,8 +92,8 @@ const ALERTS: Readonly<Record<string, Omit<Reason, 'retriable'>>> = {
 /** Wraps a connection failure in a KafkaError. Returns an existing KafkaError unchanged. */
 export function connectError(cause: unknown, { host, port }: Address): KafkaError {
   if (cause instanceof KafkaError) return cause;
-  const { what, hint, retriable } = reasonOf(cause);
-  return clientError('CONNECTION_FAILED', `cannot connect to ${host}:${port}: ${what}`, {
+  const { description, hint, retriable } = describeFailure(cause);
+  return clientError('CONNECTION_FAILED', `cannot connect to ${host}:${port}: ${description}`, {
     retriable,
     cause,
     hint,
@@ -108,7 +108,7 @@ export function withoutHint({ code, message, hint }: KafkaError): string {
 }
 
 /** Returns a copy of the error with some details replaced. */
-export function retold(error: KafkaError, details: KafkaErrorDetails): KafkaError {
+export function withDetails(error: KafkaError, details: KafkaErrorDetails): KafkaError {
   return new KafkaError(error.code, {
     message: withoutHint(error),
     hint: error.hint,
@@ -118,33 +118,33 @@ export function retold(error: KafkaError, details: KafkaErrorDetails): KafkaErro
 }
 
 /** Describes why an open connection closed. */
-export function brokenReason(cause: Error | undefined): Reason {
+export function describeDisconnect(cause: Error | undefined): FailureReason {
   return cause === undefined
-    ? { what: 'the broker closed the connection', retriable: true }
-    : reasonOf(cause);
+    ? { description: 'the broker closed the connection', retriable: true }
+    : describeFailure(cause);
 }
 
-function reasonOf(cause: unknown): Reason {
-  const code = codeOf(cause);
+function describeFailure(cause: unknown): FailureReason {
+  const code = systemErrorCode(cause);
   const text = String((cause as Error | undefined)?.message ?? cause);
   // Node's message when the peer disconnects during the TLS handshake.
   if (/before secure TLS connection was established/.test(text)) {
     return {
-      what: 'the broker closed the connection during the TLS handshake',
+      description: 'the broker closed the connection during the TLS handshake',
       hint: 'If the port is plaintext, remove the `tls` option. If the cluster requires client ' + 'certificates, set `tls: { cert, key }`.',
       retriable: true,
     };
   }
   const alert = /_ALERT_([A-Z_]+)$/.exec(code ?? '')?.[1];
-  const lasting = code === undefined ? undefined : (LASTING[code] ?? ALERTS[alert ?? '']);
-  const known = lasting ?? (code === undefined ? undefined : REASONS[code]);
-  if (known === undefined) return { what: text, retriable: true };
-  return { what: `${known.what} (${code})`, hint: known.hint, retriable: lasting === undefined };
+  const permanent = code === undefined ? undefined : (PERMANENT_ERRORS[code] ?? TLS_ALERTS[alert ?? '']);
+  const known = permanent ?? (code === undefined ? undefined : TRANSIENT_ERRORS[code]);
+  if (known === undefined) return { description: text, retriable: true };
+  return { description: `${known.description} (${code})`, hint: known.hint, retriable: permanent === undefined };
 }
 
 /** Returns the system error code. If several addresses were tried, returns the last one's. */
-function codeOf(cause: unknown): string | undefined {
-  if (cause instanceof AggregateError) return codeOf(cause.errors.at(-1));
+function systemErrorCode(cause: unknown): string | undefined {
+  if (cause instanceof AggregateError) return systemErrorCode(cause.errors.at(-1));
   const code = cause instanceof Error ? (cause as NodeJS.ErrnoException).code : undefined;
   return typeof code === 'string' ? code : undefined;
 }

@@ -21,7 +21,7 @@ import type { Authenticator } from './sasl/authenticator.ts';
 /** ApiVersions versions to try, in order, if the broker closes the connection. */
 const API_VERSIONS: readonly number[] = [5, 3, 0];
 
-export interface ConnectOptions extends Omit<KafkaConnectionOptions, 'login'> {
+export interface ConnectOptions extends Omit<KafkaConnectionOptions, 'usesSasl'> {
   readonly network: Dialer;
   readonly random: Random;
   readonly authenticator: Authenticator | undefined;
@@ -37,7 +37,7 @@ export interface ConnectOptions extends Omit<KafkaConnectionOptions, 'login'> {
 export async function openConnection(options: ConnectOptions): Promise<KafkaConnection> {
   const { clientId, host, port } = options;
   const publish = connectionChannel.hasSubscribers;
-  const attempt = new Attempt(options);
+  const attempt = new ConnectionAttempt(options);
   try {
     const connection = await attempt.run();
     if (publish) connectionChannel.publish({ clientId, event: 'connected', host, port });
@@ -49,11 +49,11 @@ export async function openConnection(options: ConnectOptions): Promise<KafkaConn
   }
 }
 
-class Attempt {
+class ConnectionAttempt {
   readonly #options: ConnectOptions;
   #connection: KafkaConnection | undefined;
-  #over: KafkaError | undefined;
-  #loggingIn = false;
+  #failure: KafkaError | undefined;
+  #authenticating = false;
   readonly #dialing = new AbortController();
 
   constructor(options: ConnectOptions) {
@@ -66,24 +66,24 @@ class Attempt {
       const fail = (error: KafkaError): void => {
         finish();
         this.#fail(error);
-        reject(this.#over!);
+        reject(this.#failure!);
       };
-      const late = (): void =>
+      const onTimeout = (): void =>
         fail(
-          (this.#loggingIn ? authenticator?.lateToken : undefined) ??
+          (this.#authenticating ? authenticator?.tokenTimeoutError : undefined) ??
             clientError('CONNECTION_FAILED', `could not connect to ${host}:${port} within ${connectTimeout} ms`, {
               retriable: true,
               hint: 'Check that the address is correct and that no firewall blocks it.',
             }),
         );
       const close = (): void => fail(clientError('CLOSED', 'the client is closed'));
-      const timer = clock.setTimer(connectTimeout, late);
+      const timer = clock.setTimer(connectTimeout, onTimeout);
       closed.addEventListener('abort', close, { once: true });
       const finish = (): void => {
         timer.cancel();
         closed.removeEventListener('abort', close);
       };
-      this.#ready().then(
+      this.#establish().then(
         (connection) => {
           finish();
           resolve(connection);
@@ -94,12 +94,12 @@ class Attempt {
   }
 
   #fail(error: KafkaError): void {
-    this.#over ??= error;
-    this.#connection?.close(this.#over);
+    this.#failure ??= error;
+    this.#connection?.close(this.#failure);
     this.#dialing.abort();
   }
 
-  async #ready(): Promise<KafkaConnection> {
+  async #establish(): Promise<KafkaConnection> {
     for (const [index, version] of API_VERSIONS.entries()) {
       const connection = await this.#dial();
       try {
@@ -108,10 +108,10 @@ class Attempt {
         // A clean close without a response may mean that the broker does not support this version.
         const closed =
           error instanceof KafkaError && error.code === 'CONNECTION_FAILED' && error.cause === undefined;
-        if (closed && this.#over === undefined && index < API_VERSIONS.length - 1) continue;
+        if (closed && this.#failure === undefined && index < API_VERSIONS.length - 1) continue;
         throw error;
       }
-      await this.#login(connection);
+      await this.#authenticate(connection);
       return connection;
     }
     throw new Error('unreachable: the last version throws or returns');
@@ -124,38 +124,38 @@ class Attempt {
     await network.connect(
       address,
       (socket) => {
-        connection = new KafkaConnection(socket, { ...this.#options, login: authenticator !== undefined });
+        connection = new KafkaConnection(socket, { ...this.#options, usesSasl: authenticator !== undefined });
         return connection;
       },
       this.#dialing.signal,
     );
     this.#connection = connection;
-    if (this.#over !== undefined) connection!.close(this.#over);
+    if (this.#failure !== undefined) connection!.close(this.#failure);
     return connection!;
   }
 
-  async #login(connection: KafkaConnection): Promise<void> {
+  async #authenticate(connection: KafkaConnection): Promise<void> {
     const { authenticator } = this.#options;
     if (authenticator === undefined) return;
-    this.#loggingIn = true;
-    const lifetime = await authenticator.login(connection);
-    if (lifetime > 0) this.#loginAgain(connection, authenticator, lifetime);
+    this.#authenticating = true;
+    const lifetime = await authenticator.authenticate(connection);
+    if (lifetime > 0) this.#scheduleReauthentication(connection, authenticator, lifetime);
   }
 
   /**
    * Schedules reauthentication at a random 85% to 95% of the session lifetime. This leaves time for a slow
    * exchange and spreads the load.
    */
-  #loginAgain(connection: KafkaConnection, authenticator: Authenticator, lifetime: number): void {
+  #scheduleReauthentication(connection: KafkaConnection, authenticator: Authenticator, lifetime: number): void {
     const { clock, random } = this.#options;
-    connection.later(
+    connection.setSessionTimer(
       clock.setTimer(lifetime * (0.85 + random.integer(101) / 1000), () => {
         if (!connection.open) return;
-        connection.hold();
-        authenticator.login(connection).then(
+        connection.pause();
+        authenticator.authenticate(connection).then(
           (next) => {
-            connection.release();
-            if (next > 0) this.#loginAgain(connection, authenticator, next);
+            connection.resume();
+            if (next > 0) this.#scheduleReauthentication(connection, authenticator, next);
           },
           (error: KafkaError) => connection.close(error),
         );

@@ -25,24 +25,24 @@ function request(deadline: number, settled: (code: string) => void): PendingRequ
 it('times out each request at its own deadline', () => {
   fc.assert(
     fc.property(
-      fc.array(fc.record({ deadline: fc.integer({ min: 1, max: 500 }), answered: fc.boolean() }), {
+      fc.array(fc.record({ deadline: fc.integer({ min: 1, max: 500 }), responded: fc.boolean() }), {
         maxLength: 20,
       }),
-      (wanted) => {
+      (specs) => {
         const clock = new SimulatedClock();
         const deadlines = new Deadlines(clock);
-        const at: (number | string)[] = wanted.map(() => 'never');
-        wanted.forEach(({ deadline, answered }, index) => {
-          const each = request(deadline, (code) => {
+        const at: (number | string)[] = specs.map(() => 'never');
+        specs.forEach(({ deadline, responded }, index) => {
+          const pending = request(deadline, (code) => {
             at[index] = code === 'TIMED_OUT' ? clock.monotonic() : code;
           });
-          deadlines.add(each);
-          if (answered) each.resolve(undefined);
+          deadlines.add(pending);
+          if (responded) pending.resolve(undefined);
         });
         clock.advance(600);
         assert.deepEqual(
           at,
-          wanted.map(({ deadline, answered }) => (answered ? 'answered' : deadline)),
+          specs.map(({ deadline, responded }) => (responded ? 'answered' : deadline)),
         );
         assert.deepEqual([deadlines.size, clock.pending], [0, 0]);
       },

@@ -25,7 +25,7 @@ export class Deadlines {
   add(request: PendingRequest): void {
     if (request.settled) return;
     this.#pending.add(request);
-    request.onSettled = this.#forget;
+    request.onSettled = this.#untrack;
     if (request.deadline < this.#timerAt) this.#arm(request.deadline);
   }
 
@@ -36,7 +36,7 @@ export class Deadlines {
     for (const request of this.#pending) request.reject(error());
   }
 
-  readonly #forget = (request: PendingRequest): void => {
+  readonly #untrack = (request: PendingRequest): void => {
     this.#pending.delete(request);
   };
 
@@ -50,13 +50,13 @@ export class Deadlines {
     const now = this.#clock.monotonic();
     this.#timer = undefined;
     this.#timerAt = Infinity;
-    const late: PendingRequest[] = [];
+    const expired: PendingRequest[] = [];
     let earliest = Infinity;
     for (const request of this.#pending) {
-      if (request.deadline <= now) late.push(request);
+      if (request.deadline <= now) expired.push(request);
       else if (request.deadline < earliest) earliest = request.deadline;
     }
     if (earliest < Infinity) this.#arm(earliest);
-    for (const request of late) request.timedOut();
+    for (const request of expired) request.timedOut();
   }
 }

@@ -8,7 +8,7 @@ import { PendingRequest } from './pending-request.ts';
  *
  * @throws KafkaError if the connection fails or stops responding
  */
-export function exchange<Request, Response>(
+export function sendControlRequest<Request, Response>(
   connection: KafkaConnection,
   request: Codec<Request>,
   response: Codec<Response>,
@@ -24,7 +24,7 @@ export function exchange<Request, Response>(
       clock.monotonic() + requestTimeout,
       requestTimeout,
       undefined,
-      (answer: { readonly message: Response }) => resolve(answer.message),
+      (response: { readonly message: Response }) => resolve(response.message),
       reject,
     );
     connection.submitUrgent(pending, version);

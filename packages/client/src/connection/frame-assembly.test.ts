@@ -4,11 +4,11 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 
 import { KafkaError } from '../errors/kafka-error.ts';
-import { FrameAssembly } from './frame-assembly.ts';
+import { FrameReader } from './frame-assembly.ts';
 
 const LIMIT = 5_000;
 
-function frameOf(bytes: Uint8Array): Buffer {
+function toFrame(bytes: Uint8Array): Buffer {
   const frame = Buffer.alloc(4 + bytes.length);
   frame.writeInt32BE(bytes.length);
   frame.set(bytes, 4);
@@ -22,20 +22,20 @@ describe('frames', () => {
     fc.assert(
       fc.property(frames, cuts, (contents, sizes) => {
         const out: Uint8Array[] = [];
-        const assembly = new FrameAssembly(LIMIT, (frame) => out.push(frame));
-        const stream = Buffer.concat(contents.map(frameOf));
+        const reader = new FrameReader(LIMIT, (frame) => out.push(frame));
+        const stream = Buffer.concat(contents.map(toFrame));
         const reused = Buffer.alloc(900);
-        for (let at = 0, turn = 0; at < stream.length; turn++) {
-          const size = Math.min(sizes[turn % sizes.length]!, stream.length - at);
+        for (let at = 0, round = 0; at < stream.length; round++) {
+          const size = Math.min(sizes[round % sizes.length]!, stream.length - at);
           stream.copy(reused, 0, at, at + size);
-          assembly.push(reused.subarray(0, size));
+          reader.push(reused.subarray(0, size));
           at += size;
         }
         assert.deepEqual(
           out.map((frame) => [...frame]),
           contents.map((content) => [...content]),
         );
-        assert.equal(assembly.partial, false);
+        assert.equal(reader.partial, false);
       }),
     );
   });
@@ -43,11 +43,11 @@ describe('frames', () => {
   it('from random bytes are within the limit or rejected', () => {
     fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 40 }), { maxLength: 10 }), (chunks) => {
-        const assembly = new FrameAssembly(LIMIT, (frame) =>
+        const reader = new FrameReader(LIMIT, (frame) =>
           assert.ok(frame.length >= 4 && frame.length <= LIMIT),
         );
         try {
-          for (const chunk of chunks) assembly.push(chunk);
+          for (const chunk of chunks) reader.push(chunk);
         } catch (error) {
           assert.ok(error instanceof KafkaError && error.code === 'PROTOCOL_ERROR');
         }
@@ -58,24 +58,24 @@ describe('frames', () => {
 
   it('are not emitted after stop(), even from the current chunk', () => {
     const out: number[] = [];
-    const assembly = new FrameAssembly(LIMIT, (frame) => {
+    const reader = new FrameReader(LIMIT, (frame) => {
       out.push(frame.length);
-      assembly.stop();
+      reader.stop();
     });
-    assembly.push(Buffer.concat([frameOf(Buffer.alloc(5)), frameOf(Buffer.alloc(6))]));
+    reader.push(Buffer.concat([toFrame(Buffer.alloc(5)), toFrame(Buffer.alloc(6))]));
     assert.deepEqual(out, [5]);
   });
 
-  const refused: [string, Uint8Array, RegExp][] = [
+  const invalidInputs: [string, Uint8Array, RegExp][] = [
     ['an HTTP server', Buffer.from('HTTP/1.1 400 Bad Request'), /HTTP server.*Check the port/],
     ['a TLS alert', Buffer.from([21, 3, 3, 0, 2, 2, 40]), /uses TLS.*Set `tls: true`/],
     ['a length above the limit', Buffer.from([0, 1, 0, 0]), /65536 bytes.*limit of 5000.*maxResponseBytes/],
     ['a negative length', Buffer.from([255, 255, 255, 255]), /invalid response size/],
   ];
-  for (const [what, bytes, message] of refused) {
-    it(`are rejected with a hint for ${what}`, () => {
-      const assembly = new FrameAssembly(LIMIT, () => assert.fail('expected no frame'));
-      assert.throws(() => assembly.push(bytes), { name: 'KafkaError', code: 'PROTOCOL_ERROR', message });
+  for (const [description, bytes, message] of invalidInputs) {
+    it(`are rejected with a hint for ${description}`, () => {
+      const reader = new FrameReader(LIMIT, () => assert.fail('expected no frame'));
+      assert.throws(() => reader.push(bytes), { name: 'KafkaError', code: 'PROTOCOL_ERROR', message });
     });
   }
 });

@@ -11,11 +11,11 @@ import { clientError, type KafkaError } from '../errors/kafka-error.ts';
 
 const LENGTH_SIZE = 4;
 /** Every response contains at least a correlation id. */
-const SMALLEST_FRAME = 4;
+const MIN_FRAME_BYTES = 4;
 /** Smaller frames are allocated from Node's shared Buffer pool, which is cheaper. */
-const POOLED_BELOW = 2048;
+const POOLED_FRAME_LIMIT = 2048;
 
-export class FrameAssembly {
+export class FrameReader {
   readonly #maxBytes: number;
   readonly #onFrame: (frame: Uint8Array) => void;
   /** Number of length-prefix bytes read so far. `#length` holds their value. */
@@ -49,19 +49,19 @@ export class FrameAssembly {
    * @throws KafkaError PROTOCOL_ERROR if a length prefix is invalid
    */
   push(chunk: Uint8Array): void {
-    let at = 0;
-    while (at < chunk.length && !this.#stopped) {
+    let position = 0;
+    while (position < chunk.length && !this.#stopped) {
       if (this.#frame === undefined) {
-        at = this.#takeLength(chunk, at);
+        position = this.#readLength(chunk, position);
         continue;
       }
-      const count = Math.min(this.#frame.length - this.#filled, chunk.length - at);
+      const count = Math.min(this.#frame.length - this.#filled, chunk.length - position);
       this.#frame.set(
-        at === 0 && count === chunk.length ? chunk : chunk.subarray(at, at + count),
+        position === 0 && count === chunk.length ? chunk : chunk.subarray(position, position + count),
         this.#filled,
       );
       this.#filled += count;
-      at += count;
+      position += count;
       if (this.#filled === this.#frame.length) {
         const frame = this.#frame;
         this.#frame = undefined;
@@ -70,25 +70,25 @@ export class FrameAssembly {
     }
   }
 
-  #takeLength(chunk: Uint8Array, from: number): number {
-    let at = from;
-    while (at < chunk.length && this.#lengthBytes < LENGTH_SIZE) {
-      this.#length = (this.#length << 8) | chunk[at++]!;
+  #readLength(chunk: Uint8Array, from: number): number {
+    let position = from;
+    while (position < chunk.length && this.#lengthBytes < LENGTH_SIZE) {
+      this.#length = (this.#length << 8) | chunk[position++]!;
       this.#lengthBytes++;
     }
-    if (this.#lengthBytes < LENGTH_SIZE) return at;
+    if (this.#lengthBytes < LENGTH_SIZE) return position;
     const length = this.#length;
     this.#lengthBytes = 0;
     this.#length = 0;
-    if (length < SMALLEST_FRAME || length > this.#maxBytes) throw noFrame(length, this.#maxBytes);
-    this.#frame = length < POOLED_BELOW ? Buffer.allocUnsafe(length) : Buffer.allocUnsafeSlow(length);
+    if (length < MIN_FRAME_BYTES || length > this.#maxBytes) throw invalidFrameError(length, this.#maxBytes);
+    this.#frame = length < POOLED_FRAME_LIMIT ? Buffer.allocUnsafe(length) : Buffer.allocUnsafeSlow(length);
     this.#filled = 0;
-    return at;
+    return position;
   }
 }
 
 /** Creates the error for an invalid length prefix, using its bytes to detect HTTP and TLS peers. */
-function noFrame(length: number, maxBytes: number): KafkaError {
+function invalidFrameError(length: number, maxBytes: number): KafkaError {
   const [first, second] = [length >>> 24, (length >>> 16) & 0xff];
   if (length === 0x48545450) {
     return clientError('PROTOCOL_ERROR', 'the response came from an HTTP server, not a Kafka broker', {

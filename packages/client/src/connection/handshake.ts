@@ -17,11 +17,11 @@ import {
 import { brokerError } from '../errors/kafka-error.ts';
 import { BrokerVersions } from './broker-versions.ts';
 import { CLIENT_SOFTWARE_NAME, CLIENT_SOFTWARE_VERSION } from './client-software.ts';
-import { exchange } from './exchange.ts';
+import { sendControlRequest } from './exchange.ts';
 import type { KafkaConnection } from './kafka-connection.ts';
 
 /** Decodes an UNSUPPORTED_VERSION response as version 0. All versions start with the error code. */
-const apiVersionsAnswer: Codec<ApiVersionsResponse> = {
+const apiVersionsResponseCodec: Codec<ApiVersionsResponse> = {
   ...apiVersionsResponse,
   decode(reader: Reader, version: number): ApiVersionsResponse {
     const start = reader.position;
@@ -52,20 +52,20 @@ export async function negotiate(
     clientSoftwareName: CLIENT_SOFTWARE_NAME,
     clientSoftwareVersion: CLIENT_SOFTWARE_VERSION,
   });
-  const ask = (inVersion: number): Promise<ApiVersionsResponse> =>
-    exchange(connection, apiVersionsRequest, apiVersionsAnswer, message, inVersion);
-  let answer = await ask(version);
-  if (answer.errorCode === ErrorCode.UNSUPPORTED_VERSION) {
-    const own = answer.apiKeys.find(({ apiKey }) => apiKey === ApiKey.ApiVersions);
-    answer = await ask(own === undefined ? 0 : Math.min(own.maxVersion, apiVersionsRequest.highestVersion));
+  const send = (inVersion: number): Promise<ApiVersionsResponse> =>
+    sendControlRequest(connection, apiVersionsRequest, apiVersionsResponseCodec, message, inVersion);
+  let response = await send(version);
+  if (response.errorCode === ErrorCode.UNSUPPORTED_VERSION) {
+    const supported = response.apiKeys.find(({ apiKey }) => apiKey === ApiKey.ApiVersions);
+    response = await send(supported === undefined ? 0 : Math.min(supported.maxVersion, apiVersionsRequest.highestVersion));
   }
-  if (answer.errorCode === ErrorCode.REBOOTSTRAP_REQUIRED && expected !== undefined)
-    throw brokerError(answer.errorCode, {
+  if (response.errorCode === ErrorCode.REBOOTSTRAP_REQUIRED && expected !== undefined)
+    throw brokerError(response.errorCode, {
       message: `the broker at this address is not broker ${expected.nodeId} of cluster ${expected.clusterId}`,
       broker: connection.name,
       retriable: true,
       hint: 'The client reloads its metadata. If the error persists, check advertised.listeners and any proxy.',
     });
-  if (answer.errorCode !== 0) throw brokerError(answer.errorCode, { broker: connection.name });
-  return new BrokerVersions(answer);
+  if (response.errorCode !== 0) throw brokerError(response.errorCode, { broker: connection.name });
+  return new BrokerVersions(response);
 }

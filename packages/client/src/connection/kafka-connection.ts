@@ -22,13 +22,13 @@ import type { Clock, Connection, ConnectionHandler, Timer } from '@moldau/runtim
 import { connectionChannel, requestChannel } from '../diagnostics/channels.ts';
 import { clientError, type KafkaError } from '../errors/kafka-error.ts';
 import type { BrokerVersions } from './broker-versions.ts';
-import { brokenReason } from './connect-error.ts';
+import { describeDisconnect } from './connect-error.ts';
 import { Fifo } from './fifo.ts';
-import { FrameAssembly } from './frame-assembly.ts';
+import { FrameReader } from './frame-assembly.ts';
 import type { PendingRequest } from './pending-request.ts';
-import { requestFrame } from './request-frame.ts';
+import { encodeRequestFrame } from './request-frame.ts';
 import { RequestTrace } from './request-trace.ts';
-import { unreadable, unwritable } from './wire-error.ts';
+import { decodeFailure, encodeFailure } from './wire-error.ts';
 
 export interface KafkaConnectionOptions {
   readonly clock: Clock;
@@ -45,7 +45,7 @@ export interface KafkaConnectionOptions {
   /** Maximum number of in-flight requests. Further requests are queued. */
   readonly maxInFlight: number;
   /** Whether the connection authenticates with SASL. */
-  readonly login: boolean;
+  readonly usesSasl: boolean;
   /** Idle time in ms after which the connection closes. Infinity disables it. */
   readonly idleTimeout: number;
 }
@@ -58,12 +58,12 @@ export class KafkaConnection implements ConnectionHandler {
   /** The broker id, or -1 for a bootstrap address. */
   broker: number;
   /** Whether the client closed the connection on purpose, because it was idle or a request was aborted. */
-  onPurpose = false;
+  closedByClient = false;
   /** Called once on close, with the error that pending requests were rejected with. */
   onClosed: ((error: KafkaError) => void) | undefined;
 
   readonly #socket: Connection;
-  readonly #frames: FrameAssembly;
+  readonly #frames: FrameReader;
   readonly #queue = new Fifo<PendingRequest>();
   readonly #inFlight = new Fifo<PendingRequest>();
   /** Created lazily, once the diagnostics channel has a subscriber. */
@@ -72,22 +72,22 @@ export class KafkaConnection implements ConnectionHandler {
   #flushing = false;
   #nextCorrelationId = 1;
   #lastUsed: number;
-  #answeredAt = -Infinity;
+  #lastResponseAt = -Infinity;
   #watchdog: Timer | undefined;
   #watchdogAt = Infinity;
   #throttledUntil = 0;
   #throttleTimer: Timer | undefined;
   #sessionTimer: Timer | undefined;
-  #held = false;
+  #paused = false;
   /** Number of responses since the handshake. */
-  #answers = 0;
-  #over: KafkaError | undefined;
+  #responseCount = 0;
+  #closeError: KafkaError | undefined;
 
   constructor(socket: Connection, options: KafkaConnectionOptions) {
     this.options = options;
     this.broker = options.broker;
     this.#socket = socket;
-    this.#frames = new FrameAssembly(options.maxResponseBytes, this.#answered);
+    this.#frames = new FrameReader(options.maxResponseBytes, this.#handleFrame);
     this.openedAt = options.clock.monotonic();
     this.#lastUsed = this.openedAt;
   }
@@ -100,7 +100,7 @@ export class KafkaConnection implements ConnectionHandler {
   }
 
   get open(): boolean {
-    return this.#over === undefined;
+    return this.#closeError === undefined;
   }
 
   /** Number of queued and in-flight requests. */
@@ -111,20 +111,20 @@ export class KafkaConnection implements ConnectionHandler {
   /** Sends the request, or queues it while sending is blocked. */
   submit(request: PendingRequest): void {
     if (request.settled) return;
-    if (this.#over !== undefined) {
-      request.reject(this.#over);
+    if (this.#closeError !== undefined) {
+      request.reject(this.#closeError);
       return;
     }
     request.connection = this;
-    if (this.#mayNotSend()) this.#queue.push(request);
+    if (this.#isSendBlocked()) this.#queue.push(request);
     else this.#send(request);
   }
 
   /** Sends a handshake or authentication request, bypassing the queue. */
   submitUrgent(request: PendingRequest, version: number): void {
     if (request.settled) return;
-    if (this.#over !== undefined) {
-      request.reject(this.#over);
+    if (this.#closeError !== undefined) {
+      request.reject(this.#closeError);
       return;
     }
     request.connection = this;
@@ -132,24 +132,24 @@ export class KafkaConnection implements ConnectionHandler {
   }
 
   /** Queues new requests until `resume()`. In-flight requests continue. */
-  hold(): void {
-    this.#held = true;
+  pause(): void {
+    this.#paused = true;
   }
 
-  release(): void {
-    this.#held = false;
+  resume(): void {
+    this.#paused = false;
     this.#sendQueued();
   }
 
   /** Stores the reauthentication timer so that closing cancels it. The previous timer must have fired. */
-  later(timer: Timer): void {
+  setSessionTimer(timer: Timer): void {
     this.#sessionTimer = timer;
-    if (this.#over !== undefined) timer.cancel();
+    if (this.#closeError !== undefined) timer.cancel();
   }
 
   /** Closes the connection and rejects its requests with `error`. */
   close(error: KafkaError): void {
-    if (this.#over !== undefined) return;
+    if (this.#closeError !== undefined) return;
     this.#finish(error);
     this.#socket.destroy();
   }
@@ -158,34 +158,34 @@ export class KafkaConnection implements ConnectionHandler {
     try {
       this.#frames.push(bytes);
     } catch (error) {
-      this.close(unreadable(error, this.name));
+      this.close(decodeFailure(error, this.name));
     }
   }
 
   drain(): void {}
 
   closed(error: Error | undefined): void {
-    if (this.#over !== undefined) return;
-    const { what, hint, retriable } = brokenReason(error);
-    const early = this.#inFlight.length > 0 ? ' before it responded' : '';
+    if (this.#closeError !== undefined) return;
+    const { description, hint, retriable } = describeDisconnect(error);
+    const suffix = this.#inFlight.length > 0 ? ' before it responded' : '';
     // A broker that requires SASL closes the connection at the first unauthenticated request.
     const first = this.#inFlight.first();
-    const noLogin =
-      this.versions !== undefined && !this.options.login && this.#answers === 0 && first !== undefined;
+    const mayNeedSasl =
+      this.versions !== undefined && !this.options.usesSasl && this.#responseCount === 0 && first !== undefined;
     this.#finish(
-      clientError('CONNECTION_FAILED', `${what}${early}`, {
+      clientError('CONNECTION_FAILED', `${description}${suffix}`, {
         retriable,
         broker: this.name,
         cause: error,
-        hint: hint ?? (noLogin ? 'If the cluster requires authentication, set `sasl`.' : undefined),
+        hint: hint ?? (mayNeedSasl ? 'If the cluster requires authentication, set `sasl`.' : undefined),
       }),
     );
   }
 
-  #mayNotSend(): boolean {
+  #isSendBlocked(): boolean {
     return (
       this.#queue.length > 0 ||
-      this.#held ||
+      this.#paused ||
       this.#throttleTimer !== undefined ||
       this.#inFlight.length >= this.options.maxInFlight
     );
@@ -194,8 +194,8 @@ export class KafkaConnection implements ConnectionHandler {
   #sendQueued(): void {
     while (
       this.#queue.length > 0 &&
-      this.#over === undefined &&
-      !this.#held &&
+      this.#closeError === undefined &&
+      !this.#paused &&
       this.#throttleTimer === undefined &&
       this.#inFlight.length < this.options.maxInFlight
     ) {
@@ -213,7 +213,7 @@ export class KafkaConnection implements ConnectionHandler {
     if (request.message === undefined) {
       request.resolve(version);
     } else if (version === undefined) {
-      request.reject(versions.unsupported({ apiKey, min: minVersion, max: maxVersion }, this.name));
+      request.reject(versions.unsupportedError({ apiKey, min: minVersion, max: maxVersion }, this.name));
     } else {
       this.#sendVersion(request, version);
     }
@@ -228,9 +228,9 @@ export class KafkaConnection implements ConnectionHandler {
       const { message } = request;
       const built =
         typeof message === 'function' ? (message as (version: number) => unknown)(version) : message;
-      frame = requestFrame(request.request, built, version, correlationId, clientId);
+      frame = encodeRequestFrame(request.request, built, version, correlationId, clientId);
     } catch (error) {
-      request.reject(error instanceof EncodeError ? unwritable(error, request.api, this.name) : error);
+      request.reject(error instanceof EncodeError ? encodeFailure(error, request.api, this.name) : error);
       return;
     }
     request.correlationId = correlationId;
@@ -238,10 +238,10 @@ export class KafkaConnection implements ConnectionHandler {
     const now = clock.monotonic();
     this.#lastUsed = now;
     request.sentAt = now;
-    request.patience = Math.max(request.timeout, requestTimeout + request.brokerWaits);
-    for (const piece of frame.pieces) this.#outgoing.push(piece);
+    request.responseTimeout = Math.max(request.timeout, requestTimeout + request.brokerWaitMs);
+    for (const chunk of frame.chunks) this.#outgoing.push(chunk);
     if (requestChannel.hasSubscribers) (this.#trace ??= new RequestTrace(this)).start(request, frame.bytes);
-    if (request.noResponse) this.#writeAtOnce(request);
+    if (request.noResponse) this.#writeWithoutResponse(request);
     else {
       this.#inFlight.push(request);
       if (!this.#flushing) {
@@ -252,15 +252,15 @@ export class KafkaConnection implements ConnectionHandler {
     // The idle timer may fire too late for this request. A timer for an earlier request fires in time and
     // rearms itself.
     if (this.#inFlight.length <= 1) {
-      const stalledAt = now + request.patience;
-      if (stalledAt < this.#watchdogAt) this.#watch(stalledAt);
+      const stalledAt = now + request.responseTimeout;
+      if (stalledAt < this.#watchdogAt) this.#armWatchdog(stalledAt);
     }
   }
 
   /** Writes a request that has no response. It completes when the socket write does. */
-  #writeAtOnce(request: PendingRequest): void {
+  #writeWithoutResponse(request: PendingRequest): void {
     this.#socket.write(this.#outgoing.splice(0), () => {
-      if (this.#over !== undefined) request.reject(this.#over);
+      if (this.#closeError !== undefined) request.reject(this.#closeError);
       else request.resolve({ message: undefined, version: request.version, broker: this.broker });
       this.#trace?.end(request, 0, undefined);
     });
@@ -269,13 +269,13 @@ export class KafkaConnection implements ConnectionHandler {
   /** Writes all requests of this tick with one socket write. */
   readonly #flush = (): void => {
     this.#flushing = false;
-    if (this.#outgoing.length === 0 || this.#over !== undefined) return;
-    const pieces = this.#outgoing;
+    if (this.#outgoing.length === 0 || this.#closeError !== undefined) return;
+    const chunks = this.#outgoing;
     this.#outgoing = [];
-    this.#socket.write(pieces);
+    this.#socket.write(chunks);
   };
 
-  readonly #answered = (frame: Uint8Array): void => {
+  readonly #handleFrame = (frame: Uint8Array): void => {
     const reader = new Reader(frame);
     const correlationId = reader.int32('correlationId');
     const request = this.#inFlight.first();
@@ -287,7 +287,7 @@ export class KafkaConnection implements ConnectionHandler {
       );
     }
     this.#inFlight.shift();
-    this.#answeredAt = this.options.clock.monotonic();
+    this.#lastResponseAt = this.options.clock.monotonic();
     const { version } = request;
     let message: unknown;
     try {
@@ -295,15 +295,15 @@ export class KafkaConnection implements ConnectionHandler {
       message = request.response.decode(reader, version);
     } catch (error) {
       // The frame boundary is known, so later responses are still readable.
-      const problem = unreadable(error, this.name);
-      this.#trace?.end(request, frame.length, problem);
-      request.reject(problem);
+      const failure = decodeFailure(error, this.name);
+      this.#trace?.end(request, frame.length, failure);
+      request.reject(failure);
       this.#sendQueued();
       return;
     }
     const throttle = (message as { readonly throttleTimeMs?: number }).throttleTimeMs;
     if (throttle !== undefined && throttle > 0) this.#throttle(throttle);
-    if (this.versions !== undefined) this.#answers++;
+    if (this.versions !== undefined) this.#responseCount++;
     this.#trace?.end(request, frame.length, undefined);
     if (!request.settled) request.resolve({ message, version, broker: this.broker });
     if (this.#queue.length > 0) this.#sendQueued();
@@ -323,46 +323,46 @@ export class KafkaConnection implements ConnectionHandler {
   }
 
   /** Arms the single timer that detects both a stalled request and an idle connection. */
-  #watch(at: number): void {
+  #armWatchdog(at: number): void {
     const { clock } = this.options;
     this.#watchdog?.cancel();
     this.#watchdogAt = at;
     this.#watchdog = clock.setTimer(Math.max(0, at - clock.monotonic()), () => {
       this.#watchdog = undefined;
       this.#watchdogAt = Infinity;
-      this.#lookAt(clock.monotonic());
+      this.#checkTimeouts(clock.monotonic());
     });
   }
 
-  #lookAt(now: number): void {
+  #checkTimeouts(now: number): void {
     const { idleTimeout } = this.options;
     const oldest = this.#inFlight.first();
     if (oldest !== undefined) {
       // The timeout starts when the previous response arrived.
-      const stalledAt = Math.max(oldest.sentAt, this.#answeredAt) + oldest.patience;
+      const stalledAt = Math.max(oldest.sentAt, this.#lastResponseAt) + oldest.responseTimeout;
       if (stalledAt > now) {
-        this.#watch(stalledAt);
+        this.#armWatchdog(stalledAt);
         return;
       }
       this.close(
-        this.#failure(
-          `closed the connection after ${oldest.patience} ms without a response to ${oldest.api}`,
+        this.#connectionError(
+          `closed the connection after ${oldest.responseTimeout} ms without a response to ${oldest.api}`,
         ),
       );
     } else if (this.#queue.length === 0 && now >= this.#lastUsed + idleTimeout) {
-      this.onPurpose = true;
-      this.close(this.#failure('the connection was idle'));
+      this.closedByClient = true;
+      this.close(this.#connectionError('the connection was idle'));
     } else if (idleTimeout < Infinity) {
-      this.#watch(Math.max(this.#lastUsed + idleTimeout, now + 1));
+      this.#armWatchdog(Math.max(this.#lastUsed + idleTimeout, now + 1));
     }
   }
 
-  #failure(message: string): KafkaError {
+  #connectionError(message: string): KafkaError {
     return clientError('CONNECTION_FAILED', message, { retriable: true, broker: this.name });
   }
 
   #finish(error: KafkaError): void {
-    this.#over = error;
+    this.#closeError = error;
     this.#frames.stop();
     this.#watchdog?.cancel();
     this.#throttleTimer?.cancel();

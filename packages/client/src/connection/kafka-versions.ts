@@ -1,6 +1,6 @@
 // The first Kafka release that supports each API, for error hints. APIs present in Kafka 2.1 are omitted.
 
-const SINCE: Readonly<Record<string, string>> = {
+const API_RELEASES: Readonly<Record<string, string>> = {
   ElectLeaders: '2.2',
   IncrementalAlterConfigs: '2.3',
   AlterPartitionReassignments: '2.4',
@@ -35,7 +35,7 @@ const SINCE: Readonly<Record<string, string>> = {
 };
 
 /** The first Kafka release that supports each API version that some call requires. */
-const VERSION_SINCE: Readonly<Record<string, string>> = {
+const API_VERSION_RELEASES: Readonly<Record<string, string>> = {
   'JoinGroup 5': '2.3',
   'LeaveGroup 3': '2.4',
   'TxnOffsetCommit 3': '2.5',
@@ -46,14 +46,14 @@ const VERSION_SINCE: Readonly<Record<string, string>> = {
 };
 
 /** Returns the first Kafka release with this API, such as `3.0`. Returns undefined if it is not listed. */
-export function sinceKafka(api: string): string | undefined {
-  return SINCE[api];
+export function firstReleaseWithApi(api: string): string | undefined {
+  return API_RELEASES[api];
 }
 
 /**
  * Returns the first Kafka release with this API version, such as `2.5`. Returns undefined if it is not
  * listed.
  */
-export function versionSinceKafka(api: string, version: number): string | undefined {
-  return VERSION_SINCE[`${api} ${version}`];
+export function firstReleaseWithVersion(api: string, version: number): string | undefined {
+  return API_VERSION_RELEASES[`${api} ${version}`];
 }

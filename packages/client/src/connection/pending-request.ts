@@ -7,7 +7,7 @@
 
 import type { Codec } from '@moldau/protocol';
 
-import { aborted, clientError, type KafkaError } from '../errors/kafka-error.ts';
+import { abortedError, clientError, type KafkaError } from '../errors/kafka-error.ts';
 import type { KafkaConnection } from './kafka-connection.ts';
 
 export interface PendingRequestOptions {
@@ -15,8 +15,8 @@ export interface PendingRequestOptions {
   readonly minVersion?: number;
   readonly maxVersion?: number;
   readonly noResponse?: boolean;
-  readonly brokerWaits?: number;
-  readonly endsConnection?: boolean;
+  readonly brokerWaitMs?: number;
+  readonly disconnectOnTimeout?: boolean;
 }
 
 export class PendingRequest {
@@ -33,9 +33,9 @@ export class PendingRequest {
   readonly minVersion: number;
   readonly maxVersion: number;
   readonly noResponse: boolean;
-  readonly brokerWaits: number;
+  readonly brokerWaitMs: number;
   /** Whether a timeout or abort also closes the connection. */
-  readonly endsConnection: boolean;
+  readonly disconnectOnTimeout: boolean;
   settled = false;
   /** The error of the last connection attempt. */
   failure: KafkaError | undefined;
@@ -46,9 +46,9 @@ export class PendingRequest {
   version = 0;
   sentAt = 0;
   /** Time in ms that the connection waits for the response once this is the oldest request. */
-  patience = 0;
+  responseTimeout = 0;
 
-  readonly #resolve: (answer: never) => void;
+  readonly #resolve: (response: never) => void;
   readonly #reject: (error: unknown) => void;
   readonly #signal: AbortSignal | undefined;
   #onAbort: (() => void) | undefined;
@@ -62,7 +62,7 @@ export class PendingRequest {
     deadline: number,
     timeout: number,
     options: PendingRequestOptions | undefined,
-    resolve: (answer: never) => void,
+    resolve: (response: never) => void,
     reject: (error: unknown) => void,
   ) {
     this.request = request;
@@ -73,12 +73,12 @@ export class PendingRequest {
     this.minVersion = Math.max(request.lowestVersion, options?.minVersion ?? 0);
     this.maxVersion = Math.min(request.highestVersion, options?.maxVersion ?? Infinity);
     this.noResponse = options?.noResponse === true;
-    this.brokerWaits = options?.brokerWaits ?? 0;
-    this.endsConnection = options?.endsConnection === true;
+    this.brokerWaitMs = options?.brokerWaitMs ?? 0;
+    this.disconnectOnTimeout = options?.disconnectOnTimeout === true;
     this.#resolve = resolve;
     this.#reject = reject;
     this.#signal = options?.signal;
-    if (this.#signal !== undefined) this.#watch(this.#signal);
+    if (this.#signal !== undefined) this.#listenForAbort(this.#signal);
   }
 
   /** The API name, such as `Produce`. */
@@ -86,10 +86,10 @@ export class PendingRequest {
     return this.request.name.replace(/Request$/, '');
   }
 
-  resolve(answer: unknown): void {
+  resolve(response: unknown): void {
     if (this.settled) return;
     this.#settle();
-    this.#resolve(answer as never);
+    this.#resolve(response as never);
   }
 
   reject(error: unknown): void {
@@ -104,36 +104,36 @@ export class PendingRequest {
     if (connection !== undefined) {
       const message = `no response to ${this.api} within ${this.timeout} ms`;
       this.reject(clientError('TIMED_OUT', message, { retriable: true, broker: connection.name }));
-      this.#endConnection(message);
+      this.#maybeDisconnect(message);
       return;
     }
-    const why = failure === undefined ? '' : `; the last attempt failed with ${failure.message}`;
+    const reason = failure === undefined ? '' : `; the last attempt failed with ${failure.message}`;
     this.reject(
-      clientError('TIMED_OUT', `no connection for ${this.api} within ${this.timeout} ms${why}`, {
+      clientError('TIMED_OUT', `no connection for ${this.api} within ${this.timeout} ms${reason}`, {
         retriable: true,
         cause: failure,
       }),
     );
   }
 
-  #watch(signal: AbortSignal): void {
+  #listenForAbort(signal: AbortSignal): void {
     if (signal.aborted) {
-      this.reject(aborted(signal, this.api));
+      this.reject(abortedError(signal, this.api));
       return;
     }
     this.#onAbort = () => {
-      this.reject(aborted(signal, this.api));
+      this.reject(abortedError(signal, this.api));
       // An abort does not indicate a broker failure.
-      if (this.endsConnection && this.connection !== undefined) this.connection.onPurpose = true;
-      this.#endConnection(`${this.api} was aborted`);
+      if (this.disconnectOnTimeout && this.connection !== undefined) this.connection.closedByClient = true;
+      this.#maybeDisconnect(`${this.api} was aborted`);
     };
     signal.addEventListener('abort', this.#onAbort, { once: true });
   }
 
-  #endConnection(why: string): void {
+  #maybeDisconnect(reason: string): void {
     const { connection } = this;
-    if (!this.endsConnection || connection === undefined) return;
-    const message = `the client closed the connection: ${why}`;
+    if (!this.disconnectOnTimeout || connection === undefined) return;
+    const message = `the client closed the connection: ${reason}`;
     connection.close(clientError('CONNECTION_FAILED', message, { retriable: true, broker: connection.name }));
   }
 

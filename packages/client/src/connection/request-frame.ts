@@ -3,16 +3,16 @@
 
 import { requestHeaderVersion, Writer, type Codec } from '@moldau/protocol';
 
-const LENGTH_SIZE = 4;
+const LENGTH_PREFIX_BYTES = 4;
 
 /** An encoded frame. `bytes` includes the length prefix. */
 export interface RequestFrame {
-  readonly pieces: Uint8Array[];
+  readonly chunks: Uint8Array[];
   readonly bytes: number;
 }
 
 /** @throws EncodeError if the message cannot be encoded in `version` */
-export function requestFrame(
+export function encodeRequestFrame(
   codec: Codec<unknown>,
   message: unknown,
   version: number,
@@ -28,6 +28,6 @@ export function requestFrame(
   if (requestHeaderVersion(codec.apiKey, version) >= 2) writer.unknownTags(undefined);
   codec.encode(writer, message, version);
   const bytes = writer.length;
-  writer.patchInt32(0, bytes - LENGTH_SIZE);
-  return { pieces: writer.finish(), bytes };
+  writer.patchInt32(0, bytes - LENGTH_PREFIX_BYTES);
+  return { chunks: writer.finish(), bytes };
 }

@@ -9,7 +9,7 @@ import type { PendingRequest } from './pending-request.ts';
 
 export class RequestTrace {
   readonly #connection: KafkaConnection;
-  readonly #begun = new Map<number, RequestContext>();
+  readonly #active = new Map<number, RequestContext>();
 
   constructor(connection: KafkaConnection) {
     this.#connection = connection;
@@ -29,16 +29,16 @@ export class RequestTrace {
       correlationId,
       requestBytes,
     };
-    this.#begun.set(correlationId, context);
+    this.#active.set(correlationId, context);
     requestChannel.start.publish(context);
     requestChannel.end.publish(context);
   }
 
   /** Called when the response arrives or the request fails. */
   end({ correlationId }: PendingRequest, responseBytes: number, error: unknown): void {
-    const context = this.#begun.get(correlationId);
+    const context = this.#active.get(correlationId);
     if (context === undefined) return;
-    this.#begun.delete(correlationId);
+    this.#active.delete(correlationId);
     context.responseBytes = responseBytes;
     if (error !== undefined) {
       context.error = error;

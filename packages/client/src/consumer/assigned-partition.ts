@@ -44,9 +44,9 @@ export interface AssignedPartitionOptions {
   readonly budget: ByteBudget;
   readonly checkCrcs: boolean;
   readonly maxDecompressedSize: number;
-  readonly ready: (partition: AssignedPartition) => void;
+  readonly onReadable: (partition: AssignedPartition) => void;
   /** Called before a seek or reset, so that loops can return their undelivered records to the buffer. */
-  readonly moving?: (partition: AssignedPartition) => void;
+  readonly beforeSeek?: (partition: AssignedPartition) => void;
 }
 
 export class AssignedPartition {
@@ -58,7 +58,7 @@ export class AssignedPartition {
   /** Whether the application paused the partition. */
   paused = false;
   /** Whether the record processor paused the partition for backpressure. */
-  held = false;
+  backpressured = false;
   /** Whether the partition is being revoked. No more records are delivered. */
   revoking = false;
   /** Whether the partition is in the queue of readable partitions. */
@@ -77,25 +77,25 @@ export class AssignedPartition {
    * Monotonic time since which the same open transaction has blocked records. Undefined if none does, or with
    * `read_uncommitted`.
    */
-  heldBackSince: number | undefined;
+  blockedByTransactionSince: number | undefined;
   /** Incremented on every seek, reset or truncation. */
-  life = 0;
+  positionVersion = 0;
   /** Monotonic time at which the retry backoff ends, in ms. */
   retryAt = 0;
   failures = 0;
   /** The last error, or undefined after recovery. */
-  trouble: KafkaError | undefined;
+  lastError: KafkaError | undefined;
   /** Size of a batch that arrived truncated. The next fetch requests at least this many bytes. */
-  wholeBatch = 0;
+  oversizedBatchBytes = 0;
   preferredReplica = -1;
   preferredUntil = 0;
   /** Set if the buffer did not drain while a fetch waited for it. Later fetches do not wait. */
   slow = false;
   readonly #controller = new AbortController();
-  readonly #moving: (partition: AssignedPartition) => void;
+  readonly #beforeSeek: (partition: AssignedPartition) => void;
   #owned: OwnedPosition;
   #done = -1;
-  #taken = -1;
+  #delivered = -1;
   #committed = -1;
   /** Start offsets of the leader epochs, for commits. */
   #epochs: { readonly from: number; readonly epoch: number }[] = [];
@@ -104,8 +104,8 @@ export class AssignedPartition {
     this.topic = options.topic;
     this.partition = options.partition;
     this.key = partitionKey(options.topic, options.partition);
-    this.buffer = new PartitionBuffer({ ...options, ready: () => options.ready(this) });
-    this.#moving = options.moving ?? (() => {});
+    this.buffer = new PartitionBuffer({ ...options, onReadable: () => options.onReadable(this) });
+    this.#beforeSeek = options.beforeSeek ?? (() => {});
     this.#owned = new OwnedPosition(this);
   }
 
@@ -129,23 +129,23 @@ export class AssignedPartition {
   }
 
   /** The first unprocessed offset, or -1 if unknown. */
-  get doneOffset(): number {
+  get processedOffset(): number {
     return this.#done;
   }
 
   /** Whether some delivered records are not yet processed. */
-  get inWork(): boolean {
-    return this.#taken > this.#done;
+  get hasUnprocessed(): boolean {
+    return this.#delivered > this.#done;
   }
 
   /** The offset to commit, or undefined if there is nothing new. */
   get toCommit(): { readonly offset: number; readonly leaderEpoch: number } | undefined {
     if (this.closed || this.#done < 0 || this.#done === this.#committed) return undefined;
-    return { offset: this.#done, leaderEpoch: this.doneEpoch };
+    return { offset: this.#done, leaderEpoch: this.processedEpoch };
   }
 
   /** Leader epoch of the last processed record, or -1 if unknown. */
-  get doneEpoch(): number {
+  get processedEpoch(): number {
     return this.#epochs.findLast(({ from }) => from < this.#done)?.epoch ?? this.offsetEpochAtStart;
   }
 
@@ -153,8 +153,8 @@ export class AssignedPartition {
   offsetEpochAtStart = -1;
 
   /** Whether `poll()` may return records. */
-  get takeable(): boolean {
-    return !this.paused && !this.held && !this.revoking && !this.closed && this.buffer.readable;
+  get pollable(): boolean {
+    return !this.paused && !this.backpressured && !this.revoking && !this.closed && this.buffer.readable;
   }
 
   /**
@@ -162,16 +162,16 @@ export class AssignedPartition {
    * the group's committed offset.
    */
   startAt(offset: number, offsetEpoch: number, committed: boolean): void {
-    this.#move();
+    this.#invalidatePosition();
     this.fetchOffset = offset;
     this.offsetEpoch = offsetEpoch;
     this.offsetEpochAtStart = offsetEpoch;
     this.buffer.reset(offset);
     this.#done = offset;
-    this.#taken = offset;
+    this.#delivered = offset;
     this.#epochs = [];
     if (committed) this.#committed = offset;
-    this.recovered();
+    this.clearError();
     this.retryAt = 0;
     this.preferredReplica = -1;
   }
@@ -180,58 +180,58 @@ export class AssignedPartition {
    * Handles log truncation at `offset` by discarding the buffer. Records in progress stay valid if they are
    * all still in the log. Otherwise consumption restarts from the first unprocessed record.
    */
-  cutTo(offset: number, offsetEpoch: number): void {
-    this.#moving(this);
+  truncateTo(offset: number, offsetEpoch: number): void {
+    this.#beforeSeek(this);
     const { position } = this;
     if (position > offset) {
-      const again = this.inWork && this.#done < offset;
-      this.startAt(again ? this.#done : offset, again ? this.doneEpoch : offsetEpoch, false);
+      const reprocess = this.hasUnprocessed && this.#done < offset;
+      this.startAt(reprocess ? this.#done : offset, reprocess ? this.processedEpoch : offsetEpoch, false);
       return;
     }
-    this.life++;
+    this.positionVersion++;
     this.fetchOffset = position;
     this.#epochs = this.#epochs.filter(({ from }) => from < position);
     this.offsetEpoch = this.#epochs.at(-1)?.epoch ?? this.offsetEpochAtStart;
-    this.buffer.cut();
+    this.buffer.discardUnread();
     // Release processed batches now. No later call would, and their bytes would block fetching forever.
     this.buffer.done(this.#done);
-    this.recovered();
+    this.clearError();
     this.retryAt = 0;
     this.preferredReplica = -1;
   }
 
   /** Starts an offset reset. `lost` is the position that was out of range. */
   resetTo(to: StartPoint | undefined, lost?: number): void {
-    this.#move();
+    this.#invalidatePosition();
     this.fetchOffset = -1;
     this.buffer.reset(-1);
     // As in the Java client, nothing is committed until the new position is known.
     this.#done = -1;
-    this.#taken = -1;
+    this.#delivered = -1;
     this.state = lost === undefined ? { phase: 'resetting', to } : { phase: 'resetting', to, lost };
     this.retryAt = 0;
   }
 
   /** Discards all progress because the topic was deleted and recreated. */
-  madeAnew(): void {
-    this.#move();
+  onTopicRecreated(): void {
+    this.#invalidatePosition();
     this.#done = -1;
-    this.#taken = -1;
+    this.#delivered = -1;
     this.#committed = -1;
     this.#epochs = [];
     this.leaderEpoch = -1;
   }
 
   /** Records a retriable error and suspends requests until `until`. */
-  backOff(until: number, trouble: KafkaError): void {
+  backOff(until: number, lastError: KafkaError): void {
     this.failures++;
     this.retryAt = until;
-    this.trouble = trouble;
+    this.lastError = lastError;
   }
 
-  recovered(): void {
+  clearError(): void {
     this.failures = 0;
-    this.trouble = undefined;
+    this.lastError = undefined;
   }
 
   /**
@@ -239,8 +239,8 @@ export class AssignedPartition {
    *
    * @throws KafkaError see `PartitionBuffer.read`
    */
-  take(max: number): ReadRecords | undefined {
-    const nothingInWork = !this.inWork;
+  poll(max: number): ReadRecords | undefined {
+    const allProcessed = !this.hasUnprocessed;
     try {
       for (;;) {
         const read = this.buffer.read(max);
@@ -248,19 +248,19 @@ export class AssignedPartition {
         const position = this.buffer.position;
         if (read.records.length > 0) {
           this.#epoch(read.records[0]!.offset, read.leaderEpoch);
-          this.#taken = position;
-          this.#owned.handedOut = true;
+          this.#delivered = position;
+          this.#owned.hasDelivered = true;
           return read;
         }
         // The range held only transaction markers, so there is nothing to process.
-        if (nothingInWork) {
-          this.#taken = position;
+        if (allProcessed) {
+          this.#delivered = position;
           this.done(position);
         }
       }
     } catch (error) {
-      if (nothingInWork) {
-        this.#taken = this.buffer.position;
+      if (allProcessed) {
+        this.#delivered = this.buffer.position;
         this.done(this.buffer.position);
       }
       throw error;
@@ -270,58 +270,58 @@ export class AssignedPartition {
   /** Returns records to the buffer that were polled but not delivered to the application. */
   putBack(read: ReadRecords): void {
     this.buffer.putBack(read);
-    this.#taken = Math.max(this.#done, this.buffer.position);
+    this.#delivered = Math.max(this.#done, this.buffer.position);
   }
 
   /** Skips the record that caused a DESERIALIZATION_FAILED. It counts as delivered. */
   skip(error: KafkaError): number | undefined {
     const next = this.buffer.skip(error);
     if (next === undefined) return undefined;
-    this.#taken = next;
-    this.#owned.handedOut = true;
+    this.#delivered = next;
+    this.#owned.hasDelivered = true;
     return next;
   }
 
   done(nextOffset: number): void {
     if (this.closed || nextOffset <= this.#done) return;
     // Once all delivered records are processed, the markers that follow them count as processed too.
-    const offset = nextOffset >= this.#taken ? Math.max(this.#taken, this.buffer.position) : nextOffset;
-    this.#taken = Math.max(this.#taken, offset);
+    const offset = nextOffset >= this.#delivered ? Math.max(this.#delivered, this.buffer.position) : nextOffset;
+    this.#delivered = Math.max(this.#delivered, offset);
     this.#done = offset;
     this.buffer.done(offset);
     while (this.#epochs.length > 1 && this.#epochs[1]!.from < offset) this.#epochs.shift();
   }
 
-  committedUpTo(offset: number): void {
+  markCommitted(offset: number): void {
     this.#committed = offset;
   }
 
   /**
    * Marks everything before `nextOffset` as processed and externally committed, for example by a transaction.
    */
-  committedElsewhere(nextOffset: number): void {
+  markCommittedExternally(nextOffset: number): void {
     this.done(nextOffset);
     if (this.#done >= nextOffset) this.#committed = nextOffset;
   }
 
   close(reason: KafkaError): void {
     if (this.closed) return;
-    this.life++;
+    this.positionVersion++;
     this.#controller.abort(reason);
-    this.#owned.end(reason);
+    this.#owned.invalidate(reason);
     this.buffer.reset(this.buffer.position);
   }
 
   /** Invalidates the delivered records and aborts the signal of their `owned` handle. */
-  #move(): void {
-    const before = this.#owned;
-    if (before.handedOut) this.#moving(this);
-    this.life++;
-    if (!before.handedOut) return;
-    this.held = false;
+  #invalidatePosition(): void {
+    const previous = this.#owned;
+    if (previous.hasDelivered) this.#beforeSeek(this);
+    this.positionVersion++;
+    if (!previous.hasDelivered) return;
+    this.backpressured = false;
     this.#owned = new OwnedPosition(this);
     const { topic, partition } = this;
-    before.end(
+    previous.invalidate(
       clientError('POSITION_MOVED', 'the partition\'s position was changed by a seek or reset', { topic, partition }),
     );
   }

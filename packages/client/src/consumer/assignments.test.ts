@@ -5,79 +5,79 @@ import { setImmediate as settled } from 'node:timers/promises';
 import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
 
 import type { Cluster } from '../cluster/cluster.ts';
-import { type AssignmentHooks, Assignments } from './assignments.ts';
+import { type SubscriptionStateHooks, SubscriptionState } from './assignments.ts';
 import { ByteBudget } from './fetch/byte-budget.ts';
 
 const P = { topic: 't', partition: 0 };
 
-function assignmentsOf(
+function createSubscriptionState(
   clock: SimulatedClock,
-  hooks: Pick<AssignmentHooks, 'workEnded' | 'commit' | 'failed'>,
-): Assignments {
+  hooks: Pick<SubscriptionStateHooks, 'waitForProcessing' | 'commit' | 'onError'>,
+): SubscriptionState {
   const bytes = {
     name: 'bytes',
     serialize: (value: unknown) => value,
     deserialize: (value: unknown) => value,
   };
-  return new Assignments({
+  return new SubscriptionState({
     cluster: { clock, topics: async () => new Map(), image: { topics: new Map() } } as unknown as Cluster,
     budget: new ByteBudget(1_000),
     checkCrcs: true,
     maxDecompressedSize: 1_000,
-    serdesOf: () => ({ key: bytes, value: bytes }) as never,
-    ready: () => {},
-    changed: () => {},
-    madeAnew: () => {},
+    getSerdes: () => ({ key: bytes, value: bytes }) as never,
+    onReadable: () => {},
+    onChanged: () => {},
+    onTopicRecreated: () => {},
     interrupt: () => {},
     ...hooks,
   });
 }
 
 test('keeps a partition that was lost and reassigned while its revocation was pending', async () => {
-  let workEnds = (): void => {};
-  const assignments = assignmentsOf(new SimulatedClock(), {
-    workEnded: () => new Promise<void>((resolve) => (workEnds = resolve)),
+  let finishProcessing = (): void => {};
+  const assignments = createSubscriptionState(new SimulatedClock(), {
+    waitForProcessing: () => new Promise<void>((resolve) => (finishProcessing = resolve)),
     commit: async () => {},
-    failed: (error) => assert.fail(String(error)),
+    onError: (error) => assert.fail(String(error)),
   });
   assignments.add([P]);
   const revoked = assignments.revoke([P], 60_000);
   assignments.lost([P]);
   assignments.add([P]);
-  const back = assignments.get(P);
-  workEnds();
+  const reassigned = assignments.get(P);
+  finishProcessing();
   await revoked;
-  assert.ok(back !== undefined && !back.closed);
-  assert.equal(assignments.get(P), back);
+  assert.ok(reassigned !== undefined && !reassigned.closed);
+  assert.equal(assignments.get(P), reassigned);
 });
 
 test('times out a hung revoked listener, skips the commit, calls the other listeners and reports the stall', async () => {
   const clock = new SimulatedClock();
-  const said: string[] = [];
-  const assignments = assignmentsOf(clock, {
-    workEnded: async () => {},
-    commit: async () => void said.push('commit'),
-    failed: (error) => said.push(String(error)),
+  const events: string[] = [];
+  const assignments = createSubscriptionState(clock, {
+    waitForProcessing: async () => {},
+    commit: async () => void events.push('commit'),
+    onError: (error) => events.push(String(error)),
   });
   let settle = (): void => {};
   assignments.listeners.add({
     revoked: (_, deadline) => {
-      deadline.addEventListener('abort', () => said.push('too late'));
+      deadline.addEventListener('abort', () => events.push('too late'));
       return new Promise<void>((resolve) => (settle = resolve));
     },
   });
-  assignments.listeners.add({ revoked: () => void said.push('called too') });
+  assignments.listeners.add({ revoked: () => void events.push('called too') });
   assignments.add([P]);
   const owned = assignments.get(P)!;
   const revoked = assignments.revoke([P], clock.monotonic() + 10_000);
   await settled();
   clock.advance(8_999);
   await settled();
-  assert.deepEqual(said, []);
+  assert.deepEqual(events, []);
   assert.equal(assignments.listeners.stalled, undefined);
   clock.advance(1);
   await revoked;
-  assert.deepEqual(said, ['too late', 'called too']);
+  assert.deepEqual(events, ['too late', 'called too']);
   assert.equal(owned.closed, true);
   assert.match(
     assignments.listeners.stalled!,
@@ -89,29 +89,29 @@ test('times out a hung revoked listener, skips the commit, calls the other liste
 });
 
 test('reports a listener that throws, calls the others and skips the commit', async () => {
-  const said: string[] = [];
-  const assignments = assignmentsOf(new SimulatedClock(), {
-    workEnded: async () => {},
-    commit: async () => void said.push('commit'),
-    failed: (error) => said.push((error as Error).message),
+  const events: string[] = [];
+  const assignments = createSubscriptionState(new SimulatedClock(), {
+    waitForProcessing: async () => {},
+    commit: async () => void events.push('commit'),
+    onError: (error) => events.push((error as Error).message),
   });
   assignments.listeners.add({
     revoked: () => {
       throw new Error('mine');
     },
   });
-  assignments.listeners.add({ revoked: async () => void said.push('called') });
+  assignments.listeners.add({ revoked: async () => void events.push('called') });
   assignments.add([P]);
   await assignments.revoke([P], 60_000);
-  assert.deepEqual(said, ['mine', 'called']);
+  assert.deepEqual(events, ['mine', 'called']);
 });
 
 test('stops waiting for a hung commit at the deadline', async () => {
   const clock = new SimulatedClock();
-  const assignments = assignmentsOf(clock, {
-    workEnded: async () => {},
+  const assignments = createSubscriptionState(clock, {
+    waitForProcessing: async () => {},
     commit: () => new Promise(() => {}),
-    failed: (error) => assert.fail(String(error)),
+    onError: (error) => assert.fail(String(error)),
   });
   assignments.add([P]);
   const owned = assignments.get(P)!;

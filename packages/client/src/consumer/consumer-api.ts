@@ -2,7 +2,7 @@
 
 import type { CloseOptions } from '../cluster/close-options.ts';
 import type { ConsumerRecord, TopicPartition } from '../record.ts';
-import type { From, RebalanceListener, Assignment } from './consumer-options.ts';
+import type { StartPosition, RebalanceListener, Assignment } from './consumer-options.ts';
 import type { ConsumerStatus } from './consumer-status.ts';
 import type { RecordBatch } from './delivery/batch-loop.ts';
 import type { GroupMetadata } from './membership.ts';
@@ -46,10 +46,10 @@ export interface PartitionLag extends TopicPartition {
  * other partitions. For several topics it is a union discriminated by `topic`.
  */
 export type PartitionStream<R extends ConsumerRecord = ConsumerRecord> = R extends ConsumerRecord
-  ? StreamOfTopic<R>
+  ? TopicPartitionStream<R>
   : never;
 
-interface StreamOfTopic<R extends ConsumerRecord> extends TopicPartition, AsyncIterable<R, undefined> {
+interface TopicPartitionStream<R extends ConsumerRecord> extends TopicPartition, AsyncIterable<R, undefined> {
   readonly topic: R['topic'];
   /** Aborted when the partition is revoked or lost. The stream then ends. */
   readonly signal: AbortSignal;
@@ -125,7 +125,7 @@ export interface Consumer<R extends ConsumerRecord = ConsumerRecord>
    *
    * @throws KafkaError INVALID_STATE if the partition is not assigned
    */
-  seek(partition: TopicPartition, to: number | Exclude<From, 'error'>): void;
+  seek(partition: TopicPartition, to: number | Exclude<StartPosition, 'error'>): void;
   /** Stops delivering records of these partitions until `resume()`. No record is lost. */
   pause(partitions: readonly TopicPartition[]): void;
   resume(partitions: readonly TopicPartition[]): void;

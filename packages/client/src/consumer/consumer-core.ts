@@ -9,24 +9,24 @@ import type { Cluster } from '../cluster/cluster.ts';
 import { clientError, KafkaError } from '../errors/kafka-error.ts';
 import type { TopicPartition } from '../record.ts';
 import type { AssignedPartition } from './assigned-partition.ts';
-import { Assignments } from './assignments.ts';
+import { SubscriptionState } from './assignments.ts';
 import { Committer } from './commit/committer.ts';
-import type { CommonConsumerOptions, ConsumerSettings } from './consumer-options.ts';
+import type { CommonConsumerOptions, ConsumerConfig } from './consumer-options.ts';
 import { createOffsetStore, type OffsetStore } from './group/offsets/offset-store.ts';
 import { BufferedSource } from './delivery/buffered-source.ts';
 import { Delivery } from './delivery/delivery.ts';
 import { ByteBudget } from './fetch/byte-budget.ts';
 import { Fetcher } from './fetch/fetcher.ts';
 import type { GroupOptions, Membership, MembershipState } from './membership.ts';
-import { PositionFinder } from './position/position-finder.ts';
+import { OffsetFetcher } from './position/position-finder.ts';
 import type { Subscription } from './subscription.ts';
-import { TopicWatch } from './topic-watch.ts';
+import { TopicWatcher } from './topic-watch.ts';
 
 export type MembershipFactory = (cluster: Cluster, options: GroupOptions) => Membership;
 
-export interface ConsumerParts {
+export interface ConsumerDeps {
   readonly cluster: Cluster;
-  readonly settings: ConsumerSettings;
+  readonly config: ConsumerConfig;
   readonly options: CommonConsumerOptions;
   readonly subscription: Subscription;
   /** Whether the application assigns partitions manually. */
@@ -36,20 +36,20 @@ export interface ConsumerParts {
    * Called if the client closes before the consumer. As a listener on the client, it also keeps a started
    * consumer from being garbage collected.
    */
-  readonly clientClosed: () => void;
+  readonly onClientClosed: () => void;
 }
 
 /**
  * Fractions of the close timeout by which handlers and the final commit must finish. The rest is for leaving
  * the group.
  */
-const OF_HANDLERS = 2 / 3;
-const OF_COMMIT = 5 / 6;
+const HANDLER_TIMEOUT_FRACTION = 2 / 3;
+const COMMIT_TIMEOUT_FRACTION = 5 / 6;
 
 export class ConsumerCore {
   readonly cluster: Cluster;
-  readonly settings: ConsumerSettings;
-  readonly assignments: Assignments;
+  readonly config: ConsumerConfig;
+  readonly assignments: SubscriptionState;
   readonly source: BufferedSource;
   readonly committer: Committer;
   readonly membership: Membership | undefined;
@@ -62,69 +62,69 @@ export class ConsumerCore {
   started = false;
   closed = false;
   readonly #options: CommonConsumerOptions;
-  readonly #clientClosed: () => void;
+  readonly #onClientClosed: () => void;
   readonly #fetcher: Fetcher;
-  readonly #finder: PositionFinder;
-  readonly topicWatch: TopicWatch;
+  readonly #offsetFetcher: OffsetFetcher;
+  readonly topicWatch: TopicWatcher;
   #stopListening: () => void = () => {};
   #closing: Promise<void> | undefined;
 
-  constructor(parts: ConsumerParts) {
-    const { cluster, settings, options, subscription, manual } = parts;
+  constructor(deps: ConsumerDeps) {
+    const { cluster, config, options, subscription, manual } = deps;
     this.cluster = cluster;
-    this.settings = settings;
+    this.config = config;
     this.#options = options;
-    this.#clientClosed = parts.clientClosed;
-    const { group } = settings;
-    this.membership = group === undefined || manual ? undefined : parts.createMembership(cluster, group);
+    this.#onClientClosed = deps.onClientClosed;
+    const { group } = config;
+    this.membership = group === undefined || manual ? undefined : deps.createMembership(cluster, group);
     this.offsets =
       this.membership ?? (group === undefined ? undefined : createOffsetStore(cluster, group.groupId));
-    const budget = new ByteBudget(settings.bufferBytes);
-    this.assignments = this.#newAssignments(budget, subscription);
+    const budget = new ByteBudget(config.bufferBytes);
+    this.assignments = this.#createSubscriptionState(budget, subscription);
     const { partitions } = this.assignments;
     this.source = new BufferedSource(partitions, {
-      drained: (partition) => this.#fetcher.drained(partition),
-      waiting: () => this.#fetcher.waitedFor(),
-      commit: (signal) => this.committer.commitDone(undefined, signal),
+      onDrained: (partition) => this.#fetcher.onDrained(partition),
+      onWaiting: () => this.#fetcher.onReaderWaiting(),
+      commit: (signal) => this.committer.commitProcessed(undefined, signal),
       suspendCommits: () => this.committer.suspend(),
-      moved: () => this.#moved(),
-      skips: (error) => options.onDeserializationError?.(error) === 'skip',
+      onPositionChanged: () => this.#wake(),
+      shouldSkip: (error) => options.onDeserializationError?.(error) === 'skip',
     });
-    this.#fetcher = new Fetcher(cluster, { ...settings, group: group?.groupId }, partitions, budget, {
-      received: (partition) => this.source.offer(partition),
-      outOfRange: (partition) => {
+    this.#fetcher = new Fetcher(cluster, { ...config, group: group?.groupId }, partitions, budget, {
+      onReceived: (partition) => this.source.offer(partition),
+      onOutOfRange: (partition) => {
         partition.resetTo(undefined, partition.fetchOffset);
-        this.#finder.wake();
+        this.#offsetFetcher.wake();
       },
-      refused: (error) => this.fail(error),
-      isWaitedFor: (partition) => this.source.isWaitedFor(partition),
+      onFatalError: (error) => this.fail(error),
+      hasWaitingReader: (partition) => this.source.hasWaitingReader(partition),
     });
     const offsets = this.offsets;
-    this.#finder = new PositionFinder(
+    this.#offsetFetcher = new OffsetFetcher(
       cluster,
       {
         // Read a recreated topic from the start. `latest` would skip the records produced before it was
         // detected.
         from: (topic) =>
-          settings.from !== 'error' && this.topicWatch.madeAnew(topic) ? 'earliest' : settings.from,
-        isolation: settings.isolation,
-        committed: offsets && ((of, signal) => offsets.committedOnce(of, signal)),
+          config.from !== 'error' && this.topicWatch.wasRecreated(topic) ? 'earliest' : config.from,
+        isolation: config.isolation,
+        committed: offsets && ((topicPartitions, signal) => offsets.tryFetchCommitted(topicPartitions, signal)),
       },
       partitions,
-      { found: () => this.#moved(), failed: (error) => this.fail(error) },
+      { onPositionsFound: () => this.#wake(), onFatalError: (error) => this.fail(error) },
     );
     this.committer = new Committer({
       cluster,
       offsets,
-      interval: settings.commitInterval,
+      interval: config.commitInterval,
       partitions,
-      report: () => this.deliveries.forEach((delivery) => delivery.report()),
+      reportProgress: () => this.deliveries.forEach((delivery) => delivery.reportProgress()),
     });
-    this.topicWatch = new TopicWatch({
+    this.topicWatch = new TopicWatcher({
       cluster,
       subscription,
-      interval: settings.topicRefresh,
-      resolved: (topics) => this.membership?.subscribe(topics),
+      interval: config.topicRefresh,
+      onResolved: (topics) => this.membership?.subscribe(topics),
     });
   }
 
@@ -133,11 +133,11 @@ export class ConsumerCore {
     if (this.started || this.closed) return;
     this.started = true;
     this.#stopListening = this.cluster.onImage((image) => {
-      this.assignments.leadersChanged(image);
-      this.#moved();
+      this.assignments.onMetadataUpdate(image);
+      this.#wake();
     });
-    this.cluster.closed.addEventListener('abort', this.#clientClosed, { once: true });
-    if (this.cluster.closed.aborted) return this.#clientClosed();
+    this.cluster.closed.addEventListener('abort', this.#onClientClosed, { once: true });
+    if (this.cluster.closed.aborted) return this.#onClientClosed();
     this.topicWatch.start();
     this.membership?.start({
       assigned: (partitions) => this.#assigned(partitions),
@@ -154,7 +154,7 @@ export class ConsumerCore {
     });
     if (this.membership !== undefined) this.membershipState = this.membership.state;
     this.committer.start();
-    this.#moved();
+    this.#wake();
   }
 
   /**
@@ -183,8 +183,8 @@ export class ConsumerCore {
   }
 
   /** Wakes the offset fetcher and the fetcher after a position change. */
-  moved(): void {
-    this.#moved();
+  wake(): void {
+    this.#wake();
   }
 
   fail(error: unknown): void {
@@ -194,13 +194,13 @@ export class ConsumerCore {
 
   /** Commits processed offsets and leaves the group after a fatal error, without closing. Never rejects. */
   async abandon(): Promise<void> {
-    await this.commitFinished().catch(() => {});
+    await this.finalCommit().catch(() => {});
     await this.membership?.leave().catch(() => {});
     if (!this.closed) this.assignments.clear('the consumer has failed');
   }
 
   /** @throws KafkaError CLOSED if the consumer or the client is closed */
-  open(): void {
+  ensureOpen(): void {
     if (this.closed || this.cluster.closed.aborted) throw clientError('CLOSED', 'the consumer is closed');
   }
 
@@ -218,26 +218,26 @@ export class ConsumerCore {
 
   async #close(leave: boolean, timeout: number, running: Promise<unknown> | undefined): Promise<void> {
     const { clock } = this.cluster;
-    const begun = clock.monotonic();
-    const until = (share: number): number => Math.max(0, begun + timeout * share - clock.monotonic());
+    const startedAt = clock.monotonic();
+    const remaining = (fraction: number): number => Math.max(0, startedAt + timeout * fraction - clock.monotonic());
     this.closed = true;
-    this.cluster.closed.removeEventListener('abort', this.#clientClosed);
+    this.cluster.closed.removeEventListener('abort', this.#onClientClosed);
     this.source.close();
     // Stop delivering. Further records could not be committed and may already belong to another member.
     for (const partition of this.assignments.partitions.values()) this.interrupt(partition);
     for (const watcher of this.watchers) watcher();
     this.committer.stop();
     this.topicWatch.close();
-    this.#finder.close();
+    this.#offsetFetcher.close();
     const fetcherClosed = this.#fetcher.close();
     // A hung handler must not block the close.
-    const inWork = running ?? this.committer.givenBack;
-    if (inWork !== undefined) await waitAtMost(clock, until(OF_HANDLERS), inWork);
+    const processing = running ?? this.committer.resumed;
+    if (processing !== undefined) await waitAtMost(clock, remaining(HANDLER_TIMEOUT_FRACTION), processing);
     let failure: unknown;
-    await this.commitFinished(until(OF_COMMIT)).catch((error: unknown) => (failure = error));
-    const left = this.membership?.leave(leave).catch((error: unknown) => (failure ??= error));
-    if (left !== undefined) await waitAtMost(clock, until(1), left);
-    await waitAtMost(clock, until(1), fetcherClosed);
+    await this.finalCommit(remaining(COMMIT_TIMEOUT_FRACTION)).catch((error: unknown) => (failure = error));
+    const leaving = this.membership?.leave(leave).catch((error: unknown) => (failure ??= error));
+    if (leaving !== undefined) await waitAtMost(clock, remaining(1), leaving);
+    await waitAtMost(clock, remaining(1), fetcherClosed);
     this.#stopListening();
     this.assignments.clear('the consumer was closed');
     // Ignore non-retriable errors. A fenced member has nothing to commit and no group to leave.
@@ -250,12 +250,12 @@ export class ConsumerCore {
    *
    * @throws KafkaError if the commit fails or times out
    */
-  async commitFinished(timeout = this.cluster.closeTimeout): Promise<void> {
+  async finalCommit(timeout = this.cluster.closeTimeout): Promise<void> {
     if (!this.committer.automatic || this.cluster.closed.aborted) return;
     let failure: unknown;
-    const late = new AbortController();
+    const timeoutController = new AbortController();
     const committed = this.committer
-      .commitDone(undefined, late.signal)
+      .commitProcessed(undefined, timeoutController.signal)
       .catch((error: unknown) => (failure ??= error));
     await waitAtMost(this.cluster.clock, timeout, committed, () => {
       failure = clientError(
@@ -263,54 +263,54 @@ export class ConsumerCore {
         `the final commit did not complete within ${Math.round(timeout)} ms`,
         {
           retriable: true,
-          group: this.settings.group?.groupId,
+          group: this.config.group?.groupId,
         },
       );
-      late.abort(failure);
+      timeoutController.abort(failure);
     });
     if (failure !== undefined) throw failure;
   }
 
-  #moved(): void {
+  #wake(): void {
     if (!this.started || this.closed) return;
-    this.#finder.wake();
+    this.#offsetFetcher.wake();
     this.#fetcher.wake();
   }
 
   #assigned(partitions: readonly TopicPartition[]): void {
     this.assignments.add(partitions);
-    this.#moved();
+    this.#wake();
   }
 
-  #newAssignments(budget: ByteBudget, subscription: Subscription): Assignments {
-    const { checkCrcs, maxDecompressedSize } = this.settings;
-    const assignments = new Assignments({
+  #createSubscriptionState(budget: ByteBudget, subscription: Subscription): SubscriptionState {
+    const { checkCrcs, maxDecompressedSize } = this.config;
+    const assignments = new SubscriptionState({
       cluster: this.cluster,
       budget,
       checkCrcs,
       maxDecompressedSize,
-      serdesOf: (topic) => subscription.serdesOf(topic),
-      ready: (partition) => this.source.offer(partition),
-      changed: () => {
+      getSerdes: (topic) => subscription.getSerdes(topic),
+      onReadable: (partition) => this.source.offer(partition),
+      onChanged: () => {
         this.source.changed();
         for (const watcher of this.watchers) watcher();
-        this.#moved();
+        this.#wake();
       },
-      madeAnew: (partition) => {
+      onTopicRecreated: (partition) => {
         const { fetchOffset } = partition;
-        partition.madeAnew();
+        partition.onTopicRecreated();
         // Whatever is in the new log has come since: all of it is to be read, unless the application wants to decide.
-        if (this.settings.from === 'error') partition.resetTo(undefined, fetchOffset);
+        if (this.config.from === 'error') partition.resetTo(undefined, fetchOffset);
         else partition.resetTo('earliest');
       },
       interrupt: (partition) => this.interrupt(partition),
-      workEnded: (partitions, deadline) => this.source.revoking(partitions, deadline),
+      waitForProcessing: (partitions, deadline) => this.source.waitForRevocation(partitions, deadline),
       commit: async (partitions, signal) => {
-        if (this.committer.automatic) await this.committer.commitDone(partitions, signal);
+        if (this.committer.automatic) await this.committer.commitProcessed(partitions, signal);
       },
-      failed: (error) => {
+      onError: (error) => {
         // A failed commit is not fatal. The next owner of the partition reads the uncommitted records again.
-        if (error instanceof KafkaError) this.committer.trouble = error;
+        if (error instanceof KafkaError) this.committer.lastError = error;
         else this.fail(error);
       },
     });

@@ -8,10 +8,10 @@ import type { DeserializationError } from './deserialization-error.ts';
 import type { GroupOptions } from './membership.ts';
 
 /** A subscription entry: a typed topic, a topic name or a pattern. Names and patterns yield raw bytes. */
-export type Subscribed = AnyTopic | string | RegExp;
+export type Subscribable = AnyTopic | string | RegExp;
 
 /** The type of the records that a subscription yields. */
-export type RecordsOf<T extends Subscribed> = T extends AnyTopic
+export type RecordsOf<T extends Subscribable> = T extends AnyTopic
   ? RecordOf<T>
   : T extends string
     ? ConsumerRecord<T, Uint8Array | null, Uint8Array | null>
@@ -29,7 +29,7 @@ export interface Assignment<T extends AnyTopic | string = AnyTopic | string> {
  * Where to start reading if there is no committed offset. `time` is a Date or milliseconds since the Unix
  * epoch.
  */
-export type From = 'earliest' | 'latest' | 'error' | { readonly time: Date | number };
+export type StartPosition = 'earliest' | 'latest' | 'error' | { readonly time: Date | number };
 
 export interface RebalanceListener {
   /** Called with newly assigned partitions. */
@@ -63,7 +63,7 @@ export interface CommonConsumerOptions {
    * With `error`, the consumer fails with NO_COMMITTED_OFFSET or OFFSET_OUT_OF_RANGE. The consuming guide
    * describes how out-of-range positions are handled.
    */
-  readonly from?: From;
+  readonly from?: StartPosition;
   /**
    * The isolation level (`isolation.level`). Default: `read_committed`, which hides open and aborted
    * transactions. The Java client defaults to `read_uncommitted`.
@@ -142,13 +142,13 @@ export interface CommonConsumerOptions {
 }
 
 /** Options for `kafka.consumer()`. Pass either `topics` with a `group`, or `assign`. */
-export type ConsumerOptions<T extends Subscribed = Subscribed> = CommonConsumerOptions &
+export type ConsumerOptions<T extends Subscribable = Subscribable> = CommonConsumerOptions &
   (
     | { readonly topics: readonly T[]; readonly assign?: undefined }
     | { readonly topics?: undefined; readonly assign: readonly Assignment<Extract<T, AnyTopic | string>>[] }
   );
 
-export interface ConsumerSettings {
+export interface ConsumerConfig {
   readonly from: StartPoint | 'error';
   readonly isolation: 'read_committed' | 'read_uncommitted';
   /** Undefined if auto-commit is disabled. */
@@ -167,76 +167,76 @@ export interface ConsumerSettings {
 
 const MIB = 1024 * 1024;
 /** The largest value that the request fields can hold. */
-const INT32 = 2 ** 31 - 1;
+const MAX_INT32 = 2 ** 31 - 1;
 
 /**
  * Validates the options and applies defaults.
  *
  * @throws KafkaError INVALID_ARGUMENT if an option is invalid
  */
-export function consumerSettings(options: CommonConsumerOptions): ConsumerSettings {
+export function resolveConsumerConfig(options: CommonConsumerOptions): ConsumerConfig {
   const { fetch = {}, autoCommit = true } = options;
   const interval = typeof autoCommit === 'object' ? autoCommit.interval : autoCommit ? 5000 : undefined;
   return {
-    from: startPoint(options.from ?? 'latest'),
+    from: toStartPoint(options.from ?? 'latest'),
     isolation: oneOf('isolation', options.isolation ?? 'read_committed', [
       'read_committed',
       'read_uncommitted',
     ]),
-    commitInterval: interval === undefined ? undefined : atLeast('autoCommit.interval', interval, 1),
-    minBytes: atLeast('fetch.minBytes', fetch.minBytes ?? 1, 0, INT32),
-    maxWait: atLeast('fetch.maxWait', fetch.maxWait ?? 500, 0, INT32),
-    maxBytes: atLeast('fetch.maxBytes', fetch.maxBytes ?? 4 * MIB, 1, INT32),
-    maxBytesPerPartition: atLeast(
+    commitInterval: interval === undefined ? undefined : checkInteger('autoCommit.interval', interval, 1),
+    minBytes: checkInteger('fetch.minBytes', fetch.minBytes ?? 1, 0, MAX_INT32),
+    maxWait: checkInteger('fetch.maxWait', fetch.maxWait ?? 500, 0, MAX_INT32),
+    maxBytes: checkInteger('fetch.maxBytes', fetch.maxBytes ?? 4 * MIB, 1, MAX_INT32),
+    maxBytesPerPartition: checkInteger(
       'fetch.maxBytesPerPartition',
       fetch.maxBytesPerPartition ?? 2 * MIB,
       1,
-      INT32,
+      MAX_INT32,
     ),
-    bufferBytes: atLeast('bufferBytes', options.bufferBytes ?? 32 * MIB, 1024),
-    maxDecompressedSize: atLeast('maxDecompressedSize', options.maxDecompressedSize ?? 128 * MIB, 1),
+    bufferBytes: checkInteger('bufferBytes', options.bufferBytes ?? 32 * MIB, 1024),
+    maxDecompressedSize: checkInteger('maxDecompressedSize', options.maxDecompressedSize ?? 128 * MIB, 1),
     checkCrcs: options.checkCrcs ?? true,
     rack: options.rack ?? '',
-    topicRefresh: atLeast('topicRefresh', options.topicRefresh ?? 30_000, 1),
-    group: options.group === undefined ? undefined : groupOptions(options.group, options),
+    topicRefresh: checkInteger('topicRefresh', options.topicRefresh ?? 30_000, 1),
+    group: options.group === undefined ? undefined : resolveGroupOptions(options.group, options),
   };
 }
 
-export function startPoint(from: From): StartPoint | 'error' {
+export function toStartPoint(from: StartPosition): StartPoint | 'error' {
   if (typeof from === 'object') {
     const time = typeof from.time === 'number' ? from.time : from.time.getTime();
-    return { time: atLeast('from.time', time, 0) };
+    return { time: checkInteger('from.time', time, 0) };
   }
   return oneOf<'earliest' | 'latest' | 'error'>('from', from, ['earliest', 'latest', 'error']);
 }
 
-function groupOptions(groupId: string, options: CommonConsumerOptions): GroupOptions {
-  text('group', groupId);
-  text('instanceId', options.instanceId);
+function resolveGroupOptions(groupId: string, options: CommonConsumerOptions): GroupOptions {
+  checkString('group', groupId);
+  checkString('instanceId', options.instanceId);
   return {
     groupId,
     groupInstanceId: options.instanceId,
     protocol: oneOf('protocol', options.protocol ?? 'auto', ['auto', 'classic', 'consumer']),
     assignors: options.assignors ?? ['cooperative-sticky', 'range'],
     remoteAssignor: options.remoteAssignor,
-    sessionTimeout: atLeast('sessionTimeout', options.sessionTimeout ?? 45_000, 1, INT32),
-    heartbeatInterval: atLeast('heartbeatInterval', options.heartbeatInterval ?? 3000, 1),
-    rebalanceTimeout: atLeast('rebalanceTimeout', options.rebalanceTimeout ?? 60_000, 1, INT32),
+    sessionTimeout: checkInteger('sessionTimeout', options.sessionTimeout ?? 45_000, 1, MAX_INT32),
+    heartbeatInterval: checkInteger('heartbeatInterval', options.heartbeatInterval ?? 3000, 1),
+    rebalanceTimeout: checkInteger('rebalanceTimeout', options.rebalanceTimeout ?? 60_000, 1, MAX_INT32),
     rack: options.rack,
   };
 }
 
-function atLeast(name: string, value: number, least: number, most = Number.MAX_SAFE_INTEGER): number {
-  if (Number.isSafeInteger(value) && value >= least && value <= most) return value;
-  const upTo = most === Number.MAX_SAFE_INTEGER ? 'or more' : `to ${most}`;
+function checkInteger(name: string, value: number, min: number, max = Number.MAX_SAFE_INTEGER): number {
+  if (Number.isSafeInteger(value) && value >= min && value <= max) return value;
+  const upTo = max === Number.MAX_SAFE_INTEGER ? 'or more' : `to ${max}`;
   throw clientError(
     'INVALID_ARGUMENT',
-    `${name} must be an integer of ${least} ${upTo}, got ${value}`,
+    `${name} must be an integer of ${min} ${upTo}, got ${value}`,
   );
 }
 
 /** Validates an optional string now, so that the error does not surface in the first request. */
-function text(name: string, value: string | undefined): void {
+function checkString(name: string, value: string | undefined): void {
   if (value === undefined || (typeof value === 'string' && value !== '')) return;
   throw clientError(
     'INVALID_ARGUMENT',

@@ -6,62 +6,62 @@ import { describe } from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
 import { newCoordinator, newFindCoordinatorResponse } from '@moldau/protocol/generated/find-coordinator.ts';
 
-import { consume, story } from '../testing/consumer-story.ts';
+import { consume, scenario } from '../testing/consumer-story.ts';
 import { FETCH, FIND_COORDINATOR } from '../testing/scripted-cluster.ts';
 import type { Consumer } from './consumer-api.ts';
 import { createConsumer } from './consumer.ts';
 
-const whyStalled = ({ status }: Consumer): string => (status.state === 'stalled' ? status.why : status.state);
+const stallReason = ({ status }: Consumer): string => (status.state === 'stalled' ? status.reason : status.state);
 
 void describe('consumer status', () => {
-  story(
+  scenario(
     'reports a partition that is blocked by a long-running transaction',
-    async ({ world, cluster, partition, client }) => {
+    async ({ simulation, cluster, partition, client }) => {
       partition.write('a');
       partition.write('b');
       let open = true;
       cluster.broker(1).on(FETCH, (request, _, reply) => {
-        const answer = cluster.fetch(1, request, (data) =>
+        const response = cluster.fetch(1, request, (data) =>
           open ? { ...data, lastStableOffset: 1, records: null } : data,
         );
-        void world.sleep(request.maxWaitMs).then(() => reply(answer));
+        void simulation.sleep(request.maxWaitMs).then(() => reply(response));
         return undefined;
       });
       const consumer = consume(client);
       consumer.start();
-      await world.sleep(1_000);
+      await simulation.sleep(1_000);
       consumer.seek({ topic: 't', partition: 0 }, 1);
-      await world.sleep(50_000);
+      await simulation.sleep(50_000);
       assert.deepEqual(consumer.status, { state: 'running' });
-      await world.sleep(20_000);
-      assert.match(whyStalled(consumer), /^t-0: a transaction/);
+      await simulation.sleep(20_000);
+      assert.match(stallReason(consumer), /^t-0: a transaction/);
       open = false;
-      await world.sleep(1_000);
+      await simulation.sleep(1_000);
       assert.deepEqual(consumer.status, { state: 'running' });
       await consumer.close();
     },
   );
 
-  story(
+  scenario(
     'reports an unresponsive leader after the first timeout',
-    async ({ world, cluster, client }) => {
-      let silent = true;
+    async ({ simulation, cluster, client }) => {
+      let unresponsive = true;
       cluster.broker(1).on(FETCH, (request, _, reply) => {
-        if (!silent) void world.sleep(request.maxWaitMs).then(() => reply(cluster.fetch(1, request)));
+        if (!unresponsive) void simulation.sleep(request.maxWaitMs).then(() => reply(cluster.fetch(1, request)));
         return undefined;
       });
       const consumer = consume(client);
       consumer.start();
-      await world.sleep(7_000);
-      assert.match(whyStalled(consumer), /^t-0: TIMED_OUT: .*broker 1/);
-      silent = false;
-      await world.sleep(10_000);
+      await simulation.sleep(7_000);
+      assert.match(stallReason(consumer), /^t-0: TIMED_OUT: .*broker 1/);
+      unresponsive = false;
+      await simulation.sleep(10_000);
       assert.deepEqual(consumer.status, { state: 'running' });
       await consumer.close();
     },
   );
 
-  story('reports why the group cannot be joined', async ({ world, cluster, client }) => {
+  scenario('reports why the group cannot be joined', async ({ simulation, cluster, client }) => {
     cluster.features = { 'group.version': 1 };
     for (const broker of cluster.brokers)
       broker.on(FIND_COORDINATOR, ({ coordinatorKeys }) => {
@@ -74,21 +74,21 @@ void describe('consumer status', () => {
     for (const [protocol, within] of Object.entries(protocols)) {
       const consumer = createConsumer(client, { topics: ['t'], group: 'g', protocol: protocol as 'auto' });
       consumer.start();
-      await world.sleep(within);
-      assert.match(whyStalled(consumer), /COORDINATOR_NOT_AVAILABLE/, protocol);
+      await simulation.sleep(within);
+      assert.match(stallReason(consumer), /COORDINATOR_NOT_AVAILABLE/, protocol);
       await consumer.close();
     }
   });
 
-  story('reports a deleted topic', async ({ world, cluster, client }) => {
+  scenario('reports a deleted topic', async ({ simulation, cluster, client }) => {
     const consumer = createConsumer(client, { assign: [{ topic: 't', partition: 0 }] });
     consumer.start();
-    await world.sleep(1_000);
+    await simulation.sleep(1_000);
     assert.deepEqual(consumer.status, { state: 'running' });
     cluster.topics.delete('t');
     await client.refreshMetadata('the topic is gone');
-    await world.sleep(40_000);
-    assert.match(whyStalled(consumer), /the topic does not exist/);
+    await simulation.sleep(40_000);
+    assert.match(stallReason(consumer), /the topic does not exist/);
     await consumer.close();
   });
 });

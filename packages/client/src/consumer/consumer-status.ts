@@ -18,7 +18,7 @@ export type ConsumerStatus =
   | { readonly state: 'running' }
   | { readonly state: 'rebalancing' }
   /** The consumer is retrying or waiting for the application. `reason` describes the cause. */
-  | { readonly state: 'stalled'; readonly why: string; readonly error?: unknown }
+  | { readonly state: 'stalled'; readonly reason: string; readonly error?: unknown }
   /** The consumer has failed permanently. Every call throws `error`. */
   | { readonly state: 'failed'; readonly error: unknown }
   | { readonly state: 'closed' };
@@ -42,12 +42,12 @@ export interface StatusInputs {
 }
 
 /** Consecutive failures after which a partition counts as stalled. A timeout counts immediately. */
-const STALLED_FROM = 3;
+const STALL_THRESHOLD = 3;
 /**
  * Time after which an open transaction is reported. It equals the Java producer's default transaction
  * timeout.
  */
-const LONG_TRANSACTION = 60_000;
+const LONG_TRANSACTION_MS = 60_000;
 
 export function consumerStatus(inputs: StatusInputs): ConsumerStatus {
   if (inputs.closed) return { state: 'closed' };
@@ -56,33 +56,33 @@ export function consumerStatus(inputs: StatusInputs): ConsumerStatus {
   const { membership, unreachable } = inputs;
   if (membership?.state === 'failed') return membership;
   if (unreachable !== undefined) {
-    return { state: 'stalled', why: `no broker can be reached: ${unreachable.message}`, error: unreachable };
+    return { state: 'stalled', reason: `no broker can be reached: ${unreachable.message}`, error: unreachable };
   }
   if (membership?.state === 'stalled') return membership;
   if (membership?.state === 'joining' || membership?.state === 'rebalancing')
     return { state: membership.state };
-  if (inputs.handler !== undefined) return { state: 'stalled', why: inputs.handler };
-  if (inputs.listener !== undefined) return { state: 'stalled', why: inputs.listener };
+  if (inputs.handler !== undefined) return { state: 'stalled', reason: inputs.handler };
+  if (inputs.listener !== undefined) return { state: 'stalled', reason: inputs.listener };
   if (inputs.commits !== undefined) {
-    return { state: 'stalled', why: `commits are failing: ${inputs.commits.message}`, error: inputs.commits };
+    return { state: 'stalled', reason: `commits are failing: ${inputs.commits.message}`, error: inputs.commits };
   }
   if (inputs.topics !== undefined) {
-    return { state: 'stalled', why: `topics: ${inputs.topics.message}`, error: inputs.topics };
+    return { state: 'stalled', reason: `topics: ${inputs.topics.message}`, error: inputs.topics };
   }
   for (const partition of inputs.partitions) {
-    const { topic, partition: number, failures, trouble } = partition;
-    if (trouble !== undefined && (failures >= STALLED_FROM || trouble.code === 'TIMED_OUT'))
-      return { state: 'stalled', why: `${topic}-${number}: ${trouble.message}`, error: trouble };
-    if (isHeldBack(partition, inputs.now)) {
-      const why = `${topic}-${number}: a transaction has been open for more than ${LONG_TRANSACTION / 1000} s ` + `and blocks the records from offset ${partition.lastStableOffset}`;
-      return { state: 'stalled', why };
+    const { topic, partition: number, failures, lastError } = partition;
+    if (lastError !== undefined && (failures >= STALL_THRESHOLD || lastError.code === 'TIMED_OUT'))
+      return { state: 'stalled', reason: `${topic}-${number}: ${lastError.message}`, error: lastError };
+    if (isBlockedByTransaction(partition, inputs.now)) {
+      const reason = `${topic}-${number}: a transaction has been open for more than ${LONG_TRANSACTION_MS / 1000} s ` + `and blocks the records from offset ${partition.lastStableOffset}`;
+      return { state: 'stalled', reason };
     }
   }
   return { state: 'running' };
 }
 
-function isHeldBack({ heldBackSince, position, lastStableOffset }: AssignedPartition, now: number): boolean {
+function isBlockedByTransaction({ blockedByTransactionSince, position, lastStableOffset }: AssignedPartition, now: number): boolean {
   return (
-    heldBackSince !== undefined && position >= lastStableOffset && now - heldBackSince > LONG_TRANSACTION
+    blockedByTransactionSince !== undefined && position >= lastStableOffset && now - blockedByTransactionSince > LONG_TRANSACTION_MS
   );
 }

@@ -16,14 +16,14 @@ import type {
 } from './consumer-api.ts';
 import { ConsumerCore, type MembershipFactory } from './consumer-core.ts';
 import {
-  consumerSettings,
-  startPoint,
+  resolveConsumerConfig,
+  toStartPoint,
   type Assignment,
   type ConsumerOptions,
-  type From,
+  type StartPosition,
   type RebalanceListener,
   type RecordsOf,
-  type Subscribed,
+  type Subscribable,
 } from './consumer-options.ts';
 import { consumerStatus, type ConsumerStatus } from './consumer-status.ts';
 import { BatchLoop, type RecordBatch } from './delivery/batch-loop.ts';
@@ -32,11 +32,11 @@ import { RecordLoop, type LoopOptions } from './delivery/record-loop.ts';
 import { createMembership } from './group/create-membership.ts';
 import type { GroupMetadata } from './membership.ts';
 import { listOffsets, type FoundOffset, type OffsetQuery } from './position/list-offsets.ts';
-import { isProcessing } from './processing-flow.ts';
+import { isInHandler } from './processing-flow.ts';
 import type { RecordSource } from './record-source.ts';
 import { runConsumer } from './run/run-consumer.ts';
 import type { RunContext, RunOptions } from './run/run-options.ts';
-import { StalledWork } from './run/stalled-work.ts';
+import { StallTracker } from './run/stalled-work.ts';
 import { Subscription } from './subscription.ts';
 
 /** Dependencies that the client passes to a consumer. */
@@ -47,7 +47,7 @@ export interface ConsumerContext {
   readonly deadLetters?: NonNullable<RunContext['deadLetters']>;
 }
 
-const DEFAULT_BATCH = 1000;
+const DEFAULT_BATCH_RECORDS = 1000;
 
 /**
  * Creates a consumer for subscribed topics or manually assigned partitions. It is idle until the first read
@@ -55,7 +55,7 @@ const DEFAULT_BATCH = 1000;
  *
  * @throws KafkaError INVALID_ARGUMENT if an option is invalid
  */
-export function createConsumer<const T extends Subscribed>(
+export function createConsumer<const T extends Subscribable>(
   cluster: Cluster,
   options: ConsumerOptions<T>,
   context: ConsumerContext = {},
@@ -69,15 +69,15 @@ class ClusterConsumer implements Consumer {
   readonly #manual: boolean;
   readonly #signal: AbortSignal | undefined;
   /** Describes the active reader, such as a `for await` loop or `run()`. */
-  #taker: string | undefined;
+  #activeReader: string | undefined;
   #running: Promise<void> | undefined;
   /** True once a `close()` caller has received the close result. */
-  #told = false;
+  #closeReported = false;
   /** Stall reports of the active `run()`. */
-  #stalledWork: StalledWork | undefined;
+  #stalledWork: StallTracker | undefined;
 
   constructor(cluster: Cluster, options: ConsumerOptions, context: ConsumerContext) {
-    const settings = consumerSettings(options);
+    const config = resolveConsumerConfig(options);
     const { assign, topics } = options;
     this.#manual = assign !== undefined;
     if ((assign === undefined) === (topics === undefined)) {
@@ -92,17 +92,17 @@ class ClusterConsumer implements Consumer {
         },
       );
     }
-    const subscribed: readonly Subscribed[] = topics ?? assign.map(({ topic }) => topic);
+    const subscribed: readonly Subscribable[] = topics ?? assign.map(({ topic }) => topic);
     if (topics?.length === 0) throw clientError('INVALID_ARGUMENT', '`topics` must not be empty');
     this.#context = context;
     this.#core = new ConsumerCore({
       cluster,
-      settings,
+      config,
       options,
       subscription: new Subscription(subscribed),
       manual: this.#manual,
       createMembership: context.createMembership ?? createMembership,
-      clientClosed: () => void this.#core.close({ leave: false }, undefined).catch(() => {}),
+      onClientClosed: () => void this.#core.close({ leave: false }, undefined).catch(() => {}),
     });
     if (assign !== undefined) this.assign(assign);
     this.#signal = options.signal;
@@ -124,13 +124,13 @@ class ClusterConsumer implements Consumer {
   }
 
   records(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<ConsumerRecord, undefined> {
-    this.#take('a `for await` loop');
+    this.#acquireReader('a `for await` loop');
     const delivery = this.#core.deliver(undefined);
     return new RecordLoop(
       delivery,
       this.#loopOptions(options.signal, () => {
         this.#core.deliveries.delete(delivery);
-        this.#released();
+        this.#releaseReader();
       }),
     );
   }
@@ -138,14 +138,14 @@ class ClusterConsumer implements Consumer {
   batches(
     options: { readonly max?: number; readonly signal?: AbortSignal } = {},
   ): AsyncIterableIterator<RecordBatch, undefined> {
-    this.#take('a loop over `batches()`');
+    this.#acquireReader('a loop over `batches()`');
     const delivery = this.#core.deliver(undefined);
     return new BatchLoop(
       delivery,
-      options.max ?? DEFAULT_BATCH,
+      options.max ?? DEFAULT_BATCH_RECORDS,
       this.#loopOptions(options.signal, () => {
         this.#core.deliveries.delete(delivery);
-        this.#released();
+        this.#releaseReader();
       }),
     );
   }
@@ -153,23 +153,23 @@ class ClusterConsumer implements Consumer {
   partitionStreams(
     options: { readonly signal?: AbortSignal } = {},
   ): AsyncIterableIterator<PartitionStream, undefined> {
-    this.#take('a loop over `partitionStreams()`');
+    this.#acquireReader('a loop over `partitionStreams()`');
     return new PartitionStreams(
       this.#core,
-      this.#loopOptions(options.signal, () => this.#released()),
+      this.#loopOptions(options.signal, () => this.#releaseReader()),
     );
   }
 
   async run(options: RunOptions<ConsumerRecord>): Promise<void> {
-    this.#take('`run`');
-    const { cluster, source, settings, membership } = this.#core;
+    this.#acquireReader('`run`');
+    const { cluster, source, config, membership } = this.#core;
     const { deadLetters } = this.#context;
-    const stalled = new StalledWork();
+    const stalled = new StallTracker();
     this.#stalledWork = stalled;
     try {
       this.#running = runConsumer(source, options, {
         clientId: cluster.clientId,
-        group: settings.group?.groupId,
+        group: config.group?.groupId,
         clock: cluster.clock,
         random: cluster.random,
         owner: cluster,
@@ -181,7 +181,7 @@ class ClusterConsumer implements Consumer {
     } finally {
       this.#running = undefined;
       this.#stalledWork = undefined;
-      this.#released();
+      this.#releaseReader();
     }
   }
 
@@ -195,7 +195,7 @@ class ClusterConsumer implements Consumer {
 
   async commit(offsets?: readonly CommitOffset[], options: CallOptions = {}): Promise<void> {
     const { committer } = this.#core;
-    if (offsets === undefined) return await committer.commitDone(undefined, options.signal);
+    if (offsets === undefined) return await committer.commitProcessed(undefined, options.signal);
     offsets.forEach(checkOffset);
     await committer.commit(
       offsets.map((offset) => ({ ...offset, leaderEpoch: offset.leaderEpoch ?? -1 })),
@@ -217,65 +217,65 @@ class ClusterConsumer implements Consumer {
 
   position(partition: TopicPartition): number | undefined {
     for (const delivery of this.#core.deliveries) {
-      const next = delivery.nextOf(partition);
+      const next = delivery.nextOffsetFor(partition);
       if (next !== undefined) return next;
     }
-    const { position } = this.#core.assignments.expect(partition);
+    const { position } = this.#core.assignments.getOrThrow(partition);
     return position < 0 ? undefined : position;
   }
 
-  seek(at: TopicPartition, to: number | Exclude<From, 'error'>): void {
-    const partition = this.#core.assignments.expect(at);
+  seek(at: TopicPartition, to: number | Exclude<StartPosition, 'error'>): void {
+    const partition = this.#core.assignments.getOrThrow(at);
     if (typeof to === 'number') {
       if (!Number.isSafeInteger(to) || to < 0)
         throw clientError('INVALID_ARGUMENT', `invalid offset ${to}`, at);
       partition.startAt(to, -1, false);
       partition.state = { phase: 'ready' };
     } else {
-      const point = startPoint(to);
+      const point = toStartPoint(to);
       if (point === 'error') throw clientError('INVALID_ARGUMENT', '`error` is not a valid seek target', at);
       partition.resetTo(point);
     }
-    this.#core.moved();
+    this.#core.wake();
   }
 
   pause(partitions: readonly TopicPartition[]): void {
     for (const at of partitions) {
-      const partition = this.#core.assignments.expect(at);
+      const partition = this.#core.assignments.getOrThrow(at);
       partition.paused = true;
       this.#core.interrupt(partition);
     }
     // The buffers of paused partitions may have to be evicted to make space for others.
-    this.#core.moved();
+    this.#core.wake();
   }
 
   resume(partitions: readonly TopicPartition[]): void {
     for (const at of partitions) {
-      const partition = this.#core.assignments.expect(at);
+      const partition = this.#core.assignments.getOrThrow(at);
       partition.paused = false;
       this.#core.source.offer(partition);
     }
-    this.#core.moved();
+    this.#core.wake();
   }
 
   get paused(): readonly TopicPartition[] {
-    return this.#partitions.filter(({ paused }) => paused).map(named);
+    return this.#partitions.filter(({ paused }) => paused).map(toTopicPartition);
   }
 
   get assignment(): readonly TopicPartition[] {
-    return this.#partitions.map(named);
+    return this.#partitions.map(toTopicPartition);
   }
 
   assign(assignments: readonly Assignment[]): void {
     if (!this.#manual)
       throw clientError('INVALID_STATE', 'assign() cannot be used on a consumer that subscribes to `topics`');
-    this.#core.open();
-    const wanted = assignments.map(({ topic, partition, offset }) => ({
-      topic: nameOf(topic),
+    this.#core.ensureOpen();
+    const requested = assignments.map(({ topic, partition, offset }) => ({
+      topic: topicName(topic),
       partition,
       offset,
     }));
-    for (const { topic, partition, offset } of wanted) {
+    for (const { topic, partition, offset } of requested) {
       if (!Number.isSafeInteger(partition) || partition < 0) {
         throw clientError('INVALID_ARGUMENT', `invalid partition ${partition} of topic ${topic}`);
       }
@@ -283,38 +283,38 @@ class ClusterConsumer implements Consumer {
         throw clientError('INVALID_ARGUMENT', `invalid offset ${offset}`, { topic, partition });
       }
     }
-    const { assignments: own } = this.#core;
-    const gone = this.#partitions.filter(
-      ({ topic, partition }) => !wanted.some((at) => at.topic === topic && at.partition === partition),
+    const { assignments: subscriptionState } = this.#core;
+    const removed = this.#partitions.filter(
+      ({ topic, partition }) => !requested.some((at) => at.topic === topic && at.partition === partition),
     );
-    own.remove(gone, 'the partition was removed from the assignment');
-    own.add(wanted);
-    for (const at of wanted) if (at.offset !== undefined) this.seek(at, at.offset);
-    this.#core.moved();
+    subscriptionState.remove(removed, 'the partition was removed from the assignment');
+    subscriptionState.add(requested);
+    for (const at of requested) if (at.offset !== undefined) this.seek(at, at.offset);
+    this.#core.wake();
   }
 
   get lag(): readonly PartitionLag[] {
-    const committedOnly = this.#core.settings.isolation === 'read_committed';
+    const committedOnly = this.#core.config.isolation === 'read_committed';
     const lags: PartitionLag[] = [];
     for (const partition of this.#partitions) {
       const position = this.position(partition);
       const end = committedOnly ? partition.lastStableOffset : partition.highWatermark;
       if (position === undefined || end < 0) continue;
-      lags.push({ ...named(partition), position, endOffset: end, lag: Math.max(0, end - position) });
+      lags.push({ ...toTopicPartition(partition), position, endOffset: end, lag: Math.max(0, end - position) });
     }
     return lags;
   }
 
   beginningOffsets(partitions = this.assignment, options?: CallOptions): Promise<readonly FoundOffset[]> {
     return this.#list(
-      partitions.map((at) => ({ ...named(at), at: 'earliest' as const })),
+      partitions.map((at) => ({ ...toTopicPartition(at), at: 'earliest' as const })),
       options,
     );
   }
 
   endOffsets(partitions = this.assignment, options?: CallOptions): Promise<readonly FoundOffset[]> {
     return this.#list(
-      partitions.map((at) => ({ ...named(at), at: 'latest' as const })),
+      partitions.map((at) => ({ ...toTopicPartition(at), at: 'latest' as const })),
       options,
     );
   }
@@ -326,8 +326,8 @@ class ClusterConsumer implements Consumer {
     const queries = times.map((at) => {
       const time = typeof at.time === 'number' ? at.time : at.time.getTime();
       // Negative timestamps mean earliest and latest in ListOffsets.
-      if (Number.isSafeInteger(time) && time >= 0) return { ...named(at), at: { time } };
-      throw clientError('INVALID_ARGUMENT', `invalid timestamp ${String(at.time)}`, named(at));
+      if (Number.isSafeInteger(time) && time >= 0) return { ...toTopicPartition(at), at: { time } };
+      throw clientError('INVALID_ARGUMENT', `invalid timestamp ${String(at.time)}`, toTopicPartition(at));
     });
     return await this.#list(queries, options);
   }
@@ -340,10 +340,10 @@ class ClusterConsumer implements Consumer {
       failure: source.failure,
       unreachable: this.#core.cluster.unreachable,
       membership: membershipState,
-      handler: this.#stalledWork?.why,
+      handler: this.#stalledWork?.reason,
       listener: this.#core.assignments.listeners.stalled,
-      commits: committer.trouble,
-      topics: topicWatch.trouble,
+      commits: committer.lastError,
+      topics: topicWatch.lastError,
       partitions: this.#partitions,
       now: this.#core.cluster.clock.monotonic(),
     });
@@ -358,23 +358,23 @@ class ClusterConsumer implements Consumer {
   }
 
   start(): void {
-    this.#core.open();
+    this.#core.ensureOpen();
     this.#core.start();
   }
 
   async close(options: CloseOptions & { readonly leave?: boolean } = {}): Promise<void> {
     this.#signal?.removeEventListener('abort', this.#onAbort);
     const closed = this.#core.close(options, this.#running);
-    if (!isProcessing(this.#core.source)) {
+    if (!isInHandler(this.#core.source)) {
       // Do not throw the same error again from `await using`.
-      if (this.#told) return closed.catch(() => {});
-      this.#told = true;
+      if (this.#closeReported) return closed.catch(() => {});
+      this.#closeReported = true;
       return closed;
     }
     // Awaiting the close inside a handler would deadlock. It completes after the handler returns, and an
     // outside caller gets any error.
     closed.catch(() => {});
-    await this.#core.commitFinished().catch(() => {});
+    await this.#core.finalCommit().catch(() => {});
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -390,35 +390,35 @@ class ClusterConsumer implements Consumer {
    *
    * @throws KafkaError CLOSED, or INVALID_STATE if another reader is active
    */
-  #take(what: string): void {
-    this.#core.open();
-    if (this.#taker !== undefined) {
-      throw clientError('INVALID_STATE', `${this.#taker} is already reading from this consumer`, {
+  #acquireReader(reader: string): void {
+    this.#core.ensureOpen();
+    if (this.#activeReader !== undefined) {
+      throw clientError('INVALID_STATE', `${this.#activeReader} is already reading from this consumer`, {
         hint: 'Stop it first, or create another consumer.',
       });
     }
-    this.#taker = what;
+    this.#activeReader = reader;
     this.#core.endDeliveries();
     this.#core.start();
   }
 
   /** Unregisters the active reader. */
-  #released(): void {
-    this.#taker = undefined;
+  #releaseReader(): void {
+    this.#activeReader = undefined;
     // A failed consumer never reads again, so release its partitions even if it is never closed.
     if (this.#core.source.failure !== undefined) void this.#core.abandon();
   }
 
-  #loopOptions(signal: AbortSignal | undefined, ended: () => void): LoopOptions {
-    const { cluster, settings } = this.#core;
-    return { signal, clientId: cluster.clientId, group: settings.group?.groupId, ended };
+  #loopOptions(signal: AbortSignal | undefined, onEnd: () => void): LoopOptions {
+    const { cluster, config } = this.#core;
+    return { signal, clientId: cluster.clientId, group: config.group?.groupId, onEnd };
   }
 
   async #list(queries: readonly OffsetQuery[], options: CallOptions = {}): Promise<readonly FoundOffset[]> {
-    this.#core.open();
+    this.#core.ensureOpen();
     if (queries.length === 0) return [];
-    const { cluster, settings } = this.#core;
-    const found = await listOffsets(cluster, queries, { ...options, isolation: settings.isolation });
+    const { cluster, config } = this.#core;
+    const found = await listOffsets(cluster, queries, { ...options, isolation: config.isolation });
     return [...found.values()];
   }
 }
@@ -429,10 +429,10 @@ function checkOffset({ topic, partition, offset }: TopicPartition & { readonly o
   throw clientError('INVALID_ARGUMENT', `invalid offset ${offset}`, { topic, partition });
 }
 
-function named({ topic, partition }: TopicPartition): TopicPartition {
+function toTopicPartition({ topic, partition }: TopicPartition): TopicPartition {
   return { topic, partition };
 }
 
-function nameOf(topic: AnyTopic | string): string {
+function topicName(topic: AnyTopic | string): string {
   return typeof topic === 'string' ? topic : topic.name;
 }

@@ -11,9 +11,9 @@ export class DeserializationError extends KafkaError {
   readonly record: RawRecord;
 
   constructor(part: 'key' | 'value', serde: string, record: RawRecord, cause: unknown) {
-    const why = cause instanceof Error ? cause.message : String(cause);
+    const reason = cause instanceof Error ? cause.message : String(cause);
     super('DESERIALIZATION_FAILED', {
-      message: `cannot deserialize the ${part} as ${serde}: ${why}`,
+      message: `cannot deserialize the ${part} as ${serde}: ${reason}`,
       topic: record.topic,
       partition: record.partition,
       offset: record.offset,

@@ -3,19 +3,19 @@
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 
-import { AT, story } from '../testing/consumer-story.ts';
+import { PARTITION_0, scenario } from '../testing/consumer-story.ts';
 import type { Consumer } from './consumer-api.ts';
 import { createConsumer } from './consumer.ts';
 import type { Membership, OffsetToCommit } from './membership.ts';
 
 /** A single-member group in which one partition has no committed offset. */
-class Alone implements Membership {
+class SoleMembership implements Membership {
   readonly state = { state: 'running' } as const;
   readonly metadata = undefined;
-  readonly told: string[] = [];
+  readonly calls: string[] = [];
 
   start(handler: Parameters<Membership['start']>[0]): void {
-    handler.assigned([AT, { topic: 't', partition: 1 }]);
+    handler.assigned([PARTITION_0, { topic: 't', partition: 1 }]);
   }
 
   subscribe(): void {}
@@ -24,20 +24,20 @@ class Alone implements Membership {
     return [];
   }
 
-  async committedOnce(): ReturnType<Membership['committedOnce']> {
-    return { found: [{ ...AT, offset: 0, leaderEpoch: -1 }], open: [] };
+  async tryFetchCommitted(): ReturnType<Membership['tryFetchCommitted']> {
+    return { found: [{ ...PARTITION_0, offset: 0, leaderEpoch: -1 }], pending: [] };
   }
 
   async commit(offsets: readonly OffsetToCommit[]): Promise<void> {
-    this.told.push(...offsets.map(({ offset }) => `commit ${offset}`));
+    this.calls.push(...offsets.map(({ offset }) => `commit ${offset}`));
   }
 
   async leave(): Promise<void> {
-    this.told.push('leave');
+    this.calls.push('leave');
   }
 }
 
-const ways: readonly (readonly [string, (consumer: Consumer) => Promise<unknown>])[] = [
+const readers: readonly (readonly [string, (consumer: Consumer) => Promise<unknown>])[] = [
   [
     'a loop',
     async (consumer) => {
@@ -48,18 +48,18 @@ const ways: readonly (readonly [string, (consumer: Consumer) => Promise<unknown>
 ];
 
 void describe('a failed consumer', () => {
-  for (const [name, read] of ways)
-    story(`leaves its group when ${name} throws the error`, async ({ world, client, partition }) => {
+  for (const [name, read] of readers)
+    scenario(`leaves its group when ${name} throws the error`, async ({ simulation, client, partition }) => {
       partition.write('a', 'b');
-      const group = new Alone();
+      const group = new SoleMembership();
       const consumer = createConsumer(
         client,
         { group: 'g', topics: ['t'], from: 'error' },
         { createMembership: () => group },
       );
       await assert.rejects(read(consumer), { code: 'NO_COMMITTED_OFFSET' });
-      await world.sleep(1_000);
-      assert.equal(group.told.at(-1), 'leave');
+      await simulation.sleep(1_000);
+      assert.equal(group.calls.at(-1), 'leave');
       assert.equal(consumer.status.state, 'failed');
       assert.deepEqual(consumer.assignment, []);
       await assert.rejects(read(consumer), { code: 'NO_COMMITTED_OFFSET' });

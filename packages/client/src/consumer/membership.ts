@@ -14,18 +14,18 @@ import type { KafkaError } from '../errors/kafka-error.ts';
 import type { GroupMetadata, OffsetToCommit } from '../group-position.ts';
 import type { TopicPartition } from '../record.ts';
 import type { AssignorName } from './group/assignor/assignors.ts';
-import type { OwnAssignor } from './group/assignor/own-assignor.ts';
+import type { CustomAssignor } from './group/assignor/own-assignor.ts';
 
 export type { GroupMetadata, OffsetToCommit } from '../group-position.ts';
 
 /** The result of a single OffsetFetch attempt. */
-export interface CommittedAnswer {
+export interface CommittedOffsetsResult {
   /** The committed offsets. Partitions in neither `found` nor `pending` have none. */
   readonly found: readonly OffsetToCommit[];
   /** Partitions to retry. */
-  readonly open: readonly TopicPartition[];
+  readonly pending: readonly TopicPartition[];
   /** The error of the pending partitions, or undefined if there are none. */
-  readonly why?: KafkaError;
+  readonly error?: KafkaError;
 }
 
 export type MembershipState =
@@ -34,7 +34,7 @@ export type MembershipState =
   | { readonly state: 'rebalancing' }
   | { readonly state: 'left' }
   /** The member is retrying. `reason` describes the cause. */
-  | { readonly state: 'stalled'; readonly why: string; readonly error?: KafkaError }
+  | { readonly state: 'stalled'; readonly reason: string; readonly error?: KafkaError }
   /** The member has stopped permanently, and the consumer fails with this error. */
   | { readonly state: 'failed'; readonly error: KafkaError };
 
@@ -72,7 +72,7 @@ export interface Membership {
    *
    * @throws KafkaError for a non-retriable error
    */
-  committedOnce(partitions: readonly TopicPartition[], signal?: AbortSignal): Promise<CommittedAnswer>;
+  tryFetchCommitted(partitions: readonly TopicPartition[], signal?: AbortSignal): Promise<CommittedOffsetsResult>;
   /**
    * Commits offsets, retrying on retriable errors.
    *
@@ -85,7 +85,7 @@ export interface Membership {
    *
    * @param notify if false, the coordinator is not notified and keeps the member until its session times out
    */
-  leave(tell?: boolean): Promise<void>;
+  leave(notify?: boolean): Promise<void>;
 }
 
 /** Options of a group member. Durations are in milliseconds. */
@@ -106,7 +106,7 @@ export interface GroupOptions {
    * - A list with `range` is eager, and compatible with librdkafka's default (`range, roundrobin`).
    * - A custom assignor makes `auto` choose the classic protocol.
    */
-  readonly assignors: readonly (AssignorName | OwnAssignor)[];
+  readonly assignors: readonly (AssignorName | CustomAssignor)[];
   /** The server-side assignor (KIP-848). Undefined selects the broker's default. */
   readonly remoteAssignor?: string | undefined;
   readonly sessionTimeout: number;

@@ -4,7 +4,7 @@ import { ErrorCode } from '@moldau/protocol';
 
 import { brokerError, type KafkaError } from '../errors/kafka-error.ts';
 
-export function noTopic(topic: string): KafkaError {
+export function missingTopicError(topic: string): KafkaError {
   return brokerError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, {
     topic,
     message: 'the topic does not exist',
@@ -13,7 +13,7 @@ export function noTopic(topic: string): KafkaError {
 }
 
 /** The error for a subscription that has only patterns. */
-export function nothingMatches(): KafkaError {
+export function noMatchingTopicError(): KafkaError {
   return brokerError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, {
     message: 'no topic matches the patterns',
     hint: 'Check the patterns. The consumer starts reading as soon as a matching topic is created.',

@@ -12,34 +12,34 @@ import {
 
 import type { KafkaError } from '../errors/kafka-error.ts';
 
-import { AT, consume, story } from '../testing/consumer-story.ts';
-import { Handlers, text } from '../testing/held-handlers.ts';
+import { PARTITION_0, consume, scenario } from '../testing/consumer-story.ts';
+import { BlockingHandlers, text } from '../testing/held-handlers.ts';
 import { LIST_OFFSETS } from '../testing/scripted-cluster.ts';
 
-const OFTEN = { autoCommit: { interval: 100 } };
+const FREQUENT_COMMITS = { autoCommit: { interval: 100 } };
 
 void describe('a seek while handlers are running', () => {
-  story(
+  scenario(
     'backwards commits no earlier progress and waits for the handler before replaying',
-    async ({ world, partition, client, commits }) => {
+    async ({ simulation, partition, client, commits }) => {
       partition.write('a', 'b', 'c', 'd');
-      const consumer = consume(client, OFTEN);
-      const handlers = new Handlers(world, consumer, { concurrency: 2 });
-      await world.sleep(500);
+      const consumer = consume(client, FREQUENT_COMMITS);
+      const handlers = new BlockingHandlers(simulation, consumer, { concurrency: 2 });
+      await simulation.sleep(500);
       await handlers.end('a', 'b');
-      await world.sleep(250);
+      await simulation.sleep(250);
       assert.equal(commits.at(-1), 2);
       const { signal } = handlers.context('c');
-      consumer.seek(AT, 0);
+      consumer.seek(PARTITION_0, 0);
       assert.equal((signal.reason as KafkaError).code, 'POSITION_MOVED');
-      await world.sleep(500);
+      await simulation.sleep(500);
       assert.deepEqual(handlers.called, ['a', 'b', 'c'], 'a is not replayed while c is running');
       assert.equal(commits.at(-1), 0);
       await handlers.end('c');
-      await world.sleep(250);
+      await simulation.sleep(250);
       assert.equal(commits.at(-1), 0, 'c was processed before the seek');
       await handlers.end('a', 'b', 'c');
-      await world.sleep(250);
+      await simulation.sleep(250);
       assert.equal(commits.at(-1), 3);
       assert.deepEqual(handlers.called, ['a', 'b', 'c', 'a', 'b', 'c', 'd']);
       const closed = consumer.close();
@@ -50,19 +50,19 @@ void describe('a seek while handlers are running', () => {
     },
   );
 
-  story(
+  scenario(
     'forwards skips records and commits the new position',
-    async ({ world, partition, client, commits }) => {
+    async ({ simulation, partition, client, commits }) => {
       partition.write('a', 'b', 'c', 'd', 'e');
-      const consumer = consume(client, OFTEN);
-      const handlers = new Handlers(world, consumer);
-      await world.sleep(500);
-      consumer.seek(AT, 3);
-      await world.sleep(250);
+      const consumer = consume(client, FREQUENT_COMMITS);
+      const handlers = new BlockingHandlers(simulation, consumer);
+      await simulation.sleep(500);
+      consumer.seek(PARTITION_0, 3);
+      await simulation.sleep(250);
       assert.equal(commits.at(-1), 3);
       await handlers.end('a');
       await handlers.end('d');
-      await world.sleep(250);
+      await simulation.sleep(250);
       assert.equal(commits.at(-1), 4);
       assert.deepEqual(handlers.called, ['a', 'd', 'e']);
       const closed = consumer.close();
@@ -71,19 +71,19 @@ void describe('a seek while handlers are running', () => {
     },
   );
 
-  story(
+  scenario(
     'ignores the failure of an earlier handler and does not retry it',
-    async ({ world, partition, client, commits }) => {
+    async ({ simulation, partition, client, commits }) => {
       partition.write('a', 'b');
-      const consumer = consume(client, OFTEN);
-      const handlers = new Handlers(world, consumer);
-      await world.sleep(500);
-      consumer.seek(AT, 'latest');
+      const consumer = consume(client, FREQUENT_COMMITS);
+      const handlers = new BlockingHandlers(simulation, consumer);
+      await simulation.sleep(500);
+      consumer.seek(PARTITION_0, 'latest');
       await handlers.fail('a', new Error('cancelled'));
       partition.write('c');
-      await world.sleep(1_000);
+      await simulation.sleep(1_000);
       await handlers.end('c');
-      await world.sleep(250);
+      await simulation.sleep(250);
       assert.equal(commits.at(-1), 3);
       assert.deepEqual(handlers.called, ['a', 'c']);
       await consumer.close();
@@ -91,29 +91,29 @@ void describe('a seek while handlers are running', () => {
     },
   );
 
-  story(
+  scenario(
     'to `earliest` commits nothing until the offset is known',
-    async ({ world, cluster, partition, client, commits }) => {
+    async ({ simulation, cluster, partition, client, commits }) => {
       partition.write('a', 'b', 'c');
-      const consumer = consume(client, OFTEN);
-      const handlers = new Handlers(world, consumer);
-      await world.sleep(500);
+      const consumer = consume(client, FREQUENT_COMMITS);
+      const handlers = new BlockingHandlers(simulation, consumer);
+      await simulation.sleep(500);
       await handlers.end('a');
-      await world.sleep(250);
+      await simulation.sleep(250);
       assert.equal(commits.at(-1), 1);
-      const late: (() => void)[] = [];
+      const delayedReplies: (() => void)[] = [];
       cluster.broker(1).on(LIST_OFFSETS, ({ topics: [topic] }, _, reply) => {
         const partitions = [newListOffsetsPartitionResponse({ partitionIndex: 0, offset: 0 })];
         const topics = [newListOffsetsTopicResponse({ name: topic!.name, partitions })];
-        late.push(() => reply(newListOffsetsResponse({ topics })));
+        delayedReplies.push(() => reply(newListOffsetsResponse({ topics })));
         return undefined;
       });
-      consumer.seek(AT, 'earliest');
+      consumer.seek(PARTITION_0, 'earliest');
       await handlers.end('b');
-      await world.sleep(500);
+      await simulation.sleep(500);
       assert.equal(commits.at(-1), 1);
-      late[0]!();
-      await world.sleep(5_000);
+      delayedReplies[0]!();
+      await simulation.sleep(5_000);
       assert.equal(commits.at(-1), 0);
       await handlers.end('a', 'b');
       const closed = consumer.close();
@@ -123,12 +123,12 @@ void describe('a seek while handlers are running', () => {
     },
   );
 
-  story('clears the backpressure that run() applied to the partition', async ({ world, partition, client }) => {
+  scenario('clears the backpressure that run() applied to the partition', async ({ simulation, partition, client }) => {
     partition.write('a', 'b', 'c', 'd');
     const consumer = consume(client);
-    const handlers = new Handlers(world, consumer, { maxRecordsOfPartition: 2 });
-    await world.sleep(500);
-    consumer.seek(AT, 2);
+    const handlers = new BlockingHandlers(simulation, consumer, { maxRecordsPerPartition: 2 });
+    await simulation.sleep(500);
+    consumer.seek(PARTITION_0, 2);
     await handlers.end('a', 'c');
     assert.deepEqual(handlers.called, ['a', 'c', 'd']);
     const closed = consumer.close();
@@ -136,21 +136,21 @@ void describe('a seek while handlers are running', () => {
     await closed;
   });
 
-  story('ignores RecordSource calls for the old position', async ({ partition, client, commits }) => {
+  scenario('ignores RecordSource calls for the old position', async ({ partition, client, commits }) => {
     partition.write('a', 'b', 'c');
     const consumer = consume(client);
     const { source } = consumer;
-    const before = (await source.take(10))!.partition;
-    consumer.seek(AT, 0);
-    const after = (await source.take(2))!.partition;
+    const before = (await source.poll(10))!.partition;
+    consumer.seek(PARTITION_0, 0);
+    const after = (await source.poll(2))!.partition;
     source.done(before, 3);
     source.committed(before, 3);
     source.hold(before);
     source.rewind(before, 2);
-    source.giveBack(before);
+    source.redeliver(before);
     await source.commit();
     assert.equal(commits.at(-1), 0);
-    const { records } = (await source.take(10))!;
+    const { records } = (await source.poll(10))!;
     assert.equal(text(records[0]!.value), 'c');
     source.done(after, 2);
     await source.commit();
@@ -158,18 +158,18 @@ void describe('a seek while handlers are running', () => {
     await consumer.close();
   });
 
-  story('from a handler to its own record replays that record', async ({ world, partition, client, commits }) => {
+  scenario('from a handler to its own record replays that record', async ({ simulation, partition, client, commits }) => {
     partition.write('a', 'b', 'c');
-    const consumer = consume(client, OFTEN);
-    const seen: string[] = [];
+    const consumer = consume(client, FREQUENT_COMMITS);
+    const observed: string[] = [];
     const running = consumer.run({
       handler: ({ value, offset }) => {
-        seen.push(text(value));
-        if (seen.length === 2) consumer.seek(AT, offset);
+        observed.push(text(value));
+        if (observed.length === 2) consumer.seek(PARTITION_0, offset);
       },
     });
-    await world.sleep(1_000);
-    assert.deepEqual(seen, ['a', 'b', 'b', 'c']);
+    await simulation.sleep(1_000);
+    assert.deepEqual(observed, ['a', 'b', 'b', 'c']);
     await consumer.close();
     await running;
     assert.equal(commits.at(-1), 3);
@@ -177,67 +177,67 @@ void describe('a seek while handlers are running', () => {
 });
 
 void describe('a seek in a loop', () => {
-  story('over batches does not commit the current batch', async ({ world, partition, client, commits }) => {
+  scenario('over batches does not commit the current batch', async ({ simulation, partition, client, commits }) => {
     partition.write('a', 'b', 'c');
-    const consumer = consume(client, OFTEN);
+    const consumer = consume(client, FREQUENT_COMMITS);
     const batches = consumer.batches({ max: 2 });
     const first = (await batches.next()).value!;
-    consumer.seek(AT, 0);
+    consumer.seek(PARTITION_0, 0);
     assert.equal((first.signal.reason as KafkaError).code, 'POSITION_MOVED');
-    const again = (await batches.next()).value!;
+    const replayed = (await batches.next()).value!;
     assert.deepEqual(
-      again.records.map(({ offset }) => offset),
+      replayed.records.map(({ offset }) => offset),
       [0, 1],
     );
-    await world.sleep(250);
+    await simulation.sleep(250);
     assert.equal(commits.at(-1), 0);
     await batches.next();
-    await world.sleep(250);
+    await simulation.sleep(250);
     assert.equal(commits.at(-1), 2);
     await batches.return!();
     await consumer.close();
   });
 
-  story('over records does not commit the current record', async ({ world, partition, client, commits }) => {
+  scenario('over records does not commit the current record', async ({ simulation, partition, client, commits }) => {
     partition.write('a', 'b', 'c');
-    const consumer = consume(client, OFTEN);
+    const consumer = consume(client, FREQUENT_COMMITS);
     const records = consumer.records();
     for (const value of ['a', 'b', 'c']) assert.equal(text((await records.next()).value!.value), value);
-    consumer.seek(AT, 0);
+    consumer.seek(PARTITION_0, 0);
     assert.equal(text((await records.next()).value!.value), 'a');
-    await world.sleep(250);
+    await simulation.sleep(250);
     assert.equal(commits.at(-1), 0);
     await records.return!();
     await consumer.close();
     assert.equal(commits.at(-1), 0);
   });
 
-  story('over a partition stream keeps the stream open', async ({ world, partition, client, commits }) => {
+  scenario('over a partition stream keeps the stream open', async ({ simulation, partition, client, commits }) => {
     partition.write('a', 'b');
-    const consumer = consume(client, OFTEN);
+    const consumer = consume(client, FREQUENT_COMMITS);
     const stream = (await consumer.partitionStreams().next()).value!;
     const records = stream[Symbol.asyncIterator]();
     await records.next();
     await records.next();
-    consumer.seek(AT, 0);
+    consumer.seek(PARTITION_0, 0);
     assert.equal(stream.signal.aborted, false);
     assert.equal(text((await records.next()).value!.value), 'a');
-    await world.sleep(250);
+    await simulation.sleep(250);
     assert.equal(commits.at(-1), 0);
     await consumer.close();
   });
 
-  story(
+  scenario(
     'ignores processed() for a record that was not redelivered yet',
-    async ({ world, partition, client, commits }) => {
+    async ({ simulation, partition, client, commits }) => {
       partition.write('a', 'b');
-      const consumer = consume(client, OFTEN);
+      const consumer = consume(client, FREQUENT_COMMITS);
       const records = consumer.records();
       await records.next();
       const b = (await records.next()).value!;
-      consumer.seek(AT, 0);
+      consumer.seek(PARTITION_0, 0);
       consumer.processed(b);
-      await world.sleep(500);
+      await simulation.sleep(500);
       assert.equal(commits.at(-1), 0);
       await consumer.close();
     },

@@ -8,12 +8,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { inEachWorld, type World } from '../testing/scripted-broker.ts';
+import { forEachSeed, type Simulation } from '../testing/scripted-broker.ts';
 import { ScriptedCluster, type ScriptedPartition } from '../testing/scripted-cluster.ts';
 import type { ConsumerRecord, TopicPartition } from '../record.ts';
 import type { Consumer, PartitionStream } from './consumer-api.ts';
 import { createConsumer } from './consumer.ts';
-import type { CommittedAnswer, Membership, MembershipHandler, OffsetToCommit } from './membership.ts';
+import type { CommittedOffsetsResult, Membership, MembershipHandler, OffsetToCommit } from './membership.ts';
 
 const SEEDS = Array.from({ length: Number(process.env['STALL_SEEDS'] ?? 25) }, (_, seed) => seed + 1);
 const PARTITIONS = 5;
@@ -21,29 +21,29 @@ const PARTITIONS = 5;
 const at = (partition: number): { topic: string; partition: number } => ({ topic: 't', partition });
 
 /** A fake group that assigns and revokes partitions on demand and stores their offsets. */
-class RestlessGroup implements Membership {
+class FakeGroup implements Membership {
   readonly state = { state: 'running' } as const;
   readonly metadata = undefined;
-  readonly #world: World;
+  readonly #simulation: Simulation;
   readonly #owned = new Set<number>();
   readonly #offsets = new Map<number, OffsetToCommit>();
   /** Fully processed records, as `partition@offset`. */
   readonly processed = new Set<string>();
   /** Commits that skipped an unprocessed record. */
-  readonly tooEarly: string[] = [];
+  readonly prematureCommits: string[] = [];
   #handler: MembershipHandler | undefined;
   #revoking = false;
 
-  constructor(world: World) {
-    this.#world = world;
+  constructor(simulation: Simulation) {
+    this.#simulation = simulation;
   }
 
   start(handler: MembershipHandler): void {
     this.#handler = handler;
-    this.giveAll();
+    this.assignAll();
   }
 
-  giveAll(): void {
+  assignAll(): void {
     const missing = Array.from({ length: PARTITIONS }, (_, partition) => partition).filter(
       (partition) => !this.#owned.has(partition),
     );
@@ -54,7 +54,7 @@ class RestlessGroup implements Membership {
   /** Revokes or loses a partition, then reassigns it. */
   async move(partition: number, lost: boolean): Promise<void> {
     if (this.#revoking || !this.#owned.has(partition)) return;
-    const { clock } = this.#world.scheduler;
+    const { clock } = this.#simulation.scheduler;
     if (lost) this.#handler?.lost([at(partition)]);
     else {
       this.#revoking = true;
@@ -62,12 +62,12 @@ class RestlessGroup implements Membership {
       this.#revoking = false;
     }
     this.#owned.delete(partition);
-    await this.#world.sleep(100);
-    this.giveAll();
+    await this.#simulation.sleep(100);
+    this.assignAll();
   }
 
   /** Returns the first unprocessed offset. */
-  firstOpen(partition: number): number {
+  firstUnprocessed(partition: number): number {
     let offset = 0;
     while (this.processed.has(`${partition}@${offset}`)) offset++;
     return offset;
@@ -79,15 +79,15 @@ class RestlessGroup implements Membership {
     return [...this.#offsets.values()];
   }
 
-  async committedOnce(partitions: readonly TopicPartition[]): Promise<CommittedAnswer> {
-    await this.#world.sleep(5);
-    return { found: partitions.flatMap(({ partition }) => this.#offsets.get(partition) ?? []), open: [] };
+  async tryFetchCommitted(partitions: readonly TopicPartition[]): Promise<CommittedOffsetsResult> {
+    await this.#simulation.sleep(5);
+    return { found: partitions.flatMap(({ partition }) => this.#offsets.get(partition) ?? []), pending: [] };
   }
 
   async commit(offsets: readonly OffsetToCommit[]): Promise<void> {
-    await this.#world.sleep(5);
+    await this.#simulation.sleep(5);
     for (const { partition, offset } of offsets)
-      if (offset > this.firstOpen(partition)) this.tooEarly.push(`${partition}@${offset}`);
+      if (offset > this.firstUnprocessed(partition)) this.prematureCommits.push(`${partition}@${offset}`);
     for (const offset of offsets) this.#offsets.set(offset.partition, offset);
   }
 
@@ -95,27 +95,27 @@ class RestlessGroup implements Membership {
 }
 
 class Chaos {
-  readonly world: World;
+  readonly simulation: Simulation;
   readonly partitions: readonly ScriptedPartition[];
   readonly consumer: Consumer;
-  readonly #group: RestlessGroup;
+  readonly #group: FakeGroup;
   #written = 0;
 
   // oxlint-disable-next-line eslint/max-params -- constructed in one place
   constructor(
-    world: World,
+    simulation: Simulation,
     partitions: readonly ScriptedPartition[],
     consumer: Consumer,
-    group: RestlessGroup,
+    group: FakeGroup,
   ) {
-    this.world = world;
+    this.simulation = simulation;
     this.#group = group;
     this.partitions = partitions;
     this.consumer = consumer;
   }
 
-  any(bound: number): number {
-    return this.world.scheduler.random.integer(bound);
+  randomInt(bound: number): number {
+    return this.simulation.scheduler.random.integer(bound);
   }
 
   #processed(...records: readonly ConsumerRecord[]): void {
@@ -123,56 +123,56 @@ class Chaos {
   }
 
   write(): void {
-    const values = Array.from({ length: 1 + this.any(4) }, () => {
-      const size = this.any(4) === 0 ? 30_000 : 10;
-      return `${this.#written++} ${'x'.repeat(this.any(size))}`;
+    const values = Array.from({ length: 1 + this.randomInt(4) }, () => {
+      const size = this.randomInt(4) === 0 ? 30_000 : 10;
+      return `${this.#written++} ${'x'.repeat(this.randomInt(size))}`;
     });
-    this.partitions[this.any(PARTITIONS)]!.write(...values);
+    this.partitions[this.randomInt(PARTITIONS)]!.write(...values);
   }
 
   disturb(): void {
-    const one = at(this.any(PARTITIONS));
-    const what = this.any(8);
-    if (what >= 6) void this.#group.move(one.partition, what === 7);
-    else if (what === 4) this.write();
-    else if (what === 5) this.partitions[one.partition]!.leader = 1 + this.any(2);
-    else if (!this.consumer.assignment.some(({ partition }) => partition === one.partition)) return;
-    else if (what === 0) this.consumer.pause([one]);
-    else if (what === 1) this.consumer.resume([one]);
-    else if (what === 2) this.consumer.seek(one, 'earliest');
-    else this.consumer.seek(one, this.any(this.#group.firstOpen(one.partition) + 1));
+    const target = at(this.randomInt(PARTITIONS));
+    const action = this.randomInt(8);
+    if (action >= 6) void this.#group.move(target.partition, action === 7);
+    else if (action === 4) this.write();
+    else if (action === 5) this.partitions[target.partition]!.leader = 1 + this.randomInt(2);
+    else if (!this.consumer.assignment.some(({ partition }) => partition === target.partition)) return;
+    else if (action === 0) this.consumer.pause([target]);
+    else if (action === 1) this.consumer.resume([target]);
+    else if (action === 2) this.consumer.seek(target, 'earliest');
+    else this.consumer.seek(target, this.randomInt(this.#group.firstUnprocessed(target.partition) + 1));
   }
 
   /** Runs a random kind of loop for a random time. */
   async read(): Promise<void> {
-    const over = new AbortController();
-    const { signal } = over;
-    void this.world.sleep(this.any(3_000)).then(() => over.abort());
+    const stop = new AbortController();
+    const { signal } = stop;
+    void this.simulation.sleep(this.randomInt(3_000)).then(() => stop.abort());
     const step = async (...records: readonly ConsumerRecord[]): Promise<void> => {
-      if (this.any(3) === 0) this.disturb();
-      if (this.any(3) === 0) await this.world.sleep(this.any(200));
+      if (this.randomInt(3) === 0) this.disturb();
+      if (this.randomInt(3) === 0) await this.simulation.sleep(this.randomInt(200));
       this.#processed(...records);
     };
     const { consumer } = this;
-    const kind = this.any(4);
+    const kind = this.randomInt(4);
     try {
       if (kind === 0) {
         for await (const record of consumer.records({ signal })) {
           await step(record);
-          if (this.any(20) === 0) break;
+          if (this.randomInt(20) === 0) break;
         }
       } else if (kind === 1) {
-        for await (const { records } of consumer.batches({ signal, max: 1 + this.any(5) }))
+        for await (const { records } of consumer.batches({ signal, max: 1 + this.randomInt(5) }))
           await step(...records);
       } else if (kind === 2) {
-        const order = (['partition', 'key', 'none'] as const)[this.any(3)]!;
-        const limits = { concurrency: 1 + this.any(4), maxRecordsOfPartition: 1 + this.any(4) };
+        const order = (['partition', 'key', 'none'] as const)[this.randomInt(3)]!;
+        const limits = { concurrency: 1 + this.randomInt(4), maxRecordsPerPartition: 1 + this.randomInt(4) };
         await consumer.run({ ...limits, signal, order, handler: (record) => step(record) });
       } else {
         const streams: Promise<void>[] = [];
         try {
           for await (const stream of consumer.partitionStreams({ signal })) {
-            if (this.any(3) === 0) continue;
+            if (this.randomInt(3) === 0) continue;
             streams.push(
               (async () => {
                 for await (const record of stream) await step(record);
@@ -189,19 +189,19 @@ class Chaos {
   }
 
   /** Waits until all partitions are assigned, then resumes them. */
-  async #calm(): Promise<void> {
-    await this.world.sleep(2_000);
+  async #stabilize(): Promise<void> {
+    await this.simulation.sleep(2_000);
     assert.equal(this.consumer.assignment.length, PARTITIONS);
     this.consumer.resume(this.consumer.assignment);
   }
 
   /** Reads without disturbances. The first `stuck` partitions never finish their first record. */
-  async #readQuietly(kind: 'loop' | 'run' | 'streams', stuck: number, signal: AbortSignal): Promise<void> {
+  async #readUndisturbed(kind: 'loop' | 'run' | 'streams', stuck: number, signal: AbortSignal): Promise<void> {
     const { consumer } = this;
     const done = async (record: ConsumerRecord): Promise<void> => {
       while (!signal.aborted) {
         if (record.partition >= stuck) break;
-        await this.world.sleep(100);
+        await this.simulation.sleep(100);
       }
       this.#processed(record);
     };
@@ -220,46 +220,46 @@ class Chaos {
 
   /** Checks that an undisturbed reader reaches the end of every partition that is not stuck. */
   async readToEnd(): Promise<void> {
-    await this.#calm();
-    const kind = (['loop', 'run', 'streams'] as const)[this.any(3)]!;
-    const stuck = kind === 'loop' ? 0 : this.any(PARTITIONS);
-    const over = new AbortController();
-    const reading = this.#readQuietly(kind, stuck, over.signal).catch((error: unknown) =>
+    await this.#stabilize();
+    const kind = (['loop', 'run', 'streams'] as const)[this.randomInt(3)]!;
+    const stuck = kind === 'loop' ? 0 : this.randomInt(PARTITIONS);
+    const stop = new AbortController();
+    const reading = this.#readUndisturbed(kind, stuck, stop.signal).catch((error: unknown) =>
       assert.match(String(error), /ABORTED/),
     );
-    const isLeft = ({ end }: ScriptedPartition, index: number): boolean =>
+    const hasRemaining = ({ end }: ScriptedPartition, index: number): boolean =>
       index >= stuck && (this.consumer.position(at(index)) ?? -1) < end;
-    while (this.partitions.some(isLeft)) await this.world.sleep(100);
-    over.abort();
+    while (this.partitions.some(hasRemaining)) await this.simulation.sleep(100);
+    stop.abort();
     await reading;
   }
 
   /** Seeks to the start and checks that each partition's records arrive in order. */
   async readAll(): Promise<void> {
-    await this.#calm();
-    for (const one of this.consumer.assignment) this.consumer.seek(one, 'earliest');
-    const left = this.partitions.map(({ values }) => values);
-    let open = left.flat().length;
-    if (open === 0) return;
+    await this.#stabilize();
+    for (const target of this.consumer.assignment) this.consumer.seek(target, 'earliest');
+    const expected = this.partitions.map(({ values }) => values);
+    let remaining = expected.flat().length;
+    if (remaining === 0) return;
     for await (const record of this.consumer) {
       const { partition, value } = record;
       this.#processed(record);
-      assert.equal(Buffer.from(value as Uint8Array).toString(), left[partition]!.shift());
-      if (--open === 0) break;
+      assert.equal(Buffer.from(value as Uint8Array).toString(), expected[partition]!.shift());
+      if (--remaining === 0) break;
     }
   }
 }
 
 test('a consumer keeps reading after random seeks, pauses and rebalances', () =>
-  inEachWorld(async (world) => {
-    const cluster = new ScriptedCluster(world, { brokers: 2 });
+  forEachSeed(async (simulation) => {
+    const cluster = new ScriptedCluster(simulation, { brokers: 2 });
     const partitions = cluster.topic(
       't',
       Array.from({ length: PARTITIONS }, (_, index) => ({ leader: 1 + (index % 2), epoch: -1 })),
     );
     await cluster.listen();
     const client = cluster.client();
-    const group = new RestlessGroup(world);
+    const group = new FakeGroup(simulation);
     const options = {
       group: 'g',
       topics: ['t'],
@@ -268,7 +268,7 @@ test('a consumer keeps reading after random seeks, pauses and rebalances', () =>
       autoCommit: { interval: 50 },
     } as const;
     const consumer = createConsumer(client, options, { createMembership: () => group });
-    const chaos = new Chaos(world, partitions, consumer, group);
+    const chaos = new Chaos(simulation, partitions, consumer, group);
     for (let count = 0; count < 20; count++) chaos.write();
     for (let round = 0; round < 8; round++) {
       await chaos.read();
@@ -276,6 +276,6 @@ test('a consumer keeps reading after random seeks, pauses and rebalances', () =>
     }
     await chaos.readAll();
     await consumer.close();
-    assert.deepEqual(group.tooEarly, []);
+    assert.deepEqual(group.prematureCommits, []);
     await client.close();
   }, SEEDS));

@@ -13,15 +13,15 @@ import type { OwnedPartition } from './record-source.ts';
 export class OwnedPosition implements OwnedPartition {
   readonly topic: string;
   readonly partition: number;
-  readonly of: AssignedPartition;
+  readonly assigned: AssignedPartition;
   /** Whether any record was delivered through this handle. */
-  handedOut = false;
+  hasDelivered = false;
   readonly #controller = new AbortController();
 
-  constructor(of: AssignedPartition) {
-    this.topic = of.topic;
-    this.partition = of.partition;
-    this.of = of;
+  constructor(assigned: AssignedPartition) {
+    this.topic = assigned.topic;
+    this.partition = assigned.partition;
+    this.assigned = assigned;
   }
 
   get signal(): AbortSignal {
@@ -29,11 +29,11 @@ export class OwnedPosition implements OwnedPartition {
   }
 
   /** Whether this handle is still current. */
-  get counts(): boolean {
+  get valid(): boolean {
     return !this.#controller.signal.aborted;
   }
 
-  end(reason: KafkaError): void {
+  invalidate(reason: KafkaError): void {
     this.#controller.abort(reason);
   }
 }

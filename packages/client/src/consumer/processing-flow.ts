@@ -9,33 +9,33 @@
 
 import { AsyncLocalStorage } from 'node:async_hooks';
 
-interface Processing {
+interface HandlerScope {
   readonly owners: readonly object[];
-  readonly outer: Processing | undefined;
-  over: boolean;
+  readonly outer: HandlerScope | undefined;
+  finished: boolean;
 }
 
-const flow = new AsyncLocalStorage<Processing | undefined>();
+const handlerScope = new AsyncLocalStorage<HandlerScope | undefined>();
 
 /** Runs a handler in a scope that belongs to `owners` (the consumer's source and the client's cluster). */
-export async function processing<T>(owners: readonly object[], handler: () => Promise<T>): Promise<T> {
-  const mark: Processing = { owners, outer: flow.getStore(), over: false };
+export async function runInHandlerScope<T>(owners: readonly object[], handler: () => Promise<T>): Promise<T> {
+  const scope: HandlerScope = { owners, outer: handlerScope.getStore(), finished: false };
   try {
-    return await flow.run(mark, handler);
+    return await handlerScope.run(scope, handler);
   } finally {
-    mark.over = true;
+    scope.finished = true;
   }
 }
 
 /** Returns whether the caller is inside a running handler of `owner`. */
-export function isProcessing(owner: object): boolean {
-  for (let mark = flow.getStore(); mark !== undefined; mark = mark.outer) {
-    if (!mark.over && mark.owners.includes(owner)) return true;
+export function isInHandler(owner: object): boolean {
+  for (let scope = handlerScope.getStore(); scope !== undefined; scope = scope.outer) {
+    if (!scope.finished && scope.owners.includes(owner)) return true;
   }
   return false;
 }
 
 /** Calls `work` outside any handler scope. */
-export function outsideOfHandlers<T>(work: () => T): T {
-  return flow.run(undefined, work);
+export function runOutsideHandlers<T>(work: () => T): T {
+  return handlerScope.run(undefined, work);
 }

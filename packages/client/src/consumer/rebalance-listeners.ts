@@ -14,33 +14,33 @@ import type { TopicPartition } from '../record.ts';
 import type { RebalanceListener } from './consumer-options.ts';
 
 /** The fraction of the remaining time that is reserved for committing and rejoining, and its cap in ms. */
-const KEPT_PART = 0.1;
-const LONGEST_KEPT = 5_000;
+const RESERVED_FRACTION = 0.1;
+const MAX_RESERVED_MS = 5_000;
 
 export class RebalanceListeners {
   readonly #clock: Clock;
-  readonly #failed: (error: unknown) => void;
-  readonly #all = new Set<RebalanceListener>();
+  readonly #onError: (error: unknown) => void;
+  readonly #listeners = new Set<RebalanceListener>();
   /** Timed-out `revoked` calls that are still pending, with their status messages. */
-  readonly #late = new Map<object, string>();
+  readonly #overdue = new Map<object, string>();
 
-  constructor(clock: Clock, failed: (error: unknown) => void) {
+  constructor(clock: Clock, onError: (error: unknown) => void) {
     this.#clock = clock;
-    this.#failed = failed;
+    this.#onError = onError;
   }
 
   /** Adds a listener. Returns a function that removes it. */
   add(listener: RebalanceListener): () => void {
-    this.#all.add(listener);
-    return () => void this.#all.delete(listener);
+    this.#listeners.add(listener);
+    return () => void this.#listeners.delete(listener);
   }
 
   assigned(partitions: readonly TopicPartition[]): void {
-    this.#tell((listener) => listener.assigned?.(partitions));
+    this.#notify((listener) => listener.assigned?.(partitions));
   }
 
   lost(partitions: readonly TopicPartition[]): void {
-    this.#tell((listener) => listener.lost?.(partitions));
+    this.#notify((listener) => listener.lost?.(partitions));
   }
 
   /**
@@ -48,51 +48,51 @@ export class RebalanceListeners {
    * succeeded in time.
    */
   async revoked(partitions: readonly TopicPartition[], deadline: number): Promise<boolean> {
-    const left = Math.max(0, deadline - this.#clock.monotonic());
-    const time = left - Math.min(left * KEPT_PART, LONGEST_KEPT);
-    const over = new AbortController();
-    const isOver = new Promise<void>((resolve) => over.signal.addEventListener('abort', () => resolve()));
-    const timer = this.#clock.setTimer(time, () => over.abort());
-    let allDone = true;
-    for (const listener of this.#all) {
-      const call = (async (): Promise<void> => listener.revoked?.(partitions, over.signal))();
-      let open = true;
+    const remaining = Math.max(0, deadline - this.#clock.monotonic());
+    const timeoutMs = remaining - Math.min(remaining * RESERVED_FRACTION, MAX_RESERVED_MS);
+    const timeout = new AbortController();
+    const timedOut = new Promise<void>((resolve) => timeout.signal.addEventListener('abort', () => resolve()));
+    const timer = this.#clock.setTimer(timeoutMs, () => timeout.abort());
+    let allSucceeded = true;
+    for (const listener of this.#listeners) {
+      const call = (async (): Promise<void> => listener.revoked?.(partitions, timeout.signal))();
+      let pending = true;
       const settled = call
         .catch((error: unknown) => {
-          allDone = false;
-          this.#failed(error);
+          allSucceeded = false;
+          this.#onError(error);
         })
         .finally(() => {
-          open = false;
-          this.#late.delete(call);
+          pending = false;
+          this.#overdue.delete(call);
         });
-      await Promise.race([settled, isOver]);
-      if (!open) continue;
-      allDone = false;
-      this.#late.set(call, lateness(partitions, time));
+      await Promise.race([settled, timedOut]);
+      if (!pending) continue;
+      allSucceeded = false;
+      this.#overdue.set(call, describeTimeout(partitions, timeoutMs));
     }
     timer.cancel();
-    return allDone;
+    return allSucceeded;
   }
 
   /** Describes a timed-out listener for the consumer's status, or is undefined if there is none. */
   get stalled(): string | undefined {
-    for (const why of this.#late.values()) return why;
+    for (const reason of this.#overdue.values()) return reason;
     return undefined;
   }
 
-  #tell(call: (listener: RebalanceListener) => void): void {
-    for (const listener of this.#all) {
+  #notify(call: (listener: RebalanceListener) => void): void {
+    for (const listener of this.#listeners) {
       try {
         call(listener);
       } catch (error) {
-        this.#failed(error);
+        this.#onError(error);
       }
     }
   }
 }
 
-function lateness(partitions: readonly TopicPartition[], time: number): string {
-  const which = partitions.map(({ topic, partition }) => `${topic}-${partition}`).join(', ');
-  return `a \`revoked\` listener of onRebalance did not settle within ${Math.round(time)} ms; ${which} ` + 'was released without a commit';
+function describeTimeout(partitions: readonly TopicPartition[], timeoutMs: number): string {
+  const names = partitions.map(({ topic, partition }) => `${topic}-${partition}`).join(', ');
+  return `a \`revoked\` listener of onRebalance did not settle within ${Math.round(timeoutMs)} ms; ${names} ` + 'was released without a commit';
 }

@@ -25,7 +25,7 @@ export interface OwnedPartition extends TopicPartition {
 }
 
 /** Consecutive records of one partition. */
-export interface TakenRecords<R = ConsumerRecord> {
+export interface FetchedRecords<R = ConsumerRecord> {
   readonly partition: OwnedPartition;
   readonly records: readonly R[];
   /**
@@ -63,9 +63,9 @@ export interface RecordSource<R = ConsumerRecord> {
    * @throws KafkaError if the consumer has failed, or DESERIALIZATION_FAILED. Call `skip(error)` to continue
    *   after that record.
    */
-  take(maxRecords: number, signal?: AbortSignal): Promise<TakenRecords<R> | undefined>;
+  poll(maxRecords: number, signal?: AbortSignal): Promise<FetchedRecords<R> | undefined>;
   /** Like `poll()`, but returns undefined instead of waiting if nothing is buffered. */
-  takeNow(maxRecords: number): TakenRecords<R> | undefined;
+  tryPoll(maxRecords: number): FetchedRecords<R> | undefined;
   /**
    * Skips the record for which `poll()` threw DESERIALIZATION_FAILED. Returns undefined if its partition has
    * been revoked since.
@@ -86,7 +86,7 @@ export interface RecordSource<R = ConsumerRecord> {
   hold(partition: OwnedPartition): void;
   release(partition: OwnedPartition): void;
   /** Redelivers the partition's polled but unprocessed records, and releases any hold. */
-  giveBack(partition: OwnedPartition): void;
+  redeliver(partition: OwnedPartition): void;
   /** Seeks to `offset`. Discards buffered and polled records and aborts `partition.signal`. */
   rewind(partition: OwnedPartition, offset: number): void;
   /**
@@ -103,7 +103,7 @@ export interface RecordSource<R = ConsumerRecord> {
    * instead. Resolves, with a function that re-enables it, once no commit is in flight. A late commit could
    * otherwise overwrite a transaction's offsets.
    */
-  takeOverCommits(): Promise<() => void>;
+  suspendAutoCommit(): Promise<() => void>;
   /** Records that a transaction has committed `nextOffset`. All earlier records count as processed. */
   committed(partition: OwnedPartition, nextOffset: number): void;
 }

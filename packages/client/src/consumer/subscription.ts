@@ -7,10 +7,10 @@ import { clientError } from '../errors/kafka-error.ts';
 import { bytes } from '../serde/bytes.ts';
 import { nullable } from '../serde/nullable.ts';
 import type { AnyTopic } from '../topic.ts';
-import type { Subscribed } from './consumer-options.ts';
+import type { Subscribable } from './consumer-options.ts';
 import type { RecordSerdes } from './fetch/partition-buffer.ts';
 
-const RAW: RecordSerdes = { key: nullable(bytes()), value: nullable(bytes()) };
+const RAW_SERDES: RecordSerdes = { key: nullable(bytes()), value: nullable(bytes()) };
 
 export class Subscription {
   /** The explicitly listed topics. */
@@ -19,30 +19,30 @@ export class Subscription {
   readonly #serdes = new Map<string, RecordSerdes>();
 
   /** @throws KafkaError INVALID_ARGUMENT if an entry is invalid */
-  constructor(subscribed: readonly (Subscribed | AnyTopic)[]) {
+  constructor(subscribed: readonly (Subscribable | AnyTopic)[]) {
     // A plain string would be iterated as one topic per character.
     if (!Array.isArray(subscribed))
       throw clientError('INVALID_ARGUMENT', '`topics` must be an array', { hint: 'For example, `topics: [\'orders\']`.' });
     const names = new Set<string>();
     const patterns: RegExp[] = [];
-    for (const one of subscribed) {
-      if (one instanceof RegExp) {
+    for (const item of subscribed) {
+      if (item instanceof RegExp) {
         // Drop the `g` and `y` flags, which make a RegExp stateful.
-        patterns.push(new RegExp(one.source, one.flags.replace(/[gy]/g, '')));
+        patterns.push(new RegExp(item.source, item.flags.replace(/[gy]/g, '')));
         continue;
       }
-      const name: unknown = typeof one === 'string' ? one : (one as AnyTopic | undefined)?.name;
+      const name: unknown = typeof item === 'string' ? item : (item as AnyTopic | undefined)?.name;
       if (typeof name !== 'string' || name === '')
         throw clientError('INVALID_ARGUMENT', 'each topic name in `topics` must be a non-empty string');
       names.add(name);
-      if (typeof one !== 'string') this.#serdes.set(name, { key: one.key, value: one.value });
+      if (typeof item !== 'string') this.#serdes.set(name, { key: item.key, value: item.value });
     }
     this.names = [...names];
     this.patterns = patterns;
   }
 
-  serdesOf(topic: string): RecordSerdes {
-    return this.#serdes.get(topic) ?? RAW;
+  getSerdes(topic: string): RecordSerdes {
+    return this.#serdes.get(topic) ?? RAW_SERDES;
   }
 
   /** Returns the sorted topics to consume. Patterns never match internal topics. */

@@ -11,42 +11,42 @@ import type { Timer } from '@moldau/runtime';
 
 import type { Cluster, ClusterImage } from '../cluster/cluster.ts';
 import type { KafkaError } from '../errors/kafka-error.ts';
-import { noTopic, nothingMatches } from './missing-topics.ts';
+import { missingTopicError, noMatchingTopicError } from './missing-topics.ts';
 import type { Subscription } from './subscription.ts';
 
 /** Poll interval while an explicitly listed topic is missing. */
-const MISSING_INTERVAL = 5_000;
+const MISSING_TOPIC_POLL_MS = 5_000;
 /** Delay of the first poll after a topic is deleted. It doubles with each poll. */
-const GONE_INTERVAL = 250;
+const DELETED_TOPIC_POLL_MS = 250;
 /** Maximum number of remembered topics that are no longer in the subscription. */
-const MOST_GONE = 1_000;
+const MAX_DELETED_TOPICS = 1_000;
 
-export interface TopicWatchOptions {
+export interface TopicWatcherOptions {
   readonly cluster: Cluster;
   readonly subscription: Subscription;
   /** Poll interval, in ms. */
   readonly interval: number;
   /** Called when the set of topics to consume changes. */
-  readonly resolved: (topics: readonly string[]) => void;
+  readonly onResolved: (topics: readonly string[]) => void;
 }
 
-export class TopicWatch {
-  readonly #options: TopicWatchOptions;
+export class TopicWatcher {
+  readonly #options: TopicWatcherOptions;
   readonly #closing = new AbortController();
   /** Undefined while a poll is in progress. */
   #timer: Timer | undefined;
   #topics: readonly string[] | undefined;
-  #looks = 0;
+  #pollCount = 0;
   /** Maximum delay of the next poll after a topic deletion, in ms. */
-  #soon = Infinity;
+  #fastPollMs = Infinity;
   /** The id that each topic had when it was first seen. */
   readonly #ids = new Map<string, Uint8Array>();
-  readonly #gone = new Set<string>();
-  #unlisten: () => void = () => {};
+  readonly #deleted = new Set<string>();
+  #unsubscribe: () => void = () => {};
   /** The last lookup error or missing-topic error, if any. */
-  trouble: KafkaError | undefined;
+  lastError: KafkaError | undefined;
 
-  constructor(options: TopicWatchOptions) {
+  constructor(options: TopicWatcherOptions) {
     this.#options = options;
   }
 
@@ -55,13 +55,13 @@ export class TopicWatch {
    */
   start(): void {
     const { cluster, subscription } = this.#options;
-    if (subscription.patterns.length === 0) this.#tell(subscription.names.toSorted());
-    this.#unlisten = cluster.onImage((image) => this.#compare(image));
-    void this.#look();
+    if (subscription.patterns.length === 0) this.#publish(subscription.names.toSorted());
+    this.#unsubscribe = cluster.onImage((image) => this.#detectDeletions(image));
+    void this.#poll();
   }
 
   /** Returns whether the topic's id differs from the first one that this consumer saw. */
-  madeAnew(topic: string): boolean {
+  wasRecreated(topic: string): boolean {
     const first = this.#ids.get(topic);
     const now = this.#options.cluster.image.topics.get(topic)?.id;
     return first !== undefined && now !== undefined && !isZeroUuid(now) && !uuidEquals(first, now);
@@ -69,18 +69,18 @@ export class TopicWatch {
 
   close(): void {
     this.#closing.abort();
-    this.#unlisten();
+    this.#unsubscribe();
     this.#timer?.cancel();
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     const { cluster, subscription, interval } = this.#options;
     const { signal } = this.#closing;
     this.#timer = undefined;
     let wait = interval;
     try {
       // Cached metadata may be minutes old and miss new partitions or a recreated topic.
-      if (this.#looks++ > 0) await cluster.refreshMetadata('periodic topic refresh');
+      if (this.#pollCount++ > 0) await cluster.refreshMetadata('periodic topic refresh');
       const withPatterns = subscription.patterns.length > 0;
       const existing = withPatterns ? await cluster.allTopics({ signal }) : [];
       const topics = subscription.resolve(existing);
@@ -90,61 +90,61 @@ export class TopicWatch {
         const found = await cluster.topics(topics, { signal, allowMissing: true });
         missing = topics.find((topic) => !found.has(topic));
       }
-      if (missing !== undefined) wait = Math.min(interval, MISSING_INTERVAL);
-      this.trouble =
-        missing !== undefined ? noTopic(missing) : topics.length === 0 ? nothingMatches() : undefined;
-      if (!signal.aborted) this.#tell(topics);
+      if (missing !== undefined) wait = Math.min(interval, MISSING_TOPIC_POLL_MS);
+      this.lastError =
+        missing !== undefined ? missingTopicError(missing) : topics.length === 0 ? noMatchingTopicError() : undefined;
+      if (!signal.aborted) this.#publish(topics);
     } catch (error) {
-      const trouble = error as KafkaError;
-      this.trouble = trouble;
+      const lastError = error as KafkaError;
+      this.lastError = lastError;
       // Retry quickly only on transient errors. Repeated authentication failures could lock the user out.
-      if (trouble.retriable || trouble.code === 'TIMED_OUT')
+      if (lastError.retriable || lastError.code === 'TIMED_OUT')
         wait = Math.min(interval, cluster.retryBackoff.max);
     }
-    this.#lookAfter(wait);
+    this.#schedulePoll(wait);
   }
 
-  #lookAfter(ms: number): void {
+  #schedulePoll(ms: number): void {
     if (this.#closing.signal.aborted) return;
     this.#timer?.cancel();
-    this.#timer = this.#options.cluster.clock.setTimer(Math.min(ms, this.#soon), () => void this.#look());
-    this.#soon = this.#soon < ms ? this.#soon * 2 : Infinity;
+    this.#timer = this.#options.cluster.clock.setTimer(Math.min(ms, this.#fastPollMs), () => void this.#poll());
+    this.#fastPollMs = this.#fastPollMs < ms ? this.#fastPollMs * 2 : Infinity;
   }
 
   /** Detects deleted topics and records the ids of existing ones. */
-  #compare({ topics }: ClusterImage): void {
+  #detectDeletions({ topics }: ClusterImage): void {
     for (const name of this.#topics ?? []) {
       const id = topics.get(name)?.id;
       if (id !== undefined) {
-        this.#gone.delete(name);
+        this.#deleted.delete(name);
         if (!this.#ids.has(name) && !isZeroUuid(id)) this.#ids.set(name, id);
-      } else if (this.#ids.has(name) && !this.#gone.has(name)) {
-        this.#gone.add(name);
-        this.#soon = GONE_INTERVAL;
+      } else if (this.#ids.has(name) && !this.#deleted.has(name)) {
+        this.#deleted.add(name);
+        this.#fastPollMs = DELETED_TOPIC_POLL_MS;
       }
     }
     // A poll in progress schedules the next one itself.
-    if (this.#soon === GONE_INTERVAL && this.#timer !== undefined) this.#lookAfter(Infinity);
+    if (this.#fastPollMs === DELETED_TOPIC_POLL_MS && this.#timer !== undefined) this.#schedulePoll(Infinity);
   }
 
-  #tell(topics: readonly string[]): void {
+  #publish(topics: readonly string[]): void {
     if (sameTopics(topics, this.#topics)) return;
     this.#topics = topics;
     // The topics may already be cached for another consumer, in which case no new image is published.
-    this.#compare(this.#options.cluster.image);
-    this.#forget(topics);
-    this.#options.resolved(topics);
+    this.#detectDeletions(this.#options.cluster.image);
+    this.#evict(topics);
+    this.#options.onResolved(topics);
   }
 
   /** Bounds the id map, because a pattern can match an unlimited number of topics over time. */
-  #forget(except: readonly string[]): void {
-    if (this.#ids.size <= except.length + MOST_GONE) return;
-    const kept = new Set(except);
+  #evict(except: readonly string[]): void {
+    if (this.#ids.size <= except.length + MAX_DELETED_TOPICS) return;
+    const retained = new Set(except);
     for (const name of this.#ids.keys()) {
-      if (this.#ids.size <= except.length + MOST_GONE) return;
-      if (kept.has(name)) continue;
+      if (this.#ids.size <= except.length + MAX_DELETED_TOPICS) return;
+      if (retained.has(name)) continue;
       this.#ids.delete(name);
-      this.#gone.delete(name);
+      this.#deleted.delete(name);
     }
   }
 }

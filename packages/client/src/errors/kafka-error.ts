@@ -80,7 +80,7 @@ readonly abortable: boolean;
   readonly hint: string | undefined;
 
   constructor(code: string, details: KafkaErrorDetails = {}) {
-    super(sentence(code, details), details.cause === undefined ? undefined : { cause: details.cause });
+    super(formatMessage(code, details), details.cause === undefined ? undefined : { cause: details.cause });
     this.code = code;
     this.errorCode = details.errorCode;
     this.retriable =
@@ -115,23 +115,23 @@ export function clientError(code: ClientCode, message: string, details: KafkaErr
 }
 
 /** Creates the ABORTED error for an operation that the caller's signal cancelled. */
-export function aborted(signal: AbortSignal, what: string): KafkaError {
-  return clientError('ABORTED', `${what} was aborted by the caller's signal`, { cause: signal.reason });
+export function abortedError(signal: AbortSignal, operation: string): KafkaError {
+  return clientError('ABORTED', `${operation} was aborted by the caller's signal`, { cause: signal.reason });
 }
 
-function sentence(code: string, details: KafkaErrorDetails): string {
+function formatMessage(code: string, details: KafkaErrorDetails): string {
   const where = [
-    details.topic === undefined ? undefined : place(details.topic, details.partition, details.offset),
+    details.topic === undefined ? undefined : formatLocation(details.topic, details.partition, details.offset),
     details.group === undefined ? undefined : `group ${details.group}`,
     details.broker === undefined ? undefined : `broker ${details.broker}`,
   ].filter((part) => part !== undefined);
-  const at = where.length === 0 ? '' : ` (${where.join(', ')})`;
-  const what = `${code}: ${details.message ?? 'no details available'}${at}`;
-  if (details.hint === undefined) return what;
-  return `${what}${/[.!?]$/.test(what) ? '' : '.'} ${details.hint}`;
+  const suffix = where.length === 0 ? '' : ` (${where.join(', ')})`;
+  const summary = `${code}: ${details.message ?? 'no details available'}${suffix}`;
+  if (details.hint === undefined) return summary;
+  return `${summary}${/[.!?]$/.test(summary) ? '' : '.'} ${details.hint}`;
 }
 
-function place(topic: string, partition: number | undefined, offset: number | undefined): string {
+function formatLocation(topic: string, partition: number | undefined, offset: number | undefined): string {
   const inTopic = partition === undefined ? `topic ${topic}` : `${topic}-${partition}`;
   return offset === undefined ? inTopic : `${inTopic} at offset ${offset}`;
 }

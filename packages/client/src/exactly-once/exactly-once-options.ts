@@ -40,7 +40,7 @@ export interface ExactlyOnceOptions {
    * or cannot be deserialized, is skipped or dead-lettered atomically with its offset. Do not pass a
    * `producer` to `deadLetter()`, because the transaction sends the dead letter.
    */
-  readonly otherwise?: DeadLetter | 'skip' | 'stop';
+  readonly onFailure?: DeadLetter | 'skip' | 'stop';
   /** Stops the loop after committing the open transaction. */
   readonly signal?: AbortSignal;
 }

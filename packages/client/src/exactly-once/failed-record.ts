@@ -21,53 +21,53 @@ export class FailedRecord {
   }
 }
 
-export interface LetterToSend {
+export interface DeadLetterToSend {
   readonly topic: string;
   readonly message: RecordToSend<Uint8Array | null, Uint8Array | null>;
 }
 
-export class LastWord {
-  readonly #otherwise: DeadLetter | 'skip' | 'stop';
+export class FailurePolicy {
+  readonly #onFailure: DeadLetter | 'skip' | 'stop';
   readonly #consumer: Pick<ExactlyOnceConsumer<ConsumerRecord>, 'groupMetadata'>;
   readonly #context: ExactlyOnceContext;
 
   /** @throws KafkaError INVALID_ARGUMENT if the dead-letter policy has its own producer */
   constructor(
-    otherwise: DeadLetter | 'skip' | 'stop',
+    onFailure: DeadLetter | 'skip' | 'stop',
     consumer: Pick<ExactlyOnceConsumer<ConsumerRecord>, 'groupMetadata'>,
     context: ExactlyOnceContext,
   ) {
-    if (typeof otherwise === 'object' && otherwise.producer !== undefined)
+    if (typeof onFailure === 'object' && onFailure.producer !== undefined)
       throw clientError(
         'INVALID_ARGUMENT',
         'exactlyOnce sends dead letters in its transaction; remove `producer` from deadLetter()',
       );
-    this.#otherwise = otherwise;
+    this.#onFailure = onFailure;
     this.#consumer = consumer;
     this.#context = context;
   }
 
   /** Whether the policy is `stop`. */
   get stops(): boolean {
-    return this.#otherwise === 'stop';
+    return this.#onFailure === 'stop';
   }
 
   /** Builds the record's dead letter, or returns undefined if the policy sends none. */
-  letterFor({ raw, error, attempts }: FailedRecord): LetterToSend | undefined {
-    const letter = this.#otherwise;
-    if (typeof letter === 'string') return undefined;
-    const topic = typeof letter.topic === 'string' ? letter.topic : letter.topic(raw);
+  buildDeadLetter({ raw, error, attempts }: FailedRecord): DeadLetterToSend | undefined {
+    const policy = this.#onFailure;
+    if (typeof policy === 'string') return undefined;
+    const topic = typeof policy.topic === 'string' ? policy.topic : policy.topic(raw);
     const group = this.#consumer.groupMetadata?.groupId;
-    return { topic, message: deadLetterRecord(letter, raw, { error, attempts, group }) };
+    return { topic, message: deadLetterRecord(policy, raw, { error, attempts, group }) };
   }
 
-  settled({ raw, error, attempts }: FailedRecord): void {
-    this.tell(this.#otherwise === 'skip' ? 'skipped' : 'dead-lettered', raw, attempts, error);
+  publishRecovered({ raw, error, attempts }: FailedRecord): void {
+    this.publish(this.#onFailure === 'skip' ? 'skipped' : 'dead-lettered', raw, attempts, error);
   }
 
   /** Publishes an event on the `moldau.processing` channel. */
   // oxlint-disable-next-line eslint/max-params -- the fields of one event
-  tell(
+  publish(
     event: ProcessingMessage['event'],
     { topic, partition, offset, key }: RawRecord | ConsumerRecord,
     attempts: number,
@@ -77,7 +77,7 @@ export class LastWord {
     if (!processingChannel.hasSubscribers) return;
     const { clientId = '' } = this.#context;
     const group = this.#consumer.groupMetadata?.groupId;
-    const more = delay === undefined ? {} : { delay };
+    const details = delay === undefined ? {} : { delay };
     processingChannel.publish({
       clientId,
       group,
@@ -88,16 +88,16 @@ export class LastWord {
       key,
       attempts,
       error,
-      ...more,
+      ...details,
     });
   }
 }
 
-export function undeliverable(topic: string, raw: RawRecord, cause: unknown): KafkaError {
+export function deadLetterError(topic: string, raw: RawRecord, cause: unknown): KafkaError {
   const code = cause instanceof KafkaError ? cause.code : 'INVALID_STATE';
-  const why = cause instanceof Error ? cause.message : String(cause);
+  const reason = cause instanceof Error ? cause.message : String(cause);
   return new KafkaError(code, {
-    message: `exactlyOnce stopped at this record because its dead letter cannot be sent to ${topic}: ${why}`,
+    message: `exactlyOnce stopped at this record because its dead letter cannot be sent to ${topic}: ${reason}`,
     topic: raw.topic,
     partition: raw.partition,
     offset: raw.offset,

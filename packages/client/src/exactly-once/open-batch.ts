@@ -4,12 +4,12 @@
 // - A range's `first` offset advances only after a commit. An abort rewinds to it.
 // - A partition that is lost, being revoked or repositioned is not rewound.
 
-import type { OwnedPartition, RecordSource, TakenRecords } from '../consumer/record-source.ts';
+import type { OwnedPartition, RecordSource, FetchedRecords } from '../consumer/record-source.ts';
 import type { OffsetInTransaction } from '../producer/transaction/transaction.ts';
 import type { ConsumerRecord, TopicPartition } from '../record.ts';
 
 /** The uncommitted offset range of one partition in the batch. */
-export interface Share {
+export interface OffsetRange {
   readonly partition: OwnedPartition;
   first: number;
   next: number;
@@ -17,15 +17,15 @@ export interface Share {
 }
 
 /** The offset up to which a transaction processes a range. */
-export interface SharePosition {
-  readonly share: Share;
+export interface RangePosition {
+  readonly range: OffsetRange;
   readonly next: number;
   readonly leaderEpoch: number;
 }
 
 export class OpenBatch<R extends ConsumerRecord> {
   readonly #source: RecordSource<R>;
-  readonly #shares: Share[] = [];
+  readonly #ranges: OffsetRange[] = [];
   readonly records: R[] = [];
   readonly #revoked: OwnedPartition[] = [];
 
@@ -33,45 +33,45 @@ export class OpenBatch<R extends ConsumerRecord> {
     this.#source = source;
   }
 
-  add({ partition, records, nextOffset }: TakenRecords<R>): void {
+  add({ partition, records, nextOffset }: FetchedRecords<R>): void {
     if (partition.signal.aborted) return;
     for (const record of records) this.records.push(record);
-    this.reach(partition, records[0]?.offset ?? nextOffset, nextOffset, records.at(-1)?.leaderEpoch ?? -1);
+    this.extend(partition, records[0]?.offset ?? nextOffset, nextOffset, records.at(-1)?.leaderEpoch ?? -1);
   }
 
   /** Extends the partition's range to `next`, creating it from `first` if necessary. */
-  reach(partition: OwnedPartition, first: number, next: number, leaderEpoch: number): Share {
-    const known = this.#shares.find((share) => share.partition === partition);
-    if (known === undefined) {
-      const share = { partition, first, next, leaderEpoch };
-      this.#shares.push(share);
-      return share;
+  extend(partition: OwnedPartition, first: number, next: number, leaderEpoch: number): OffsetRange {
+    const existing = this.#ranges.find((range) => range.partition === partition);
+    if (existing === undefined) {
+      const range = { partition, first, next, leaderEpoch };
+      this.#ranges.push(range);
+      return range;
     }
-    known.next = next;
-    known.leaderEpoch = Math.max(known.leaderEpoch, leaderEpoch);
-    return known;
+    existing.next = next;
+    existing.leaderEpoch = Math.max(existing.leaderEpoch, leaderEpoch);
+    return existing;
   }
 
   get partitions(): readonly OwnedPartition[] {
-    return this.#shares.map(({ partition }) => partition);
+    return this.#ranges.map(({ partition }) => partition);
   }
 
   /** The positions after the whole batch. */
-  get whole(): readonly SharePosition[] {
-    return this.#shares.map((share) => ({ share, next: share.next, leaderEpoch: share.leaderEpoch }));
+  get endPositions(): readonly RangePosition[] {
+    return this.#ranges.map((range) => ({ range, next: range.next, leaderEpoch: range.leaderEpoch }));
   }
 
   /** Returns the position after this record. */
-  behind(record: R): readonly SharePosition[] {
-    const share = this.#shares.find(({ partition }) => isOf(record, partition));
-    if (share === undefined) return [];
-    const isLast = this.records.findLast((other) => isOf(other, share.partition)) === record;
-    return [{ share, next: isLast ? share.next : record.offset + 1, leaderEpoch: record.leaderEpoch }];
+  positionsAfter(record: R): readonly RangePosition[] {
+    const range = this.#ranges.find(({ partition }) => isSamePartition(record, partition));
+    if (range === undefined) return [];
+    const isLast = this.records.findLast((other) => isSamePartition(other, range.partition)) === record;
+    return [{ range, next: isLast ? range.next : record.offset + 1, leaderEpoch: record.leaderEpoch }];
   }
 
   /** Whether the batch has records of these partitions, including from an earlier position. */
   has(partitions: readonly OwnedPartition[]): boolean {
-    return this.#shares.some(({ partition }) => partitions.some((other) => isOf(other, partition)));
+    return this.#ranges.some(({ partition }) => partitions.some((other) => isSamePartition(other, partition)));
   }
 
   /** Marks partitions as being revoked. */
@@ -80,28 +80,28 @@ export class OpenBatch<R extends ConsumerRecord> {
   }
 
   /** Whether a partition of the batch is being revoked or is lost. No further transaction should start. */
-  get ends(): boolean {
-    return this.has(this.#revoked) || this.#shares.some(({ partition }) => partition.signal.aborted);
+  get interrupted(): boolean {
+    return this.has(this.#revoked) || this.#ranges.some(({ partition }) => partition.signal.aborted);
   }
 
-  committed(positions: readonly SharePosition[]): void {
-    for (const { share, next } of positions) {
-      share.first = next;
-      this.#source.committed(share.partition, next);
+  committed(positions: readonly RangePosition[]): void {
+    for (const { range, next } of positions) {
+      range.first = next;
+      this.#source.committed(range.partition, next);
     }
   }
 
   /** Rewinds each partition to its first uncommitted record. */
   rewind(): void {
-    for (const { partition, first, next } of this.#shares) {
+    for (const { partition, first, next } of this.#ranges) {
       if (first >= next || partition.signal.aborted) continue;
-      if (!this.#revoked.some((other) => isOf(other, partition))) this.#source.rewind(partition, first);
+      if (!this.#revoked.some((other) => isSamePartition(other, partition))) this.#source.rewind(partition, first);
     }
   }
 }
 
-export function offsetsOf(positions: readonly SharePosition[]): OffsetInTransaction[] {
-  return positions.map(({ share: { partition }, next, leaderEpoch }) => ({
+export function toOffsets(positions: readonly RangePosition[]): OffsetInTransaction[] {
+  return positions.map(({ range: { partition }, next, leaderEpoch }) => ({
     topic: partition.topic,
     partition: partition.partition,
     offset: next,
@@ -109,6 +109,6 @@ export function offsetsOf(positions: readonly SharePosition[]): OffsetInTransact
   }));
 }
 
-function isOf(at: TopicPartition, partition: TopicPartition): boolean {
+function isSamePartition(at: TopicPartition, partition: TopicPartition): boolean {
   return at.topic === partition.topic && at.partition === partition.partition;
 }

@@ -9,17 +9,17 @@ import { RECORD_BATCH_OVERHEAD, type RecordHeader } from '@moldau/protocol/recor
 import type { Clock } from '@moldau/runtime';
 
 import { KafkaError } from '../errors/kafka-error.ts';
-import type { BatchMemory } from './batch/batch-memory.ts';
+import type { BufferPool } from './batch/batch-memory.ts';
 import { ProducerBatch } from './batch/producer-batch.ts';
-import { recordBound } from './batch/record-batch-buffer.ts';
+import { maxRecordSize } from './batch/record-batch-buffer.ts';
 import type { PartitionQueue } from './partition-queue.ts';
 import type { Partitioner } from './partitioner/partitioner.ts';
-import type { ProducerSettings } from './producer-options.ts';
+import type { ProducerConfig } from './producer-options.ts';
 import type { ProducerTopic } from './producer-topic.ts';
 import type { Sender } from './sender/sender.ts';
 
 /** A serialized record. One instance is reused for all records, so it must not be retained. */
-export interface RecordInBytes {
+export interface SerializedRecord {
   /** The original key and value, for a custom partitioner. */
   key: unknown;
   value: unknown;
@@ -31,19 +31,19 @@ export interface RecordInBytes {
   partition: number;
 }
 
-export class Accumulator {
+export class RecordAccumulator {
   readonly #clock: Clock;
-  readonly #settings: ProducerSettings;
-  readonly #memory: BatchMemory;
+  readonly #config: ProducerConfig;
+  readonly #pool: BufferPool;
   readonly #sender: Sender;
   readonly #partitioner: Partitioner;
 
-  constructor(clock: Clock, settings: ProducerSettings, memory: BatchMemory, sender: Sender) {
+  constructor(clock: Clock, config: ProducerConfig, pool: BufferPool, sender: Sender) {
     this.#clock = clock;
-    this.#settings = settings;
-    this.#memory = memory;
+    this.#config = config;
+    this.#pool = pool;
     this.#sender = sender;
-    this.#partitioner = settings.partitioner;
+    this.#partitioner = config.partitioner;
   }
 
   /**
@@ -52,7 +52,7 @@ export class Accumulator {
    *
    * @throws KafkaError RECORD_TOO_LARGE, INVALID_ARGUMENT
    */
-  append(topic: ProducerTopic, record: RecordInBytes): ProducerBatch | undefined {
+  append(topic: ProducerTopic, record: SerializedRecord): ProducerBatch | undefined {
     let { partition } = record;
     const sticky =
       partition < 0 &&
@@ -64,47 +64,47 @@ export class Accumulator {
     if (open !== undefined) {
       const before = open.records.end;
       if (open.append(timestamp, keyBytes, valueBytes, headers) || this.#grow(queue, open, record)) {
-        if (sticky) topic.sticky.appended(open.records.end - before, this.#settings.batchSize, false);
+        if (sticky) topic.sticky.appended(open.records.end - before, this.#config.batchSize, false);
         return open;
       }
       this.#sender.batchFull(queue, open);
       if (sticky) {
-        topic.sticky.leave();
+        topic.sticky.reset();
         queue = topic.queues[this.#choose(topic, record)]!;
         // The new sticky partition may still have an open batch from earlier.
         if (queue.open !== undefined) return this.append(topic, record);
       }
     }
-    const batch = this.#begin(queue, record);
+    const batch = this.#startBatch(queue, record);
     if (batch === undefined) return undefined;
-    if (sticky) topic.sticky.appended(batch.records.end, this.#settings.batchSize, true);
+    if (sticky) topic.sticky.appended(batch.records.end, this.#config.batchSize, true);
     return batch;
   }
 
-  #choose(topic: ProducerTopic, { key, keyBytes, value, valueBytes }: RecordInBytes): number {
+  #choose(topic: ProducerTopic, { key, keyBytes, value, valueBytes }: SerializedRecord): number {
     return topic.choose(this.#partitioner, key, keyBytes, value, valueBytes);
   }
 
   /** Moves the open batch to a larger buffer and appends the record. */
-  #grow(queue: PartitionQueue, batch: ProducerBatch, record: RecordInBytes): boolean {
+  #grow(queue: PartitionQueue, batch: ProducerBatch, record: SerializedRecord): boolean {
     const { timestamp, keyBytes, valueBytes, headers } = record;
-    const needed = batch.records.end + recordBound(keyBytes, valueBytes, headers);
-    if (needed > Math.min(this.#settings.batchSize, queue.batchLimit)) return false;
-    const larger = this.#memory.take(needed);
+    const needed = batch.records.end + maxRecordSize(keyBytes, valueBytes, headers);
+    if (needed > Math.min(this.#config.batchSize, queue.batchLimit)) return false;
+    const larger = this.#pool.tryAllocate(needed);
     if (larger === undefined) return false;
-    this.#memory.release(batch.records.moveTo(larger, queue.batchLimit), true);
+    this.#pool.release(batch.records.moveTo(larger, queue.batchLimit), true);
     return batch.append(timestamp, keyBytes, valueBytes, headers);
   }
 
-  #begin(queue: PartitionQueue, record: RecordInBytes): ProducerBatch | undefined {
+  #startBatch(queue: PartitionQueue, record: SerializedRecord): ProducerBatch | undefined {
     const { timestamp, keyBytes, valueBytes, headers } = record;
-    const needed = RECORD_BATCH_OVERHEAD + recordBound(keyBytes, valueBytes, headers);
+    const needed = RECORD_BATCH_OVERHEAD + maxRecordSize(keyBytes, valueBytes, headers);
     this.#checkSize(queue, needed);
-    const usual = Math.min(queue.usualSize, this.#settings.batchSize, queue.batchLimit);
+    const usual = Math.min(queue.typicalSize, this.#config.batchSize, queue.batchLimit);
     // Only an idle partition may fall back to a small buffer. Otherwise memory pressure would produce more
     // and more tiny batches.
     const bytes =
-      this.#memory.take(Math.max(needed, usual)) ?? (queue.idle ? this.#memory.take(needed) : undefined);
+      this.#pool.tryAllocate(Math.max(needed, usual)) ?? (queue.idle ? this.#pool.tryAllocate(needed) : undefined);
     if (bytes === undefined) return undefined;
     const now = this.#clock.monotonic();
     const batch = new ProducerBatch(
@@ -112,7 +112,7 @@ export class Accumulator {
       queue.partition,
       bytes,
       now,
-      now + this.#settings.deliveryTimeout,
+      now + this.#config.deliveryTimeout,
     );
     batch.records.limit = Math.min(bytes.length, Math.max(needed, queue.batchLimit));
     batch.append(timestamp, keyBytes, valueBytes, headers);
@@ -122,15 +122,15 @@ export class Accumulator {
   }
 
   #checkSize(queue: PartitionQueue, size: number): void {
-    const { maxRequestSize, bufferMemory } = this.#settings;
+    const { maxRequestSize, bufferMemory } = this.#config;
     const limit = Math.min(maxRequestSize, bufferMemory);
     if (size <= limit) return;
-    const setting = maxRequestSize <= bufferMemory ? 'maxRequestSize' : 'bufferMemory';
+    const optionName = maxRequestSize <= bufferMemory ? 'maxRequestSize' : 'bufferMemory';
     throw new KafkaError('RECORD_TOO_LARGE', {
-      message: `a record of ${size} bytes is larger than ${setting} (${limit})`,
+      message: `a record of ${size} bytes is larger than ${optionName} (${limit})`,
       topic: queue.topic,
       partition: queue.partition,
-      hint: `Raise the producer's ${setting}${setting === 'maxRequestSize' ? ' and the topic’s max.message.bytes' : ''}, ` + 'or send smaller records.',
+      hint: `Raise the producer's ${optionName}${optionName === 'maxRequestSize' ? ' and the topic’s max.message.bytes' : ''}, ` + 'or send smaller records.',
     });
   }
 }

@@ -2,21 +2,21 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { clientError } from '../errors/kafka-error.ts';
-import { allSettled } from './all-settled.ts';
+import { awaitFlush } from './all-settled.ts';
 import { ProducerBatch } from './batch/producer-batch.ts';
-import type { Waiting } from './waiting-line.ts';
+import type { WaitingRecord } from './waiting-line.ts';
 
 function batch(): ProducerBatch {
   return new ProducerBatch('t', 0, new Uint8Array(100), 0, 1000);
 }
 
 /** A stub of a queued record. */
-function waiting(over = false): Waiting {
-  return { over, watchers: [] } as unknown as Waiting;
+function waiting(finished = false): WaitingRecord {
+  return { finished, watchers: [] } as unknown as WaitingRecord;
 }
 
 /** A sender stub with the given batches that counts pending flushes. */
-class FlushedSender {
+class StubSender {
   flushing = 0;
   readonly batches: ProducerBatch[];
 
@@ -40,10 +40,10 @@ class FlushedSender {
 test('waits for batches and queued records, but not for completed ones', async () => {
   const [first, settled] = [batch(), batch()];
   settled.acknowledge(0, -1);
-  const sender = new FlushedSender(first, settled);
+  const sender = new StubSender(first, settled);
   const entry = waiting();
   const log: string[] = [];
-  const done = allSettled(sender, [entry, waiting(true)]).then(() => log.push('done'));
+  const done = awaitFlush(sender, [entry, waiting(true)]).then(() => log.push('done'));
   first.acknowledge(1, -1);
   await Promise.resolve();
   assert.deepEqual([log, sender.flushing], [[], 1]);
@@ -54,8 +54,8 @@ test('waits for batches and queued records, but not for completed ones', async (
 
 test('throws the first failure after all records complete', async () => {
   const [failing, other] = [batch(), batch()];
-  const sender = new FlushedSender(failing, other);
-  const done = allSettled(sender, []);
+  const sender = new StubSender(failing, other);
+  const done = awaitFlush(sender, []);
   failing.fail(clientError('TIMED_OUT', 'the first'));
   assert.equal(sender.flushing, 1);
   other.fail(clientError('TIMED_OUT', 'the second'));

@@ -5,7 +5,7 @@
 
 import type { KafkaError } from '../errors/kafka-error.ts';
 import type { Sender } from './sender/sender.ts';
-import type { Waiting } from './waiting-line.ts';
+import type { WaitingRecord } from './waiting-line.ts';
 
 /**
  * Waits until every record sent so far is acknowledged or has failed.
@@ -13,31 +13,31 @@ import type { Waiting } from './waiting-line.ts';
  * @param waiting the records that are not yet in a batch
  * @throws the first failure, after all records have completed
  */
-export function allSettled(
+export function awaitFlush(
   sender: Pick<Sender, 'beginFlush' | 'endFlush' | 'pending'>,
-  waiting: Iterable<Waiting>,
+  waiting: Iterable<WaitingRecord>,
 ): Promise<void> {
   sender.beginFlush();
   return new Promise<void>((resolve, reject) => {
-    let left = 1;
+    let remaining = 1;
     let failure: KafkaError | undefined;
-    const settled = (error: KafkaError | undefined): void => {
+    const onComplete = (error: KafkaError | undefined): void => {
       failure ??= error;
-      if (--left > 0) return;
+      if (--remaining > 0) return;
       sender.endFlush();
       if (failure === undefined) resolve();
       else reject(failure);
     };
     for (const entry of waiting) {
-      if (entry.over) continue;
-      left++;
-      entry.watchers.push(settled);
+      if (entry.finished) continue;
+      remaining++;
+      entry.watchers.push(onComplete);
     }
     for (const batch of sender.pending()) {
       if (batch.settled) continue;
-      left++;
-      batch.whenSettled(settled);
+      remaining++;
+      batch.whenSettled(onComplete);
     }
-    settled(undefined);
+    onComplete(undefined);
   });
 }

@@ -2,15 +2,15 @@ import assert from 'node:assert/strict';
 import { getEventListeners } from 'node:events';
 import { test } from 'node:test';
 
-import { orAborted } from './or-aborted.ts';
+import { withAbort } from './or-aborted.ts';
 
 test('settles with whichever comes first and removes its abort listener', async () => {
   const abort = new AbortController();
-  assert.equal(await orAborted(Promise.resolve(7), abort.signal, 'send'), 7);
-  await assert.rejects(orAborted(Promise.reject(new Error('lost')), abort.signal, 'send'), /lost/);
+  assert.equal(await withAbort(Promise.resolve(7), abort.signal, 'send'), 7);
+  await assert.rejects(withAbort(Promise.reject(new Error('lost')), abort.signal, 'send'), /lost/);
   assert.equal(getEventListeners(abort.signal, 'abort').length, 0);
-  const waiting = orAborted(new Promise(() => {}), abort.signal, 'send');
+  const waiting = withAbort(new Promise(() => {}), abort.signal, 'send');
   abort.abort();
   await assert.rejects(waiting, { code: 'ABORTED', message: /send/ });
-  await assert.rejects(orAborted(Promise.resolve(7), abort.signal, 'send'), { code: 'ABORTED' });
+  await assert.rejects(withAbort(Promise.resolve(7), abort.signal, 'send'), { code: 'ABORTED' });
 });

@@ -29,10 +29,10 @@ import type { ProducerBatch } from './batch/producer-batch.ts';
 import type { IdAndEpoch, ProducerIdentity } from './producer-identity.ts';
 
 /** The number of batches per producer and partition that a broker remembers for deduplication. */
-export const MAX_NUMBERED = 5;
+export const MAX_SEQUENCED_BATCHES = 5;
 
 /** The result of `pick()`. */
-export type Pick =
+export type PickResult =
   /** This batch can be sent now. */
   | { readonly batch: ProducerBatch }
   /** Nothing can be sent before this monotonic time. Infinity means that an event must occur first. */
@@ -51,9 +51,9 @@ export interface PickConditions {
 }
 
 /** An ordinal that no batch has. */
-const NOWHERE = -1;
+const NONE = -1;
 
-const NOTHING: Pick = { after: Infinity };
+const NOTHING: PickResult = { after: Infinity };
 
 export class PartitionQueue {
   readonly topic: string;
@@ -66,7 +66,7 @@ export class PartitionQueue {
   readonly unacked: ProducerBatch[] = [];
   inFlight = 0;
   /** Uncompressed size of recent batches, used as the initial size of the next one. */
-  usualSize = 0;
+  typicalSize = 0;
   /** Maximum batch size, if the topic has rejected batches of `batchSize`. */
   batchLimit = Infinity;
   /** Consecutive failures, for the backoff. */
@@ -77,15 +77,15 @@ export class PartitionQueue {
   #knownId = NO_PRODUCER_ID;
   #nextSequence = 0;
   /** The ordinal of the next batch that gets a sequence. */
-  #nextPlace = 0;
+  #nextOrdinal = 0;
   /** Ordinal of the last failed batch that may have been stored, or NONE. */
-  #unresolvedAt = NOWHERE;
+  #unresolvedAt = NONE;
   /** Ordinal from which batches get new sequences, or NONE. */
-  #restartAt = NOWHERE;
+  #restartAt = NONE;
   /** Ordinal of the last batch acknowledged since the sequence started, or NONE. */
-  #lastAcknowledged = NOWHERE;
+  #lastAcknowledged = NONE;
   /** Ordinal of the last batch whose sequence was rejected although it may be stored, or NONE. */
-  #passedOver = NOWHERE;
+  #probeAfter = NONE;
 
   constructor(topic: string, partition: number) {
     this.topic = topic;
@@ -107,33 +107,33 @@ export class PartitionQueue {
    * Whether the queue has sequence state. It must then be kept, because a new queue would restart at 0 and
    * look like duplicates.
    */
-  get counts(): boolean {
+  get hasSequenceState(): boolean {
     return this.#producer !== undefined && this.#producer.producerId !== NO_PRODUCER_ID;
   }
 
   get state(): 'normal' | 'unresolved' | 'restarting' {
-    if (this.#restartAt !== NOWHERE) return 'restarting';
-    return this.#unresolvedAt === NOWHERE ? 'normal' : 'unresolved';
+    if (this.#restartAt !== NONE) return 'restarting';
+    return this.#unresolvedAt === NONE ? 'normal' : 'unresolved';
   }
 
   /**
    * Returns the batch that may be sent now. It may still need to be closed, compressed and sequenced by
    * `markInFlight()`.
    */
-  pick(conditions: PickConditions): Pick {
+  pick(conditions: PickConditions): PickResult {
     const first = this.unacked[0];
-    const restarting = this.#restartAt !== NOWHERE;
-    if (restarting && this.inFlight > 0 && (first === undefined || this.#restarts(first))) return NOTHING;
+    const restarting = this.#restartAt !== NONE;
+    if (restarting && this.inFlight > 0 && (first === undefined || this.#willRestart(first))) return NOTHING;
     if (this.#retryAt > conditions.now) return { after: this.#retryAt };
     if (first !== undefined && this.inFlight < this.unacked.length) {
       // Retries are pending. Send one at a time.
-      const turn = this.#turn!;
-      return turn.inFlight ? NOTHING : { batch: turn };
+      const nextRetry = this.#nextRetry!;
+      return nextRetry.inFlight ? NOTHING : { batch: nextRetry };
     }
-    if (first !== undefined && (restarting || this.#unresolvedAt !== NOWHERE)) return NOTHING;
+    if (first !== undefined && (restarting || this.#unresolvedAt !== NONE)) return NOTHING;
     if (
       first !== undefined &&
-      (this.#producer!.producerId !== this.#knownId || this.#nextPlace - first.place >= MAX_NUMBERED)
+      (this.#producer!.producerId !== this.#knownId || this.#nextOrdinal - first.ordinal >= MAX_SEQUENCED_BATCHES)
     )
       return NOTHING;
     const next = this.waiting[0];
@@ -147,35 +147,35 @@ export class PartitionQueue {
    * Assigns a sequence to the picked batch and marks it as in flight. Returns false if batches of an earlier
    * epoch must finish first.
    */
-  take(batch: ProducerBatch, identity: ProducerIdentity): boolean {
+  markInFlight(batch: ProducerBatch, identity: ProducerIdentity): boolean {
     const current = identity.current;
-    if (this.#restartAt !== NOWHERE && (!batch.numbered || this.#restarts(batch))) {
+    if (this.#restartAt !== NONE && (!batch.hasSequence || this.#willRestart(batch))) {
       if (current === undefined) return false;
       this.#restart(current, identity);
     }
-    if (!batch.numbered) {
+    if (!batch.hasSequence) {
       assert(batch === this.waiting[0] && current !== undefined);
       if (!sameProducer(this.#producer, current)) {
         if (this.unacked.length > 0) return false;
         this.#producer = current;
         this.#nextSequence = 0;
       }
-      batch.number(current, identity.sequenced ? this.#nextSequence : NO_SEQUENCE, identity.transactional);
+      batch.setSequence(current, identity.sequenced ? this.#nextSequence : NO_SEQUENCE, identity.transactional);
       this.#nextSequence = addToSequence(this.#nextSequence, batch.count);
-      batch.place = this.#nextPlace++;
-      this.usualSize = Math.max(batch.records.end, this.usualSize >>> 1);
+      batch.ordinal = this.#nextOrdinal++;
+      this.typicalSize = Math.max(batch.records.end, this.typicalSize >>> 1);
       this.waiting.shift();
       this.unacked.push(batch);
     }
     batch.inFlight = true;
-    batch.left = false;
+    batch.written = false;
     batch.attempts++;
     this.inFlight++;
     return true;
   }
 
   /** Marks the batch as no longer in flight, whatever the outcome. */
-  landed(batch: ProducerBatch): void {
+  markNotInFlight(batch: ProducerBatch): void {
     assert(batch.inFlight);
     batch.inFlight = false;
     this.inFlight--;
@@ -188,42 +188,42 @@ export class PartitionQueue {
   acknowledged(batch: ProducerBatch): 'continues' | 'broken' {
     this.#remove(batch);
     this.failures = 0;
-    this.#passedOver = NOWHERE;
-    this.#lastAcknowledged = Math.max(this.#lastAcknowledged, batch.place);
+    this.#probeAfter = NONE;
+    this.#lastAcknowledged = Math.max(this.#lastAcknowledged, batch.ordinal);
     this.#knownId = batch.producer!.producerId;
-    if (this.#unresolvedAt === NOWHERE) return 'continues';
-    if (batch.place < this.#unresolvedAt) return this.unacked.length === 0 ? 'broken' : 'continues';
-    this.#unresolvedAt = NOWHERE;
+    if (this.#unresolvedAt === NONE) return 'continues';
+    if (batch.ordinal < this.#unresolvedAt) return this.unacked.length === 0 ? 'broken' : 'continues';
+    this.#unresolvedAt = NONE;
     return 'continues';
   }
 
   /** Whether a later batch has been acknowledged, which proves that `batch` is stored. */
-  hasLater(batch: ProducerBatch): boolean {
-    return batch.place < this.#lastAcknowledged && !this.#restarts(batch);
+  hasLaterAck(batch: ProducerBatch): boolean {
+    return batch.ordinal < this.#lastAcknowledged && !this.#willRestart(batch);
   }
 
   /** Schedules a retry no earlier than `at`. */
   retry(at: number): void {
-    this.#passedOver = NOWHERE;
+    this.#probeAfter = NONE;
     this.failures++;
     this.#retryAt = at;
   }
 
   /** Skips the backoff, because the leader has changed. */
   retryNow(): void {
-    this.#passedOver = NOWHERE;
+    this.#probeAfter = NONE;
     this.#retryAt = 0;
   }
 
   /** Records that the broker may have lost its state for this producer. */
-  logBeginsAnew(): void {
+  resetBrokerState(): void {
     this.#knownId = NO_PRODUCER_ID;
-    this.#lastAcknowledged = NOWHERE;
+    this.#lastAcknowledged = NONE;
   }
 
   /** Whether `batch` needs a ready producer identity before it can be sent. */
   needsIdentity(batch: ProducerBatch): boolean {
-    return !batch.numbered || this.#restarts(batch);
+    return !batch.hasSequence || this.#willRestart(batch);
   }
 
   /**
@@ -231,13 +231,13 @@ export class PartitionQueue {
    * resequenced.
    */
   followsUnacked(batch: ProducerBatch): boolean {
-    return this.#turn !== batch || this.#restarts(batch);
+    return this.#nextRetry !== batch || this.#willRestart(batch);
   }
 
   /** Sends the next batch ahead of `batch`. Returns false if there is none. */
-  passOver(batch: ProducerBatch): boolean {
-    if (!this.unacked.some(({ place }) => place > batch.place)) return false;
-    this.#passedOver = batch.place;
+  probeWithNext(batch: ProducerBatch): boolean {
+    if (!this.unacked.some(({ ordinal }) => ordinal > batch.ordinal)) return false;
+    this.#probeAfter = batch.ordinal;
     return true;
   }
 
@@ -245,37 +245,37 @@ export class PartitionQueue {
    * Whether a pending later batch depends on the sequence of `batch`. Their requests may still be buffered in
    * a dead connection, so resequencing now could store a batch twice.
    */
-  leadsOthers(batch: ProducerBatch): boolean {
-    if (batch.sequence === NO_SEQUENCE || this.#restartAt !== NOWHERE) return false;
-    const at = this.unacked.indexOf(batch);
-    return at >= 0 && this.unacked.some((other, index) => index > at && !other.settled);
+  hasDependents(batch: ProducerBatch): boolean {
+    if (batch.sequence === NO_SEQUENCE || this.#restartAt !== NONE) return false;
+    const position = this.unacked.indexOf(batch);
+    return position >= 0 && this.unacked.some((other, index) => index > position && !other.settled);
   }
 
   /** Marks batches from `ordinal` onward for new sequences under the next epoch. */
-  restart(place: number): void {
-    this.#restartAt = this.#restartAt === NOWHERE ? place : Math.min(this.#restartAt, place);
-    this.#unresolvedAt = NOWHERE;
+  restart(ordinal: number): void {
+    this.#restartAt = this.#restartAt === NONE ? ordinal : Math.min(this.#restartAt, ordinal);
+    this.#unresolvedAt = NONE;
   }
 
   /**
    * Removes a failed batch. Its sequence is reused only if no broker can have seen it and no batch follows.
    * After `broken`, the caller must call `restart()`.
    */
-  givenUp(batch: ProducerBatch, mayBeStored: boolean): 'continues' | 'unresolved' | 'broken' {
-    if (!batch.numbered) {
-      const at = this.waiting.indexOf(batch);
-      assert(at >= 0);
-      this.waiting.splice(at, 1);
+  abandon(batch: ProducerBatch, mayBeStored: boolean): 'continues' | 'unresolved' | 'broken' {
+    if (!batch.hasSequence) {
+      const index = this.waiting.indexOf(batch);
+      assert(index >= 0);
+      this.waiting.splice(index, 1);
       return 'continues';
     }
     const last = this.unacked[this.unacked.length - 1] === batch;
     this.#remove(batch);
     if (batch.sequence === NO_SEQUENCE) return 'continues';
     // The responses for later batches reveal whether it was stored. A restart is pending anyway.
-    if (this.#restartAt !== NOWHERE) return mayBeStored || this.#restarts(batch) ? 'continues' : 'broken';
-    const unresolved = this.#unresolvedAt !== NOWHERE;
+    if (this.#restartAt !== NONE) return mayBeStored || this.#willRestart(batch) ? 'continues' : 'broken';
+    const unresolved = this.#unresolvedAt !== NONE;
     if ((mayBeStored || unresolved) && this.unacked.length > 0) {
-      this.#unresolvedAt = Math.max(this.#unresolvedAt, batch.place);
+      this.#unresolvedAt = Math.max(this.#unresolvedAt, batch.ordinal);
       return 'unresolved';
     }
     if (!mayBeStored && !unresolved && last && batch.attempts <= 1) {
@@ -287,45 +287,45 @@ export class PartitionQueue {
 
   /** Replaces an oversized batch with `parts`, which take over its sequence range. */
   replace(batch: ProducerBatch, parts: readonly ProducerBatch[], transactional: boolean): void {
-    const at = this.unacked.indexOf(batch);
-    assert(at >= 0 && batch.producer !== undefined);
+    const index = this.unacked.indexOf(batch);
+    assert(index >= 0 && batch.producer !== undefined);
     let sequence = batch.sequence;
     for (const part of parts) {
-      part.place = batch.place;
-      part.number(batch.producer, sequence, transactional);
+      part.ordinal = batch.ordinal;
+      part.setSequence(batch.producer, sequence, transactional);
       if (sequence !== NO_SEQUENCE) sequence = addToSequence(sequence, part.count);
     }
-    this.unacked.splice(at, 1, ...parts);
+    this.unacked.splice(index, 1, ...parts);
   }
 
   /** The batch to retry next. The others wait for its response. */
-  get #turn(): ProducerBatch | undefined {
+  get #nextRetry(): ProducerBatch | undefined {
     const [first] = this.unacked;
-    if (this.#passedOver === NOWHERE) return first;
-    return this.unacked.find(({ place }) => place > this.#passedOver) ?? first;
+    if (this.#probeAfter === NONE) return first;
+    return this.unacked.find(({ ordinal }) => ordinal > this.#probeAfter) ?? first;
   }
 
   /** Whether `batch` will get a new sequence. */
-  #restarts(batch: ProducerBatch): boolean {
-    return this.#restartAt !== NOWHERE && batch.place >= this.#restartAt;
+  #willRestart(batch: ProducerBatch): boolean {
+    return this.#restartAt !== NONE && batch.ordinal >= this.#restartAt;
   }
 
   #restart(current: IdAndEpoch, identity: ProducerIdentity): void {
-    this.#restartAt = NOWHERE;
-    this.#passedOver = NOWHERE;
-    this.logBeginsAnew();
+    this.#restartAt = NONE;
+    this.#probeAfter = NONE;
+    this.resetBrokerState();
     this.#producer = current;
     this.#nextSequence = 0;
     for (const batch of this.unacked) {
-      batch.number(current, this.#nextSequence, identity.transactional);
+      batch.setSequence(current, this.#nextSequence, identity.transactional);
       this.#nextSequence = addToSequence(this.#nextSequence, batch.count);
     }
   }
 
   #remove(batch: ProducerBatch): void {
-    const at = this.unacked.indexOf(batch);
-    assert(at >= 0);
-    this.unacked.splice(at, 1);
+    const index = this.unacked.indexOf(batch);
+    assert(index >= 0);
+    this.unacked.splice(index, 1);
   }
 }
 

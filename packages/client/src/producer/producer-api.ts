@@ -4,9 +4,9 @@ import type { CloseOptions } from '../cluster/close-options.ts';
 import type { PartitionInfo } from '../cluster/cluster.ts';
 import type { RecordFor, StoredRecord } from '../record.ts';
 import type { AnyTopic } from '../topic.ts';
-import type { SentMany } from './batch/record-group.ts';
+import type { SendManyResult } from './batch/record-group.ts';
 import type { ProducerStatus } from './producer-status.ts';
-import type { RawRecord } from './record-bytes.ts';
+import type { UntypedRecord } from './record-bytes.ts';
 
 export interface SendOptions {
   /** Rejects the call with ABORTED. A record that is already in a batch is still sent. */
@@ -14,7 +14,7 @@ export interface SendOptions {
 }
 
 /** The record type that `send()` accepts for a typed topic or a topic name. */
-export type Sendable<T extends AnyTopic | string> = T extends AnyTopic ? RecordFor<T> : RawRecord;
+export type Sendable<T extends AnyTopic | string> = T extends AnyTopic ? RecordFor<T> : UntypedRecord;
 
 export interface Producer extends AsyncDisposable {
   /**
@@ -38,7 +38,7 @@ export interface Producer extends AsyncDisposable {
     topic: T,
     records: Iterable<Sendable<T>> | AsyncIterable<Sendable<T>>,
     options?: SendOptions,
-  ): Promise<SentMany>;
+  ): Promise<SendManyResult>;
   /**
    * Returns a stream that sends records, for `readable.pipeTo()` or `pipeline()` from node:stream. Closing it
    * waits until all records are acknowledged.

@@ -57,7 +57,7 @@ export interface ProducerIdentity {
    * id) will be provided, so that unacknowledged batches can be resequenced from 0. Returns false if they
    * must fail, as in a transaction.
    */
-  renew(anotherId: boolean): boolean;
+  renew(newProducerId: boolean): boolean;
   /** Returns the error with which `send()` must reject new records, or undefined if they are accepted. */
-  refusal(): KafkaError | undefined;
+  sendError(): KafkaError | undefined;
 }

@@ -1,23 +1,23 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { producerSettings, type ProducerOptions } from './producer-options.ts';
+import { resolveProducerConfig, type ProducerOptions } from './producer-options.ts';
 
 const CLIENT = { requestTimeout: 30_000, retryBackoff: { initial: 100, max: 1000 } };
 
 test('defaults to acks=all, idempotence, five in-flight requests and a two-minute delivery timeout', () => {
-  const settings = producerSettings({}, CLIENT);
-  assert.equal(settings.acks, -1);
-  assert.equal(settings.idempotent, true);
-  assert.equal(settings.maxInFlight, 5);
-  assert.equal(settings.linger, 5);
-  assert.equal(settings.deliveryTimeout, 120_000);
-  assert.equal(settings.requestTimeout, 30_000);
+  const config = resolveProducerConfig({}, CLIENT);
+  assert.equal(config.acks, -1);
+  assert.equal(config.idempotent, true);
+  assert.equal(config.maxInFlight, 5);
+  assert.equal(config.linger, 5);
+  assert.equal(config.deliveryTimeout, 120_000);
+  assert.equal(config.requestTimeout, 30_000);
 });
 
 test('disables idempotence for acks other than all, and rejects an explicit conflict', () => {
-  assert.equal(producerSettings({ acks: 1 }, CLIENT).idempotent, false);
-  assert.throws(() => producerSettings({ acks: 1, idempotent: true }, CLIENT), { code: 'INVALID_ARGUMENT' });
+  assert.equal(resolveProducerConfig({ acks: 1 }, CLIENT).idempotent, false);
+  assert.throws(() => resolveProducerConfig({ acks: 1, idempotent: true }, CLIENT), { code: 'INVALID_ARGUMENT' });
 });
 
 test('rejects invalid options and names them', () => {
@@ -35,19 +35,19 @@ test('rejects invalid options and names them', () => {
     [{ compression: { codec: 'zstd', level: Number.NaN } }, /compression.level is NaN/],
   ];
   for (const [options, message] of bad) {
-    assert.throws(() => producerSettings(options, CLIENT), { code: 'INVALID_ARGUMENT', message });
+    assert.throws(() => resolveProducerConfig(options, CLIENT), { code: 'INVALID_ARGUMENT', message });
   }
 });
 
 test('caps batchSize at maxRequestSize and bufferMemory', () => {
-  assert.equal(producerSettings({ batchSize: 10_000, maxRequestSize: 5000 }, CLIENT).batchSize, 5000);
-  assert.equal(producerSettings({ batchSize: 10_000, bufferMemory: 3000 }, CLIENT).batchSize, 3000);
+  assert.equal(resolveProducerConfig({ batchSize: 10_000, maxRequestSize: 5000 }, CLIENT).batchSize, 5000);
+  assert.equal(resolveProducerConfig({ batchSize: 10_000, bufferMemory: 3000 }, CLIENT).batchSize, 3000);
 });
 
 test('rounds requestTimeout to an int32, accepts Infinity and ignores unsupported levels', () => {
-  assert.equal(producerSettings({ requestTimeout: 10_000 / 3 }, CLIENT).requestTimeout, 3_334);
-  assert.equal(producerSettings({ requestTimeout: Infinity }, CLIENT).requestTimeout, 2 ** 31 - 1);
-  assert.equal(producerSettings({ bufferMemory: Infinity, batchSize: 1_000 }, CLIENT).batchSize, 1_000);
-  assert.equal(producerSettings({ compression: { codec: 'zstd', level: 22 } }, CLIENT).level, 22);
-  assert.equal(producerSettings({ compression: { codec: 'lz4', level: 99 } }, CLIENT).level, undefined);
+  assert.equal(resolveProducerConfig({ requestTimeout: 10_000 / 3 }, CLIENT).requestTimeout, 3_334);
+  assert.equal(resolveProducerConfig({ requestTimeout: Infinity }, CLIENT).requestTimeout, 2 ** 31 - 1);
+  assert.equal(resolveProducerConfig({ bufferMemory: Infinity, batchSize: 1_000 }, CLIENT).batchSize, 1_000);
+  assert.equal(resolveProducerConfig({ compression: { codec: 'zstd', level: 22 } }, CLIENT).level, 22);
+  assert.equal(resolveProducerConfig({ compression: { codec: 'lz4', level: 99 } }, CLIENT).level, undefined);
 });

@@ -83,7 +83,7 @@ export interface ProducerOptions {
 }
 
 /** Validated options with defaults applied. */
-export interface ProducerSettings {
+export interface ProducerConfig {
   readonly acks: -1 | 0 | 1;
   readonly idempotent: boolean;
   readonly codec: CodecName;
@@ -105,8 +105,8 @@ export interface ProducerSettings {
 }
 
 const MAX_IN_FLIGHT_IDEMPOTENT = 5;
-const SMALLEST_BATCH = 256;
-const LARGEST_INT32 = 2 ** 31 - 1;
+const MIN_BATCH_BYTES = 256;
+const MAX_INT32 = 2 ** 31 - 1;
 /** The minimum and maximum level of each codec that has levels. */
 const LEVELS: Readonly<Record<string, readonly [number, number]>> = { gzip: [1, 9], zstd: [-131_072, 22] };
 const CODECS: readonly string[] = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] satisfies CodecName[];
@@ -116,14 +116,14 @@ const CODECS: readonly string[] = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] sati
  *
  * @throws KafkaError INVALID_ARGUMENT if an option is invalid
  */
-export function producerSettings(
+export function resolveProducerConfig(
   options: ProducerOptions,
   client: {
     readonly requestTimeout: number;
     readonly retryBackoff: { readonly initial: number; readonly max: number };
   },
-): ProducerSettings {
-  const acks = acksOf(options.acks);
+): ProducerConfig {
+  const acks = resolveAcks(options.acks);
   const idempotent = options.idempotent ?? acks === -1;
   if (idempotent && acks !== -1)
     throw invalid(
@@ -136,55 +136,55 @@ export function producerSettings(
       : { codec: options.compression ?? 'none' };
   if (!CODECS.includes(compression.codec))
     throw invalid(`unknown compression codec '${compression.codec}'`, `Use one of ${CODECS.join(', ')}.`);
-  const level = 'level' in compression ? levelOf(compression.codec, compression.level) : undefined;
-  const settings: ProducerSettings = {
+  const level = 'level' in compression ? resolveLevel(compression.codec, compression.level) : undefined;
+  const config: ProducerConfig = {
     acks,
     idempotent,
     codec: compression.codec,
     level,
-    linger: number('linger', options.linger, 5, 0),
+    linger: numberOption('linger', options.linger, 5, 0),
     eager: options.eager ?? true,
-    batchSize: whole('batchSize', options.batchSize, 262_144, 0),
-    bufferMemory: whole('bufferMemory', options.bufferMemory, 16_777_216, SMALLEST_BATCH),
-    maxBlock: number('maxBlock', options.maxBlock, 60_000, 0),
-    maxRequestSize: whole('maxRequestSize', options.maxRequestSize, 1_048_576, SMALLEST_BATCH),
-    maxInFlight: whole('maxInFlight', options.maxInFlight, MAX_IN_FLIGHT_IDEMPOTENT, 1),
-    deliveryTimeout: number('deliveryTimeout', options.deliveryTimeout, 120_000, 1),
+    batchSize: integerOption('batchSize', options.batchSize, 262_144, 0),
+    bufferMemory: integerOption('bufferMemory', options.bufferMemory, 16_777_216, MIN_BATCH_BYTES),
+    maxBlock: numberOption('maxBlock', options.maxBlock, 60_000, 0),
+    maxRequestSize: integerOption('maxRequestSize', options.maxRequestSize, 1_048_576, MIN_BATCH_BYTES),
+    maxInFlight: integerOption('maxInFlight', options.maxInFlight, MAX_IN_FLIGHT_IDEMPOTENT, 1),
+    deliveryTimeout: numberOption('deliveryTimeout', options.deliveryTimeout, 120_000, 1),
     // Produce requests carry this timeout as an int32.
     requestTimeout: Math.min(
-      LARGEST_INT32,
-      Math.ceil(number('requestTimeout', options.requestTimeout, client.requestTimeout, 1)),
+      MAX_INT32,
+      Math.ceil(numberOption('requestTimeout', options.requestTimeout, client.requestTimeout, 1)),
     ),
     retryBackoff: {
-      initial: number('retryBackoff.initial', options.retryBackoff?.initial, client.retryBackoff.initial, 0),
-      max: number('retryBackoff.max', options.retryBackoff?.max, client.retryBackoff.max, 0),
+      initial: numberOption('retryBackoff.initial', options.retryBackoff?.initial, client.retryBackoff.initial, 0),
+      max: numberOption('retryBackoff.max', options.retryBackoff?.max, client.retryBackoff.max, 0),
     },
-    partitioner: partitionerOf(options.partitioner),
+    partitioner: resolvePartitioner(options.partitioner),
     autoCreateTopics: options.autoCreateTopics ?? true,
     closeTimeout:
-      options.closeTimeout === undefined ? undefined : number('closeTimeout', options.closeTimeout, 0, 0),
+      options.closeTimeout === undefined ? undefined : numberOption('closeTimeout', options.closeTimeout, 0, 0),
   };
-  if (idempotent && settings.maxInFlight > MAX_IN_FLIGHT_IDEMPOTENT)
+  if (idempotent && config.maxInFlight > MAX_IN_FLIGHT_IDEMPOTENT)
     throw invalid(
-      `maxInFlight is ${settings.maxInFlight}, but an idempotent producer allows at most ` + `${MAX_IN_FLIGHT_IDEMPOTENT}`,
+      `maxInFlight is ${config.maxInFlight}, but an idempotent producer allows at most ` + `${MAX_IN_FLIGHT_IDEMPOTENT}`,
       'A broker can deduplicate only that many batches per producer.',
     );
   return {
-    ...settings,
+    ...config,
     batchSize: Math.max(
-      SMALLEST_BATCH,
-      Math.min(settings.batchSize, settings.maxRequestSize, settings.bufferMemory),
+      MIN_BATCH_BYTES,
+      Math.min(config.batchSize, config.maxRequestSize, config.bufferMemory),
     ),
   };
 }
 
-function acksOf(acks: ProducerOptions['acks']): -1 | 0 | 1 {
+function resolveAcks(acks: ProducerOptions['acks']): -1 | 0 | 1 {
   if (acks === undefined || acks === 'all' || acks === -1) return -1;
   if (acks === 0 || acks === 1) return acks;
   throw invalid(`acks is ${String(acks)}`, 'Use \'all\', 1 or 0.');
 }
 
-function partitionerOf(partitioner: Partitioner = 'default'): Partitioner {
+function resolvePartitioner(partitioner: Partitioner = 'default'): Partitioner {
   if (typeof partitioner === 'function') return partitioner;
   if (['default', 'sticky', 'round-robin'].includes(partitioner)) return partitioner;
   throw invalid(
@@ -193,27 +193,27 @@ function partitionerOf(partitioner: Partitioner = 'default'): Partitioner {
   );
 }
 
-function levelOf(codec: string, level: number | undefined): number | undefined {
-  const [least, most] = LEVELS[codec] ?? [];
-  if (level === undefined || least === undefined || most === undefined) return undefined;
-  if (Number.isInteger(level) && level >= least && level <= most) return level;
+function resolveLevel(codec: string, level: number | undefined): number | undefined {
+  const [min, max] = LEVELS[codec] ?? [];
+  if (level === undefined || min === undefined || max === undefined) return undefined;
+  if (Number.isInteger(level) && level >= min && level <= max) return level;
   throw invalid(
     `compression.level is ${String(level)}`,
-    `For ${codec} it must be an integer from ${least} to ${most}.`,
+    `For ${codec} it must be an integer from ${min} to ${max}.`,
   );
 }
 
 /** Validates a count or size. Fractional sizes would make the memory accounting drift. */
-function whole(name: string, given: number | undefined, otherwise: number, least: number): number {
-  const value = number(name, given, otherwise, least);
+function integerOption(name: string, input: number | undefined, fallback: number, min: number): number {
+  const value = numberOption(name, input, fallback, min);
   if (value === Infinity || Number.isInteger(value)) return value;
-  throw invalid(`${name} is ${value}`, `It must be an integer of at least ${least}.`);
+  throw invalid(`${name} is ${value}`, `It must be an integer of at least ${min}.`);
 }
 
-function number(name: string, given: number | undefined, otherwise: number, least: number): number {
-  const value = given ?? otherwise;
-  if (typeof value !== 'number' || !(value >= least))
-    throw invalid(`${name} is ${String(value)}`, `It must be a number of at least ${least}.`);
+function numberOption(name: string, input: number | undefined, fallback: number, min: number): number {
+  const value = input ?? fallback;
+  if (typeof value !== 'number' || !(value >= min))
+    throw invalid(`${name} is ${String(value)}`, `It must be a number of at least ${min}.`);
   return value;
 }
 

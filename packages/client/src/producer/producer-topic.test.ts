@@ -6,7 +6,7 @@ import { ProducerTopic } from './producer-topic.ts';
 
 const random = { integer: () => 0, bytes: (count: number) => new Uint8Array(count) };
 
-function known(id: number, leader: number, leaderEpoch: number): TopicInfo {
+function topicInfo(id: number, leader: number, leaderEpoch: number): TopicInfo {
   const partitions = [{ partition: 0, leader, leaderEpoch, replicas: [], isr: [], offline: [] }];
   return { name: 't', id: new Uint8Array(16).fill(id), internal: false, partitions };
 }
@@ -24,10 +24,10 @@ function leaderAfter(...infos: readonly TopicInfo[]): number {
 }
 
 test('ignores metadata with an older leader epoch', () => {
-  assert.equal(leaderAfter(known(1, 2, 7), known(1, 3, 6)), 2);
-  assert.equal(leaderAfter(known(1, 2, 7), known(1, 3, 8)), 3);
+  assert.equal(leaderAfter(topicInfo(1, 2, 7), topicInfo(1, 3, 6)), 2);
+  assert.equal(leaderAfter(topicInfo(1, 2, 7), topicInfo(1, 3, 8)), 3);
 });
 
 test('accepts lower leader epochs after the topic is recreated', () => {
-  assert.equal(leaderAfter(known(1, 2, 7), known(2, 3, 0)), 3);
+  assert.equal(leaderAfter(topicInfo(1, 2, 7), topicInfo(2, 3, 0)), 3);
 });

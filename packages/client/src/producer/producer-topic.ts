@@ -10,10 +10,10 @@ import { uuidEquals } from '@moldau/protocol';
 import type { TopicInfo } from '../cluster/cluster.ts';
 import { clientError } from '../errors/kafka-error.ts';
 import { PartitionQueue } from './partition-queue.ts';
-import { partitionOfKey } from './partitioner/murmur2.ts';
+import { partitionForKey } from './partitioner/murmur2.ts';
 import type { Partitioner } from './partitioner/partitioner.ts';
-import { StickyPartition } from './partitioner/sticky-partition.ts';
-import type { Waiting } from './waiting-line.ts';
+import { StickyPartitioner } from './partitioner/sticky-partition.ts';
+import type { WaitingRecord } from './waiting-line.ts';
 
 export class ProducerTopic {
   readonly name: string;
@@ -22,19 +22,19 @@ export class ProducerTopic {
   partitions = 0;
   /** The partitions that have a leader, in ascending order. */
   available: readonly number[] = [];
-  readonly sticky: StickyPartition;
+  readonly sticky: StickyPartitioner;
   /** Records that are waiting for the topic's metadata. */
-  waiting: Waiting[] = [];
+  waiting: WaitingRecord[] = [];
   /** Whether a record was sent since the last idle check. */
   used = true;
   #id: Uint8Array | undefined;
-  #all: readonly number[] = [];
-  #turn = 0;
+  #allPartitions: readonly number[] = [];
+  #roundRobinCounter = 0;
 
   constructor(name: string, random: Random) {
     this.name = name;
-    this.sticky = new StickyPartition(random);
-    this.#turn = random.integer(2 ** 20);
+    this.sticky = new StickyPartitioner(random);
+    this.#roundRobinCounter = random.integer(2 ** 20);
   }
 
   /** Applies new metadata. Calls `changed` for each partition whose leader or leader epoch changed. */
@@ -47,13 +47,13 @@ export class ProducerTopic {
     if (this.#id !== undefined && !uuidEquals(this.#id, info.id))
       for (const queue of this.queues) {
         queue.leaderEpoch = -1;
-        queue.logBeginsAnew();
+        queue.resetBrokerState();
       }
     this.#id = info.id;
     while (this.queues.length < count) this.queues.push(new PartitionQueue(this.name, this.queues.length));
     if (count !== this.partitions) {
       this.partitions = count;
-      this.#all = info.partitions.map((_, partition) => partition);
+      this.#allPartitions = info.partitions.map((_, partition) => partition);
     }
     this.available = info.partitions.filter(({ leader }) => leader >= 0).map(({ partition }) => partition);
     for (const { partition, leader, leaderEpoch } of info.partitions) {
@@ -78,13 +78,13 @@ export class ProducerTopic {
   ): number {
     const { partitions } = this;
     if (partitioner === 'default')
-      return keyBytes === null ? this.#stick() : partitionOfKey(keyBytes, partitions);
-    if (partitioner === 'sticky') return this.#stick();
+      return keyBytes === null ? this.#stickyPartition() : partitionForKey(keyBytes, partitions);
+    if (partitioner === 'sticky') return this.#stickyPartition();
     const { available } = this;
     if (partitioner === 'round-robin') {
-      const candidates = available.length > 0 ? available : this.#all;
-      this.#turn = (this.#turn + 1) % 2 ** 30;
-      return candidates[this.#turn % candidates.length]!;
+      const candidates = available.length > 0 ? available : this.#allPartitions;
+      this.#roundRobinCounter = (this.#roundRobinCounter + 1) % 2 ** 30;
+      return candidates[this.#roundRobinCounter % candidates.length]!;
     }
     const topic = this.name;
     const chosen = partitioner({ topic, key, keyBytes, value, valueBytes, partitions, available });
@@ -95,10 +95,10 @@ export class ProducerTopic {
     });
   }
 
-  #stick(): number {
+  #stickyPartition(): number {
     const { sticky } = this;
     if (sticky.partition >= 0) return sticky.partition;
-    const candidates = this.available.length > 0 ? this.available : this.#all;
+    const candidates = this.available.length > 0 ? this.available : this.#allPartitions;
     return sticky.choose(candidates, (partition) => this.queues[partition]!.waiting.length);
   }
 }

@@ -10,13 +10,13 @@ import type { Timer } from '@moldau/runtime';
 import type { Cluster, ClusterImage, TopicInfo } from '../cluster/cluster.ts';
 import type { PartitionQueue } from './partition-queue.ts';
 import { ProducerTopic } from './producer-topic.ts';
-import type { Waiting } from './waiting-line.ts';
+import type { WaitingRecord } from './waiting-line.ts';
 
 /**
  * How often topics in use are requested again. It must be shorter than `metadataIdle`, or the cache evicts
  * them.
  */
-const TOUCH_EVERY = 60_000;
+const TOUCH_INTERVAL_MS = 60_000;
 
 export interface TopicEvents {
   leaderChanged(queue: PartitionQueue, leader: number, leaderEpoch: number): void;
@@ -24,19 +24,19 @@ export interface TopicEvents {
   leaderless(): boolean;
 }
 
-export class ProducerTopics {
+export class ProducerMetadata {
   readonly #cluster: Cluster;
   readonly #events: TopicEvents;
   readonly #topics = new Map<string, ProducerTopic>();
-  readonly #unlisten: () => void;
-  #touch: Timer | undefined;
+  readonly #unsubscribe: () => void;
+  #touchTimer: Timer | undefined;
   #retryTimer: Timer | undefined;
   #closed = false;
 
   constructor(cluster: Cluster, events: TopicEvents) {
     this.#cluster = cluster;
     this.#events = events;
-    this.#unlisten = cluster.onImage((image) => this.#learn(image));
+    this.#unsubscribe = cluster.onImage((image) => this.#applyImage(image));
   }
 
   get(name: string): ProducerTopic {
@@ -45,21 +45,21 @@ export class ProducerTopics {
       topic = new ProducerTopic(name, this.#cluster.random);
       this.#topics.set(name, topic);
       this.#update(topic, this.#cluster.image);
-      this.#touch ??= this.#cluster.clock.setTimer(TOUCH_EVERY, () => this.#touchAll());
+      this.#touchTimer ??= this.#cluster.clock.setTimer(TOUCH_INTERVAL_MS, () => this.#touchAll());
     }
     return topic;
   }
 
   /** Reactivates an idle topic, which may have been evicted. Returns the instance to use from now on. */
-  again(topic: ProducerTopic): ProducerTopic {
+  reactivate(topic: ProducerTopic): ProducerTopic {
     topic.used = true;
-    const same = this.get(topic.name);
-    if (same === topic) this.#cluster.topics([topic.name], { allowMissing: true }).catch(() => {});
-    return same;
+    const current = this.get(topic.name);
+    if (current === topic) this.#cluster.topics([topic.name], { allowMissing: true }).catch(() => {});
+    return current;
   }
 
   /** Yields the records that are waiting for topic metadata. */
-  *waiting(): Generator<Waiting> {
+  *waiting(): Generator<WaitingRecord> {
     for (const topic of this.#topics.values()) yield* topic.waiting;
   }
 
@@ -78,19 +78,19 @@ export class ProducerTopics {
   refresh(reason: string): void {
     if (this.#closed) return;
     this.#cluster.refreshMetadata(reason).then(
-      () => this.#againIfLeaderless(),
-      () => this.#againIfLeaderless(),
+      () => this.#retryIfLeaderless(),
+      () => this.#retryIfLeaderless(),
     );
   }
 
   close(): void {
     this.#closed = true;
-    this.#unlisten();
-    this.#touch?.cancel();
+    this.#unsubscribe();
+    this.#touchTimer?.cancel();
     this.#retryTimer?.cancel();
   }
 
-  #againIfLeaderless(): void {
+  #retryIfLeaderless(): void {
     if (this.#closed || this.#retryTimer !== undefined || !this.#events.leaderless()) return;
     this.#retryTimer = this.#cluster.clock.setTimer(this.#cluster.retryBackoff.max, () => {
       this.#retryTimer = undefined;
@@ -98,7 +98,7 @@ export class ProducerTopics {
     });
   }
 
-  #learn(image: ClusterImage): void {
+  #applyImage(image: ClusterImage): void {
     for (const topic of this.#topics.values()) this.#update(topic, image);
   }
 
@@ -112,16 +112,16 @@ export class ProducerTopics {
   }
 
   #touchAll(): void {
-    this.#touch = undefined;
+    this.#touchTimer = undefined;
     const inUse: string[] = [];
     for (const topic of this.#topics.values()) {
       if (topic.used || topic.queues.some((queue) => !queue.idle)) inUse.push(topic.name);
-      else if (topic.waiting.length === 0 && !topic.queues.some((queue) => queue.counts))
+      else if (topic.waiting.length === 0 && !topic.queues.some((queue) => queue.hasSequenceState))
         this.#topics.delete(topic.name);
       topic.used = false;
     }
     if (inUse.length > 0) this.#cluster.topics(inUse, { allowMissing: true }).catch(() => {});
     if (this.#topics.size > 0)
-      this.#touch = this.#cluster.clock.setTimer(TOUCH_EVERY, () => this.#touchAll());
+      this.#touchTimer = this.#cluster.clock.setTimer(TOUCH_INTERVAL_MS, () => this.#touchAll());
   }
 }

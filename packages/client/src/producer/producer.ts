@@ -10,42 +10,42 @@
 
 import { waitAtMost, type CloseOptions } from '../cluster/close-options.ts';
 import type { Cluster } from '../cluster/cluster.ts';
-import { notReached, waitFor } from '../cluster/patience.ts';
-import { aborted, type KafkaError } from '../errors/kafka-error.ts';
+import { unreachableError, waitFor } from '../cluster/patience.ts';
+import { abortedError, type KafkaError } from '../errors/kafka-error.ts';
 import { sendChannel } from '../diagnostics/channels.ts';
 import type { StoredRecord } from '../record.ts';
 import type { AnyTopic } from '../topic.ts';
 import type { PartitionInfo } from '../cluster/cluster.ts';
-import { Accumulator, type RecordInBytes } from './accumulator.ts';
-import { allSettled } from './all-settled.ts';
-import { BatchMemory } from './batch/batch-memory.ts';
+import { RecordAccumulator, type SerializedRecord } from './accumulator.ts';
+import { awaitFlush } from './all-settled.ts';
+import { BufferPool } from './batch/batch-memory.ts';
 import type { ProducerBatch } from './batch/producer-batch.ts';
-import { RecordGroup, type SentMany } from './batch/record-group.ts';
+import { RecordGroup, type SendManyResult } from './batch/record-group.ts';
 import { IdempotentIdentity } from './identity/idempotent-identity.ts';
 import { noIdentity } from './identity/no-identity.ts';
-import { orAborted, withObstacle } from './or-aborted.ts';
+import { withAbort, withConnectionError } from './or-aborted.ts';
 import type { ProducerIdentity } from './producer-identity.ts';
 import type { Producer, Sendable, SendOptions } from './producer-api.ts';
-import { type ProducerOptions, type ProducerSettings, producerSettings } from './producer-options.ts';
+import { type ProducerOptions, type ProducerConfig, resolveProducerConfig } from './producer-options.ts';
 import type { ProducerStatus } from './producer-status.ts';
 import type { ProducerTopic } from './producer-topic.ts';
-import { ProducerTopics } from './producer-topics.ts';
+import { ProducerMetadata } from './producer-topics.ts';
 import {
   type AnyRecord,
-  headersOf,
-  keyBytes,
-  nameOf,
-  partitionOf,
-  timestampOf,
-  valueBytes,
+  serializeHeaders,
+  serializeKey,
+  topicName,
+  resolvePartition,
+  resolveTimestamp,
+  serializeValue,
 } from './record-bytes.ts';
-import { closedError, misused, noPartition, sentTooLate, topicError } from './refused-records.ts';
+import { producerClosedError, invalidSendError, unknownPartitionError, sendAfterCloseError, topicError } from './refused-records.ts';
 import { type RecordSink, sendAll } from './send-many.ts';
 import { ClusterTransport } from './sender/cluster-transport.ts';
 import { Sender } from './sender/sender.ts';
-import { endWith, refuse, type Waiting, WaitingLine } from './waiting-line.ts';
+import { rejectOnAbort, rejectRecord, type WaitingRecord, WaitQueue } from './waiting-line.ts';
 import { UnacknowledgedCount, UnacknowledgedRecords } from './unacknowledged-records.ts';
-import { TurnTime } from './turn-time.ts';
+import { CachedClock } from './turn-time.ts';
 import { recordStream } from './writable-records.ts';
 
 export type { Producer, Sendable, SendOptions } from './producer-api.ts';
@@ -60,25 +60,25 @@ export function createProducer(
   options: ProducerOptions = {},
   identity?: ProducerIdentity,
 ): BatchingProducer {
-  const settings = producerSettings(options, cluster);
+  const config = resolveProducerConfig(options, cluster);
   return new BatchingProducer(
     cluster,
-    settings,
-    identity ?? (settings.idempotent ? new IdempotentIdentity(cluster) : noIdentity()),
+    config,
+    identity ?? (config.idempotent ? new IdempotentIdentity(cluster) : noIdentity()),
   );
 }
 
 export class BatchingProducer implements Producer, RecordSink {
   readonly #cluster: Cluster;
-  readonly #settings: ProducerSettings;
+  readonly #config: ProducerConfig;
   readonly #identity: ProducerIdentity;
-  readonly #memory: BatchMemory;
+  readonly #pool: BufferPool;
   readonly #sender: Sender;
-  readonly #topics: ProducerTopics;
-  readonly #accumulator: Accumulator;
-  readonly #line: WaitingLine;
-  readonly #time: TurnTime;
-  readonly #record: RecordInBytes = {
+  readonly #topics: ProducerMetadata;
+  readonly #accumulator: RecordAccumulator;
+  readonly #waitQueue: WaitQueue;
+  readonly #time: CachedClock;
+  readonly #record: SerializedRecord = {
     key: undefined,
     value: undefined,
     keyBytes: null,
@@ -92,34 +92,34 @@ export class BatchingProducer implements Producer, RecordSink {
   #stopped = false;
   readonly #onClusterClosed = (): void => this.#stop('the client was closed');
 
-  constructor(cluster: Cluster, settings: ProducerSettings, identity: ProducerIdentity) {
+  constructor(cluster: Cluster, config: ProducerConfig, identity: ProducerIdentity) {
     this.#cluster = cluster;
-    this.#settings = settings;
+    this.#config = config;
     this.#identity = identity;
-    this.#time = new TurnTime(cluster.clock);
-    this.#memory = new BatchMemory(settings.bufferMemory, settings.batchSize);
-    const transport = new ClusterTransport(cluster, settings, identity);
+    this.#time = new CachedClock(cluster.clock);
+    this.#pool = new BufferPool(config.bufferMemory, config.batchSize);
+    const transport = new ClusterTransport(cluster, config, identity);
     this.#sender = new Sender({
       clock: cluster.clock,
       random: cluster.random,
-      settings,
+      config,
       identity,
       transport,
-      memory: this.#memory,
+      pool: this.#pool,
       events: {
-        released: () => this.#line.advance(),
-        memoryShort: () => this.#line.length > 0,
-        stale: (reason) => this.#topics.refresh(reason),
+        released: () => this.#waitQueue.advance(),
+        memoryShort: () => this.#waitQueue.length > 0,
+        refreshMetadata: (reason) => this.#topics.refresh(reason),
         leaderMoved: (queue, leader, epoch) => this.#sender.leaderChanged(queue, leader, epoch),
       },
     });
-    transport.answered = (broker, sendings, outcomes) => this.#sender.answered(broker, sendings, outcomes);
-    this.#topics = new ProducerTopics(cluster, {
+    transport.onResponse = (broker, outgoing, outcomes) => this.#sender.handleResponse(broker, outgoing, outcomes);
+    this.#topics = new ProducerMetadata(cluster, {
       leaderChanged: (queue, leader, epoch) => this.#sender.leaderChanged(queue, leader, epoch),
       leaderless: () => this.#sender.leaderless,
     });
-    this.#accumulator = new Accumulator(cluster.clock, settings, this.#memory, this.#sender);
-    this.#line = new WaitingLine(cluster.clock, (topic, record) => this.#accumulator.append(topic, record));
+    this.#accumulator = new RecordAccumulator(cluster.clock, config, this.#pool, this.#sender);
+    this.#waitQueue = new WaitQueue(cluster.clock, (topic, record) => this.#accumulator.append(topic, record));
     if (cluster.closed.aborted) this.#onClusterClosed();
     else cluster.closed.addEventListener('abort', this.#onClusterClosed, { once: true });
   }
@@ -130,13 +130,13 @@ export class BatchingProducer implements Producer, RecordSink {
     options?: SendOptions,
   ): Promise<StoredRecord> {
     try {
-      const to = this.#prepare(topic, record);
+      const producerTopic = this.#prepare(topic, record);
       const signal = options?.signal;
       if (signal !== undefined) {
-        if (signal.aborted) throw aborted(signal, 'send');
-        return orAborted(this.#sendTraced(to, signal), signal, 'send').catch(this.#explain);
+        if (signal.aborted) throw abortedError(signal, 'send');
+        return withAbort(this.#sendTraced(producerTopic, signal), signal, 'send').catch(this.#addConnectionError);
       }
-      return sendChannel.hasSubscribers ? this.#sendTraced(to) : this.#sendPrepared(to);
+      return sendChannel.hasSubscribers ? this.#sendTraced(producerTopic) : this.#sendPrepared(producerTopic);
     } catch (error) {
       return Promise.reject(error);
     }
@@ -146,16 +146,16 @@ export class BatchingProducer implements Producer, RecordSink {
     topic: T,
     records: Iterable<Sendable<T>> | AsyncIterable<Sendable<T>>,
     options: SendOptions = {},
-  ): Promise<SentMany> {
-    if (topic === undefined || topic === null) throw misused(topic, records);
-    const group = new RecordGroup(nameOf(topic));
+  ): Promise<SendManyResult> {
+    if (topic === undefined || topic === null) throw invalidSendError(topic, records);
+    const group = new RecordGroup(topicName(topic));
     const all = records as Iterable<AnyRecord>;
-    await sendAll(this, topic, all, group, this.#cluster.clock, options.signal).catch(this.#explain);
+    await sendAll(this, topic, all, group, this.#cluster.clock, options.signal).catch(this.#addConnectionError);
     return group.result();
   }
 
   writable<T extends AnyTopic | string>(topic: T): WritableStream<Sendable<T>> {
-    return recordStream(this, topic, new RecordGroup(nameOf(topic)), () => this.#sender.planPump());
+    return recordStream(this, topic, new RecordGroup(topicName(topic)), () => this.#sender.scheduleDrain());
   }
 
   /**
@@ -165,12 +165,12 @@ export class BatchingProducer implements Producer, RecordSink {
    * @throws KafkaError as `send()` does, synchronously or through the promise
    */
   offer(topic: AnyTopic | string, record: AnyRecord, group: RecordGroup): Promise<void> | undefined {
-    const to = this.#prepare(topic, record);
+    const producerTopic = this.#prepare(topic, record);
     const { keyBytes: key, valueBytes: value } = this.#record;
     const size = (key?.length ?? 0) + (value?.length ?? 0);
-    if (sendChannel.hasSubscribers) return this.#offerTraced(to, group, size);
-    if (this.#mayAppend(to)) {
-      const batch = this.#accumulator.append(to, this.#record);
+    if (sendChannel.hasSubscribers) return this.#offerTraced(producerTopic, group, size);
+    if (this.#mayAppend(producerTopic)) {
+      const batch = this.#accumulator.append(producerTopic, this.#record);
       if (batch !== undefined) {
         group.outstanding++;
         group.bytes += size;
@@ -179,37 +179,37 @@ export class BatchingProducer implements Producer, RecordSink {
       }
     }
     return new Promise((resolve, reject) => {
-      const taken = (batch: ProducerBatch): void => {
+      const onAppended = (batch: ProducerBatch): void => {
         group.outstanding++;
         group.bytes += size;
         batch.addToGroup(group);
         resolve();
       };
-      this.#wait(to, taken, reject);
+      this.#wait(producerTopic, onAppended, reject);
     });
   }
 
   async flush(options: SendOptions = {}): Promise<void> {
-    await orAborted(this.#allSettled(), options.signal, 'flush').catch(this.#explain);
+    await withAbort(this.#awaitFlush(), options.signal, 'flush').catch(this.#addConnectionError);
   }
 
   async partitionsFor(
     topic: AnyTopic | string,
     options: SendOptions = {},
   ): Promise<readonly PartitionInfo[]> {
-    const name = nameOf(topic);
+    const name = topicName(topic);
     const found = await this.#cluster.topics([name], {
       signal: options.signal,
-      timeout: this.#settings.maxBlock,
-      autoCreate: this.#settings.autoCreateTopics,
+      timeout: this.#config.maxBlock,
+      autoCreate: this.#config.autoCreateTopics,
     });
     return found.get(name)?.partitions ?? [];
   }
 
   /** Fails all queued records and all batches that were never sent, for a transaction abort. */
   abortUnsent(error: KafkaError): void {
-    this.#line.clear(error);
-    for (const entry of this.#topics.waiting()) refuse(entry, error);
+    this.#waitQueue.clear(error);
+    for (const entry of this.#topics.waiting()) rejectRecord(entry, error);
     this.#sender.abortUnsent(error);
   }
 
@@ -217,9 +217,9 @@ export class BatchingProducer implements Producer, RecordSink {
     const { counters, inFlight } = this.#sender;
     return {
       state: this.#stopped ? 'closed' : this.#closing !== undefined ? 'closing' : 'open',
-      bufferedBytes: this.#memory.used,
-      bufferMemory: this.#settings.bufferMemory,
-      waitingRecords: this.#line.length,
+      bufferedBytes: this.#pool.used,
+      bufferMemory: this.#config.bufferMemory,
+      waitingRecords: this.#waitQueue.length,
       requestsInFlight: inFlight,
       ...counters,
     };
@@ -228,7 +228,7 @@ export class BatchingProducer implements Producer, RecordSink {
   close({ timeout }: CloseOptions = {}): Promise<void> {
     // Only the first caller gets the error.
     if (this.#closing !== undefined) return this.#closing.catch(() => {});
-    const { closeTimeout = timeout ?? this.#cluster.closeTimeout } = this.#settings;
+    const { closeTimeout = timeout ?? this.#cluster.closeTimeout } = this.#config;
     return (this.#closing = this.#close(Math.min(closeTimeout, timeout ?? Infinity)));
   }
 
@@ -242,27 +242,27 @@ export class BatchingProducer implements Producer, RecordSink {
    * @throws KafkaError
    */
   #prepare(topic: AnyTopic | string, record: AnyRecord): ProducerTopic {
-    const refusal = this.#stopped || this.#closing !== undefined ? sentTooLate() : this.#identity.refusal();
-    if (refusal !== undefined) throw refusal;
+    const error = this.#stopped || this.#closing !== undefined ? sendAfterCloseError() : this.#identity.sendError();
+    if (error !== undefined) throw error;
     if (topic === undefined || topic === null || typeof record !== 'object' || record === null)
-      throw misused(topic, record);
+      throw invalidSendError(topic, record);
     const into = this.#record;
     into.key = record.key;
     into.value = record.value;
-    into.keyBytes = keyBytes(topic, record);
-    into.valueBytes = valueBytes(topic, record);
-    into.headers = headersOf(topic, record.headers);
-    into.timestamp = timestampOf(topic, record.timestamp, this.#time.now());
-    into.partition = partitionOf(topic, record.partition);
-    const name = nameOf(topic);
-    let to = this.#lastTopic;
-    if (to === undefined || to.name !== name) {
-      to = this.#topics.get(name);
-      this.#lastTopic = to;
+    into.keyBytes = serializeKey(topic, record);
+    into.valueBytes = serializeValue(topic, record);
+    into.headers = serializeHeaders(topic, record.headers);
+    into.timestamp = resolveTimestamp(topic, record.timestamp, this.#time.now());
+    into.partition = resolvePartition(topic, record.partition);
+    const name = topicName(topic);
+    let producerTopic = this.#lastTopic;
+    if (producerTopic === undefined || producerTopic.name !== name) {
+      producerTopic = this.#topics.get(name);
+      this.#lastTopic = producerTopic;
     }
     // The topic may have been evicted while it was idle.
-    if (!to.used) to = this.#lastTopic = this.#topics.again(to);
-    return to;
+    if (!producerTopic.used) producerTopic = this.#lastTopic = this.#topics.reactivate(producerTopic);
+    return producerTopic;
   }
 
   #mayAppend(topic: ProducerTopic): boolean {
@@ -270,18 +270,18 @@ export class BatchingProducer implements Producer, RecordSink {
       topic.partitions > 0 &&
       this.#record.partition < topic.partitions &&
       topic.waiting.length === 0 &&
-      this.#line.length === 0
+      this.#waitQueue.length === 0
     );
   }
 
   #sendPrepared(topic: ProducerTopic, signal?: AbortSignal): Promise<StoredRecord> {
     if (this.#mayAppend(topic)) {
       const batch = this.#accumulator.append(topic, this.#record);
-      if (batch !== undefined) return batch.chainSender(this.#record.timestamp);
+      if (batch !== undefined) return batch.recordPromise(this.#record.timestamp);
     }
     const { timestamp } = this.#record;
     return new Promise((resolve, reject) => {
-      this.#wait(topic, (batch) => batch.addSender(timestamp, resolve, reject), reject, signal);
+      this.#wait(topic, (batch) => batch.addCallbacks(timestamp, resolve, reject), reject, signal);
     });
   }
 
@@ -317,100 +317,100 @@ export class BatchingProducer implements Producer, RecordSink {
       (error: KafkaError) => group.failed(error, 1),
     );
     // With tracing enabled, backpressure waits for all outstanding records of the group.
-    return this.#line.length === 0 && topic.waiting.length === 0 ? undefined : group.settled();
+    return this.#waitQueue.length === 0 && topic.waiting.length === 0 ? undefined : group.settled();
   }
 
-  readonly #explain = (error: unknown): never => {
-    throw withObstacle(error, this.#cluster.unreachable);
+  readonly #addConnectionError = (error: unknown): never => {
+    throw withConnectionError(error, this.#cluster.unreachable);
   };
 
   /** Queues the prepared record until metadata or memory is available. */
   #wait(
     topic: ProducerTopic,
-    taken: (batch: ProducerBatch) => void,
-    refused: (error: KafkaError) => void,
+    onAppended: (batch: ProducerBatch) => void,
+    onRejected: (error: KafkaError) => void,
     signal?: AbortSignal,
   ): void {
-    const entry: Waiting = {
+    const entry: WaitingRecord = {
       topic,
       record: { ...this.#record },
-      deadline: this.#cluster.clock.monotonic() + this.#settings.maxBlock,
-      taken,
-      refused,
+      deadline: this.#cluster.clock.monotonic() + this.#config.maxBlock,
+      onAppended,
+      onRejected,
       watchers: [],
-      over: false,
+      finished: false,
     };
-    if (signal !== undefined) endWith(entry, signal);
+    if (signal !== undefined) rejectOnAbort(entry, signal);
     if (topic.partitions === 0 || topic.waiting.length > 0 || entry.record.partition >= topic.partitions) {
       topic.waiting.push(entry);
       if (topic.waiting.length === 1) void this.#load(topic);
       return;
     }
-    this.#line.add(entry);
-    this.#sender.planPump();
+    this.#waitQueue.add(entry);
+    this.#sender.scheduleDrain();
   }
 
   /** Loads the topic's metadata and releases its waiting records. */
   async #load(topic: ProducerTopic): Promise<void> {
     try {
       if (topic.partitions > 0) await this.#refresh(topic.name);
-      await this.#topics.load(topic, this.#settings.maxBlock, this.#settings.autoCreateTopics);
+      await this.#topics.load(topic, this.#config.maxBlock, this.#config.autoCreateTopics);
     } catch (error) {
-      for (const entry of topic.waiting.splice(0)) refuse(entry, topicError(topic.name, error));
+      for (const entry of topic.waiting.splice(0)) rejectRecord(entry, topicError(topic.name, error));
       return;
     }
     for (const entry of topic.waiting.splice(0)) {
       if (entry.record.partition >= topic.partitions)
-        refuse(entry, noPartition(topic.name, topic.partitions, entry.record.partition));
-      else this.#line.add(entry);
+        rejectRecord(entry, unknownPartitionError(topic.name, topic.partitions, entry.record.partition));
+      else this.#waitQueue.add(entry);
     }
-    this.#line.advance();
-    this.#sender.planPump();
+    this.#waitQueue.advance();
+    this.#sender.scheduleDrain();
   }
 
   /** Refreshes metadata because a record names a partition beyond the known count. */
   async #refresh(topic: string): Promise<void> {
     const { clock, closed } = this.#cluster;
-    const { maxBlock } = this.#settings;
+    const { maxBlock } = this.#config;
     await waitFor(this.#cluster.refreshMetadata(`a record names an unknown partition of ${topic}`), {
       clock,
       deadline: clock.monotonic() + maxBlock,
-      late: () => notReached(maxBlock, this.#cluster.unreachable, topic),
+      timeoutError: () => unreachableError(maxBlock, this.#cluster.unreachable, topic),
       signal: undefined,
       closed,
-      what: 'Metadata',
+      operation: 'Metadata',
     });
   }
 
-  #allSettled(): Promise<void> {
-    return allSettled(this.#sender, [...this.#line, ...this.#topics.waiting()]);
+  #awaitFlush(): Promise<void> {
+    return awaitFlush(this.#sender, [...this.#waitQueue, ...this.#topics.waiting()]);
   }
 
   async #close(timeout: number): Promise<void> {
     if (this.#stopped) return;
-    await waitAtMost(this.#cluster.clock, timeout, this.#allSettled());
-    const left = this.#unacknowledged();
+    await waitAtMost(this.#cluster.clock, timeout, this.#awaitFlush());
+    const unacknowledged = this.#unacknowledged();
     this.#stop('the producer was closed before the record was acknowledged');
-    if (left.length > 0) throw new UnacknowledgedRecords(left, timeout, this.#cluster.unreachable);
+    if (unacknowledged.length > 0) throw new UnacknowledgedRecords(unacknowledged, timeout, this.#cluster.unreachable);
   }
 
   #unacknowledged(): UnacknowledgedCount['topics'] {
     const count = new UnacknowledgedCount();
     for (const batch of this.#sender.pending())
-      if (!batch.settled) count.add(batch.topic, batch.count, batch.perhapsStored);
-    for (const { over, topic } of [...this.#line, ...this.#topics.waiting()])
-      if (!over) count.add(topic.name, 1, false);
+      if (!batch.settled) count.add(batch.topic, batch.count, batch.possiblyStored);
+    for (const { finished, topic } of [...this.#waitQueue, ...this.#topics.waiting()])
+      if (!finished) count.add(topic.name, 1, false);
     return count.topics;
   }
 
-  #stop(why: string): void {
+  #stop(reason: string): void {
     if (this.#stopped) return;
-    const error = closedError(`${why}; it was not stored`);
+    const error = producerClosedError(`${reason}; it was not stored`);
     this.#stopped = true;
     this.#cluster.closed.removeEventListener('abort', this.#onClusterClosed);
-    this.#line.clear(error);
-    for (const entry of this.#topics.waiting()) refuse(entry, error);
+    this.#waitQueue.clear(error);
+    for (const entry of this.#topics.waiting()) rejectRecord(entry, error);
     this.#topics.close();
-    this.#sender.stop(why);
+    this.#sender.stop(reason);
   }
 }

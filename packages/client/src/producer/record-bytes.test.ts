@@ -4,31 +4,31 @@ import { test } from 'node:test';
 import type { KafkaError } from '../errors/kafka-error.ts';
 import { string } from '../serde/string.ts';
 import { topic } from '../topic.ts';
-import { headersOf, keyBytes, timestampOf, valueBytes } from './record-bytes.ts';
+import { serializeHeaders, serializeKey, resolveTimestamp, serializeValue } from './record-bytes.ts';
 
 const words = topic('words', { key: string(), value: string() });
 
 test('a topic given by name accepts bytes, strings and null, and only the key may be missing', () => {
-  assert.deepEqual(valueBytes('t', { value: 'ä' }), Buffer.from('ä'));
+  assert.deepEqual(serializeValue('t', { value: 'ä' }), Buffer.from('ä'));
   const bytes = new Uint8Array([1]);
-  assert.equal(valueBytes('t', { value: bytes }), bytes);
-  assert.equal(valueBytes('t', { value: null }), null);
-  assert.equal(keyBytes('t', { value: null }), null);
-  assert.throws(() => valueBytes('t', { value: undefined }), { code: 'SERIALIZATION_FAILED', topic: 't' });
-  assert.throws(() => keyBytes('t', { key: 7, value: null }), { code: 'SERIALIZATION_FAILED' });
+  assert.equal(serializeValue('t', { value: bytes }), bytes);
+  assert.equal(serializeValue('t', { value: null }), null);
+  assert.equal(serializeKey('t', { value: null }), null);
+  assert.throws(() => serializeValue('t', { value: undefined }), { code: 'SERIALIZATION_FAILED', topic: 't' });
+  assert.throws(() => serializeKey('t', { key: 7, value: null }), { code: 'SERIALIZATION_FAILED' });
 });
 
 test('a serde error names the topic, the part and the reason', () => {
   assert.throws(
-    () => valueBytes(words, { key: 'k', value: 7 }),
+    () => serializeValue(words, { key: 'k', value: 7 }),
     (error: KafkaError) =>
       error.topic === 'words' && /value as string: expected a string/.test(error.message),
   );
 });
 
 test('accepts headers as objects or pairs, with repeated names and UTF-8 strings', () => {
-  const pairs = (headers: Parameters<typeof headersOf>[1]) =>
-    headersOf('t', headers)?.map(({ key, value }) => [
+  const pairs = (headers: Parameters<typeof serializeHeaders>[1]) =>
+    serializeHeaders('t', headers)?.map(({ key, value }) => [
       key,
       value === null ? null : Buffer.from(value).toString(),
     ]);
@@ -48,22 +48,22 @@ test('accepts headers as objects or pairs, with repeated names and UTF-8 strings
       ['a', '2'],
     ],
   );
-  assert.equal(headersOf('t', {}), undefined);
-  assert.equal(headersOf('t', undefined), undefined);
-  assert.throws(() => headersOf('t', { a: 7 as never }), { code: 'INVALID_ARGUMENT' });
+  assert.equal(serializeHeaders('t', {}), undefined);
+  assert.equal(serializeHeaders('t', undefined), undefined);
+  assert.throws(() => serializeHeaders('t', { a: 7 as never }), { code: 'INVALID_ARGUMENT' });
 });
 
 test('accepts timestamps as ms or a Date, defaults to now and rejects invalid ones', () => {
-  assert.equal(timestampOf('t', undefined, 5), 5);
-  assert.equal(timestampOf('t', 7, 5), 7);
-  assert.equal(timestampOf('t', new Date(9), 5), 9);
+  assert.equal(resolveTimestamp('t', undefined, 5), 5);
+  assert.equal(resolveTimestamp('t', 7, 5), 7);
+  assert.equal(resolveTimestamp('t', new Date(9), 5), 9);
   for (const bad of [-1, 0.5, Number.NaN, 2 ** 53, new Date(Number.NaN)])
-    assert.throws(() => timestampOf('t', bad, 5), { code: 'INVALID_ARGUMENT' });
+    assert.throws(() => resolveTimestamp('t', bad, 5), { code: 'INVALID_ARGUMENT' });
 });
 
 test('accepts consumed headers and Maps, and rejects invalid header values', () => {
-  const name = (headers: Parameters<typeof headersOf>[1]): string[] | undefined =>
-    headersOf('t', headers)?.map(({ key, value }) => `${key}=${Buffer.from(value ?? []).toString()}`);
+  const name = (headers: Parameters<typeof serializeHeaders>[1]): string[] | undefined =>
+    serializeHeaders('t', headers)?.map(({ key, value }) => `${key}=${Buffer.from(value ?? []).toString()}`);
   assert.deepEqual(
     name(
       new Map([
@@ -81,7 +81,7 @@ test('accepts consumed headers and Maps, and rejects invalid header values', () 
     }
   }
   assert.deepEqual(name(new Read()), ['a=1']);
-  assert.equal(headersOf('t', new Map()), undefined);
+  assert.equal(serializeHeaders('t', new Map()), undefined);
   for (const headers of [null, 5, 'a=1', ['a', '1'], [['a']]])
-    assert.throws(() => headersOf('t', headers as never), { code: 'INVALID_ARGUMENT' });
+    assert.throws(() => serializeHeaders('t', headers as never), { code: 'INVALID_ARGUMENT' });
 });

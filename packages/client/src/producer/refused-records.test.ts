@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 
-import { inEachWorld } from '../testing/scripted-broker.ts';
+import { forEachSeed } from '../testing/scripted-broker.ts';
 import { ScriptedCluster } from '../testing/scripted-cluster.ts';
 import { createProducer } from './producer.ts';
 
 void it('send() during or after close() reports that the record was not sent', () =>
-  inEachWorld(async (world) => {
-    const cluster = new ScriptedCluster(world, { brokers: 1 });
+  forEachSeed(async (simulation) => {
+    const cluster = new ScriptedCluster(simulation, { brokers: 1 });
     const [partition] = cluster.topic('t', [{ leader: 1, epoch: 0 }]);
     await cluster.listen();
     const client = cluster.client();

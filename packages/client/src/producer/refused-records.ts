@@ -3,7 +3,7 @@
 import { clientError, KafkaError } from '../errors/kafka-error.ts';
 
 /** Creates the error for a missing topic or record, which only untyped callers can pass. */
-export function misused(topic: unknown, record: unknown): KafkaError {
+export function invalidSendError(topic: unknown, record: unknown): KafkaError {
   if (topic === undefined || topic === null)
     return clientError('INVALID_ARGUMENT', `the topic is ${String(topic)}`, {
       hint: 'Pass a topic name or the result of `topic(...)`.',
@@ -13,7 +13,7 @@ export function misused(topic: unknown, record: unknown): KafkaError {
   });
 }
 
-export function noPartition(topic: string, partitions: number, partition: number): KafkaError {
+export function unknownPartitionError(topic: string, partitions: number, partition: number): KafkaError {
   return new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', {
     message: `the topic has ${partitions} partitions`,
     errorCode: 3,
@@ -36,12 +36,12 @@ export function topicError(topic: string, error: unknown): KafkaError {
   });
 }
 
-export function closedError(why: string): KafkaError {
-  return clientError('CLOSED', why, { fatal: true });
+export function producerClosedError(reason: string): KafkaError {
+  return clientError('CLOSED', reason, { fatal: true });
 }
 
 /** Creates the error for a `send()` after `close()`. That record is certainly not stored. */
-export function sentTooLate(): KafkaError {
+export function sendAfterCloseError(): KafkaError {
   return clientError('CLOSED', 'the record was not sent because the producer is closed', {
     fatal: true,
     hint: 'Stop sending before you close the producer or its client.',

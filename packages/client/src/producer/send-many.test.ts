@@ -7,31 +7,31 @@ import { RecordGroup } from './batch/record-group.ts';
 import type { AnyRecord } from './record-bytes.ts';
 import { type RecordSink, sendAll } from './send-many.ts';
 
-const takesAll: RecordSink = { offer: () => undefined };
+const acceptingSink: RecordSink = { offer: () => undefined };
 
 function send(records: AsyncIterable<AnyRecord>, signal?: AbortSignal): Promise<void> {
-  return sendAll(takesAll, 't', records, new RecordGroup('t'), new SimulatedClock(), signal);
+  return sendAll(acceptingSink, 't', records, new RecordGroup('t'), new SimulatedClock(), signal);
 }
 
 test('stops on abort even if the iterable is blocked', async () => {
-  const ended = new AbortController();
+  const abort = new AbortController();
   async function* records(): AsyncGenerator<AnyRecord> {
     yield { value: 'a' };
-    ended.abort(new Error('enough'));
+    abort.abort(new Error('enough'));
     await new Promise(() => {});
   }
-  await assert.rejects(send(records(), ended.signal), { code: 'ABORTED', cause: new Error('enough') });
+  await assert.rejects(send(records(), abort.signal), { code: 'ABORTED', cause: new Error('enough') });
 });
 
 test('calls return() on an aborted iterable, but not on one that ended or threw', async () => {
-  const ends: string[] = [];
+  const returned: string[] = [];
   const records = (name: string, last: () => IteratorResult<AnyRecord>): AsyncIterable<AnyRecord> => {
-    let given = 0;
+    let count = 0;
     return {
       [Symbol.asyncIterator]: () => ({
-        next: async () => (given++ === 0 ? { done: false, value: { value: 'a' } } : last()),
+        next: async () => (count++ === 0 ? { done: false, value: { value: 'a' } } : last()),
         return: async () => {
-          ends.push(name);
+          returned.push(name);
           return { done: true, value: undefined };
         },
       }),
@@ -46,11 +46,11 @@ test('calls return() on an aborted iterable, but not on one that ended or threw'
     throw new Error('of the iterable');
   });
   await assert.rejects(send(broken, signal), /of the iterable/);
-  const ended = new AbortController();
+  const abort = new AbortController();
   const aborted = records('aborted', () => {
-    ended.abort();
+    abort.abort();
     return { done: false, value: { value: 'b' } };
   });
-  await assert.rejects(send(aborted, ended.signal), { code: 'ABORTED' });
-  assert.deepEqual(ends, ['aborted']);
+  await assert.rejects(send(aborted, abort.signal), { code: 'ABORTED' });
+  assert.deepEqual(returned, ['aborted']);
 });

@@ -7,16 +7,16 @@
 
 import type { Clock } from '@moldau/runtime';
 
-import { aborted, clientError } from '../errors/kafka-error.ts';
+import { abortedError, clientError } from '../errors/kafka-error.ts';
 import type { AnyTopic } from '../topic.ts';
 import type { RecordGroup } from './batch/record-group.ts';
-import { orAborted } from './or-aborted.ts';
+import { withAbort } from './or-aborted.ts';
 import type { AnyRecord } from './record-bytes.ts';
 
 /** Counts key and value bytes. */
-const TURN_AFTER = 1024 * 1024;
+const YIELD_AFTER_BYTES = 1024 * 1024;
 /** A second limit, because small records also take time. */
-const TURN_AFTER_RECORDS = 4096;
+const YIELD_AFTER_RECORDS = 4096;
 
 /** Accepts records one by one. `offer()` returns a promise if the record has to wait. */
 export interface RecordSink {
@@ -44,54 +44,54 @@ export async function sendAll(
   try {
     if (Symbol.asyncIterator in records) {
       for await (const record of signal === undefined ? records : untilAborted(records, signal)) {
-        check(group, signal);
+        throwIfFailed(group, signal);
         const wait = sink.offer(topic, record, group);
-        if (wait !== undefined) await orAborted(wait, signal, 'sendMany');
+        if (wait !== undefined) await withAbort(wait, signal, 'sendMany');
       }
     } else {
-      let turnAt = TURN_AFTER;
+      let yieldAt = YIELD_AFTER_BYTES;
       let count = 0;
       for (const record of records) {
-        check(group, signal);
+        throwIfFailed(group, signal);
         const wait = sink.offer(topic, record, group);
-        if (wait !== undefined) await orAborted(wait, signal, 'sendMany');
-        else if (group.bytes >= turnAt || ++count % TURN_AFTER_RECORDS === 0) {
-          turnAt = group.bytes + TURN_AFTER;
+        if (wait !== undefined) await withAbort(wait, signal, 'sendMany');
+        else if (group.bytes >= yieldAt || ++count % YIELD_AFTER_RECORDS === 0) {
+          yieldAt = group.bytes + YIELD_AFTER_BYTES;
           await new Promise<void>((resolve) => clock.defer(resolve));
         }
       }
     }
   } finally {
-    await orAborted(group.settled(), signal, 'sendMany');
+    await withAbort(group.settled(), signal, 'sendMany');
   }
   if (group.failure !== undefined) throw group.failure;
 }
 
 function isIterable(records: unknown): boolean {
-  const given = Object(records) as object;
-  return Symbol.asyncIterator in given || Symbol.iterator in given;
+  const object = Object(records) as object;
+  return Symbol.asyncIterator in object || Symbol.iterator in object;
 }
 
 /** Iterates over `records` until `signal` is aborted, even if the iterable is blocked. */
 async function* untilAborted<R>(records: AsyncIterable<R>, signal: AbortSignal): AsyncGenerator<R> {
   const iterator = records[Symbol.asyncIterator]();
-  let goesOn = false;
+  let suspended = false;
   try {
     for (;;) {
-      const next = await orAborted(iterator.next(), signal, 'sendMany');
+      const next = await withAbort(iterator.next(), signal, 'sendMany');
       if (next.done === true) return;
-      goesOn = true;
+      suspended = true;
       yield next.value;
-      goesOn = false;
+      suspended = false;
     }
   } finally {
     // Do not await `return()` after an abort. A blocked iterator handles it only after its next record.
     if (signal.aborted) iterator.return?.().catch(() => {});
-    else if (goesOn) await iterator.return?.();
+    else if (suspended) await iterator.return?.();
   }
 }
 
-function check(group: RecordGroup, signal: AbortSignal | undefined): void {
+function throwIfFailed(group: RecordGroup, signal: AbortSignal | undefined): void {
   if (group.failure !== undefined) throw group.failure;
-  if (signal?.aborted === true) throw aborted(signal, 'sendMany');
+  if (signal?.aborted === true) throw abortedError(signal, 'sendMany');
 }

@@ -13,24 +13,24 @@ import {
 
 import type { OpenCluster } from '../cluster/open-cluster.ts';
 import { clientError, KafkaError } from '../errors/kafka-error.ts';
-import { inEachWorld, type World } from '../testing/scripted-broker.ts';
+import { forEachSeed, type Simulation } from '../testing/scripted-broker.ts';
 import { PRODUCE, ScriptedCluster } from '../testing/scripted-cluster.ts';
 import { createProducer } from './producer.ts';
 
-interface Story {
-  readonly world: World;
+interface Scenario {
+  readonly simulation: Simulation;
   readonly cluster: ScriptedCluster;
   readonly client: OpenCluster;
 }
 
-function story(name: string, tell: (story: Story) => Promise<void>): void {
+function scenario(name: string, notify: (scenario: Scenario) => Promise<void>): void {
   void it(name, () =>
-    inEachWorld(async (world) => {
-      const cluster = new ScriptedCluster(world);
+    forEachSeed(async (simulation) => {
+      const cluster = new ScriptedCluster(simulation);
       cluster.topic('t', [{ leader: 1, epoch: 3 }]);
       await cluster.listen();
       const client = cluster.client();
-      await tell({ world, cluster, client });
+      await notify({ simulation, cluster, client });
       await client.close();
     }),
   );
@@ -46,24 +46,24 @@ async function outcome(call: Promise<unknown>): Promise<string> {
 }
 
 void describe('a producer', () => {
-  story('rejects a missing topic or record with a clear message', async ({ client }) => {
+  scenario('rejects a missing topic or record with a clear message', async ({ client }) => {
     const producer = createProducer(client);
-    const nothing = undefined as unknown;
+    const missing = undefined as unknown;
     const messageFrom = async (call: Promise<unknown>): Promise<string> =>
       call.then(
         () => 'done',
         (error: Error) => error.message,
       );
     assert.match(
-      await messageFrom(producer.send(nothing as string, { value: 'a' })),
+      await messageFrom(producer.send(missing as string, { value: 'a' })),
       /^INVALID_ARGUMENT: the topic is undefined\./,
     );
     assert.match(
-      await messageFrom(producer.send('t', nothing as never)),
+      await messageFrom(producer.send('t', missing as never)),
       /^INVALID_ARGUMENT: the record is undefined\./,
     );
     assert.match(
-      await messageFrom(producer.sendMany(nothing as string, [])),
+      await messageFrom(producer.sendMany(missing as string, [])),
       /^INVALID_ARGUMENT: the topic is undefined\./,
     );
     assert.match(
@@ -77,8 +77,8 @@ void describe('a producer', () => {
     await producer.close();
   });
 
-  story('recovers after authentication starts to succeed', async ({ world, client }) => {
-    let refuses = true;
+  scenario('recovers after authentication starts to succeed', async ({ simulation, client }) => {
+    let authFails = true;
     const request = client.request.bind(client) as (...args: unknown[]) => Promise<unknown>;
     const guarded: OpenCluster = Object.create(client, {
       clock: { value: client.clock },
@@ -93,7 +93,7 @@ void describe('a producer', () => {
       refreshMetadata: { value: client.refreshMetadata.bind(client) },
       request: {
         value: (...args: Parameters<OpenCluster['request']>) =>
-          refuses && args[1].request.name === 'InitProducerIdRequest'
+          authFails && args[1].request.name === 'InitProducerIdRequest'
             ? Promise.reject(new KafkaError('SASL_AUTHENTICATION_FAILED', { errorCode: 58 }))
             : request(...args),
       },
@@ -101,13 +101,13 @@ void describe('a producer', () => {
     const producer = createProducer(guarded);
     assert.equal(await outcome(producer.send('t', { value: 'a' })), 'SASL_AUTHENTICATION_FAILED');
     assert.equal(await outcome(producer.send('t', { value: 'b' })), 'SASL_AUTHENTICATION_FAILED');
-    refuses = false;
-    await world.sleep(2_000);
+    authFails = false;
+    await simulation.sleep(2_000);
     assert.equal(await outcome(producer.send('t', { value: 'c' })), 'done');
     await producer.close();
   });
 
-  story('with acks=0 replaces a connection that the broker stopped reading', async ({ world, cluster, client }) => {
+  scenario('with acks=0 replaces a connection that the broker stopped reading', async ({ simulation, cluster, client }) => {
     const producer = createProducer(client, { acks: 0, deliveryTimeout: 60_000 });
     await producer.send('t', { value: 'a' });
     const [broker] = cluster.brokers;
@@ -117,13 +117,13 @@ void describe('a producer', () => {
     const sent = Array.from({ length: 20 }, () =>
       outcome(producer.send('t', { value: 'x'.repeat(500_000) })),
     );
-    await world.sleep(20_000);
+    await simulation.sleep(20_000);
     assert.ok(broker!.accepted > 1);
     assert.deepEqual(new Set(await Promise.all(sent)), new Set(['done']));
     await producer.close();
   });
 
-  story('counts all records of a batch as failed when one is invalid', async ({ cluster, client }) => {
+  scenario('counts all records of a batch as failed when one is invalid', async ({ cluster, client }) => {
     cluster.broker(1).on(PRODUCE, ({ topicData }) =>
       newProduceResponse({
         responses: topicData.map(({ name, topicId }) =>
@@ -148,7 +148,7 @@ void describe('a producer', () => {
     await producer.close();
   });
 
-  story('rejects flush() immediately if its signal is already aborted', async ({ cluster, client }) => {
+  scenario('rejects flush() immediately if its signal is already aborted', async ({ cluster, client }) => {
     cluster.broker(1).on(PRODUCE, () => undefined);
     const producer = createProducer(client, { closeTimeout: 0 });
     const sent = outcome(producer.send('t', { value: 'a' }));

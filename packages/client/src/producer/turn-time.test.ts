@@ -3,9 +3,9 @@ import { test } from 'node:test';
 
 import type { Clock } from '@moldau/runtime';
 
-import { TurnTime } from './turn-time.ts';
+import { CachedClock } from './turn-time.ts';
 
-function world() {
+function createFixture() {
   const state = { now: 1000, readings: 0, deferred: [] as (() => void)[] };
   const clock = {
     now: () => {
@@ -16,32 +16,32 @@ function world() {
   } as unknown as Clock;
   return {
     state,
-    time: new TurnTime(clock),
-    endTurn: () => state.deferred.splice(0).forEach((callback) => callback()),
+    time: new CachedClock(clock),
+    endTick: () => state.deferred.splice(0).forEach((callback) => callback()),
   };
 }
 
 test('shares one reading within a tick', () => {
-  const { state, time } = world();
+  const { state, time } = createFixture();
   for (let record = 0; record < 5; record++) assert.equal(time.now(), 1000);
   assert.equal(state.readings, 1);
   assert.equal(state.deferred.length, 1);
 });
 
 test('reads the clock again in the next tick', () => {
-  const { state, time, endTurn } = world();
+  const { state, time, endTick } = createFixture();
   time.now();
-  endTurn();
+  endTick();
   state.now = 60_000;
   assert.equal(time.now(), 60_000);
 });
 
 test('reads the clock again every 16 records in a long tick', () => {
-  const { state, time } = world();
+  const { state, time } = createFixture();
   const times = Array.from({ length: 33 }, () => {
     state.now++;
     return time.now();
   });
-  assert.ok(times.every((given, record) => 1001 + record - given < 16));
+  assert.ok(times.every((timestamp, record) => 1001 + record - timestamp < 16));
   assert.equal(state.readings, 3);
 });

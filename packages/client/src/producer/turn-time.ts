@@ -5,14 +5,14 @@
 
 import type { Clock } from '@moldau/runtime';
 
-const RECORDS_A_READING = 16;
+const RECORDS_PER_READING = 16;
 
-export class TurnTime {
+export class CachedClock {
   readonly #clock: Clock;
   #now = 0;
   /** Number of records that may still use the current reading. */
-  #left = 0;
-  #turnEndPlanned = false;
+  #remaining = 0;
+  #resetScheduled = false;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -20,21 +20,21 @@ export class TurnTime {
 
   /** Returns milliseconds since the Unix epoch. */
   now(): number {
-    if (this.#left > 0) {
-      this.#left--;
+    if (this.#remaining > 0) {
+      this.#remaining--;
       return this.#now;
     }
-    this.#left = RECORDS_A_READING - 1;
+    this.#remaining = RECORDS_PER_READING - 1;
     this.#now = this.#clock.now();
-    if (!this.#turnEndPlanned) {
-      this.#turnEndPlanned = true;
-      this.#clock.defer(this.#turnEnded);
+    if (!this.#resetScheduled) {
+      this.#resetScheduled = true;
+      this.#clock.defer(this.#reset);
     }
     return this.#now;
   }
 
-  readonly #turnEnded = (): void => {
-    this.#turnEndPlanned = false;
-    this.#left = 0;
+  readonly #reset = (): void => {
+    this.#resetScheduled = false;
+    this.#remaining = 0;
   };
 }

@@ -8,7 +8,7 @@ export interface UnacknowledgedTopic {
   readonly topic: string;
   readonly records: number;
   /** How many of these records were sent without a response, and may therefore be stored. */
-  readonly perhapsStored: number;
+  readonly possiblyStored: number;
 }
 
 /** Thrown by `close()` if records were still unacknowledged at the timeout. Its code is TIMED_OUT. */
@@ -19,16 +19,16 @@ export class UnacknowledgedRecords extends KafkaError {
   /** @param unreachable the connection error, if any */
   constructor(topics: readonly UnacknowledgedTopic[], timeout: number, unreachable: KafkaError | undefined) {
     const count = topics.reduce((sum, { records }) => sum + records, 0);
-    const each = topics
-      .map(({ topic, records, perhapsStored }) =>
-        perhapsStored === 0
+    const summary = topics
+      .map(({ topic, records, possiblyStored }) =>
+        possiblyStored === 0
           ? `${records} of ${topic}`
-          : `${records} of ${topic} (${perhapsStored} may be stored)`,
+          : `${records} of ${topic} (${possiblyStored} may be stored)`,
       )
       .join(', ');
-    const why = unreachable === undefined ? '' : `; ${withoutHint(unreachable)}`;
+    const reason = unreachable === undefined ? '' : `; ${withoutHint(unreachable)}`;
     super('TIMED_OUT', {
-      message: `the producer was closed with ${count} ${count === 1 ? 'record' : 'records'} not acknowledged within ${Math.round(timeout)} ms: ${each}${why}`,
+      message: `the producer was closed with ${count} ${count === 1 ? 'record' : 'records'} not acknowledged within ${Math.round(timeout)} ms: ${summary}${reason}`,
       retriable: false,
       hint: unreachable?.hint,
       cause: unreachable,
@@ -39,13 +39,13 @@ export class UnacknowledgedRecords extends KafkaError {
 
 /** Counts unacknowledged records by topic. */
 export class UnacknowledgedCount {
-  readonly #topics = new Map<string, { topic: string; records: number; perhapsStored: number }>();
+  readonly #topics = new Map<string, { topic: string; records: number; possiblyStored: number }>();
 
-  add(topic: string, records: number, perhapsStored: boolean): void {
-    let known = this.#topics.get(topic);
-    if (known === undefined) this.#topics.set(topic, (known = { topic, records: 0, perhapsStored: 0 }));
-    known.records += records;
-    if (perhapsStored) known.perhapsStored += records;
+  add(topic: string, records: number, possiblyStored: boolean): void {
+    let entry = this.#topics.get(topic);
+    if (entry === undefined) this.#topics.set(topic, (entry = { topic, records: 0, possiblyStored: 0 }));
+    entry.records += records;
+    if (possiblyStored) entry.possiblyStored += records;
   }
 
   get topics(): readonly UnacknowledgedTopic[] {

@@ -11,43 +11,43 @@ import type { Clock, Timer } from '@moldau/runtime';
 
 import type { ProducerBatch } from './batch/producer-batch.ts';
 import type { KafkaError } from '../errors/kafka-error.ts';
-import { aborted, clientError } from '../errors/kafka-error.ts';
-import type { RecordInBytes } from './accumulator.ts';
+import { abortedError, clientError } from '../errors/kafka-error.ts';
+import type { SerializedRecord } from './accumulator.ts';
 import type { ProducerTopic } from './producer-topic.ts';
 
 /** A record that is waiting for metadata or memory. */
-export interface Waiting {
+export interface WaitingRecord {
   readonly topic: ProducerTopic;
-  readonly record: RecordInBytes;
+  readonly record: SerializedRecord;
   /** Monotonic time at which it fails with BUFFER_FULL. */
   readonly deadline: number;
   /** Called with the batch to which the record was just appended. */
-  taken(batch: ProducerBatch): void;
-  refused(error: KafkaError): void;
+  onAppended(batch: ProducerBatch): void;
+  onRejected(error: KafkaError): void;
   /** Callbacks of pending flushes. */
   watchers: ((error: KafkaError | undefined) => void)[];
-  over: boolean;
+  finished: boolean;
   /** Removes the listener from the caller's signal, which may be long-lived. */
-  forget?: () => void;
+  removeAbortListener?: () => void;
 }
 
 /** The array is compacted after this many entries have been consumed. */
 const COMPACT_AFTER = 1024;
 
-export class WaitingLine {
+export class WaitQueue {
   readonly #clock: Clock;
   /**
    * Appends a record to a batch. Returns undefined if no memory is available, and throws to reject the
    * record.
    */
-  readonly #append: (topic: ProducerTopic, record: RecordInBytes) => ProducerBatch | undefined;
-  #entries: Waiting[] = [];
+  readonly #append: (topic: ProducerTopic, record: SerializedRecord) => ProducerBatch | undefined;
+  #entries: WaitingRecord[] = [];
   #head = 0;
   #timer: Timer | undefined;
 
   constructor(
     clock: Clock,
-    append: (topic: ProducerTopic, record: RecordInBytes) => ProducerBatch | undefined,
+    append: (topic: ProducerTopic, record: SerializedRecord) => ProducerBatch | undefined,
   ) {
     this.#clock = clock;
     this.#append = append;
@@ -57,11 +57,11 @@ export class WaitingLine {
     return this.#entries.length - this.#head;
   }
 
-  [Symbol.iterator](): Iterator<Waiting> {
+  [Symbol.iterator](): Iterator<WaitingRecord> {
     return this.#entries.slice(this.#head).values();
   }
 
-  add(entry: Waiting): void {
+  add(entry: WaitingRecord): void {
     this.#entries.push(entry);
     this.#arm();
   }
@@ -70,15 +70,15 @@ export class WaitingLine {
   advance(): void {
     while (this.#head < this.#entries.length) {
       const entry = this.#entries[this.#head]!;
-      if (!entry.over) {
+      if (!entry.finished) {
         let batch: ProducerBatch | undefined;
         try {
           batch = this.#append(entry.topic, entry.record);
         } catch (error) {
-          refuse(entry, error as KafkaError);
+          rejectRecord(entry, error as KafkaError);
         }
-        if (batch === undefined && !entry.over) break;
-        if (batch !== undefined) take(entry, batch);
+        if (batch === undefined && !entry.finished) break;
+        if (batch !== undefined) markAppended(entry, batch);
       }
       this.#head++;
     }
@@ -87,12 +87,12 @@ export class WaitingLine {
 
   /** Rejects all queued records. */
   clear(error: KafkaError): void {
-    const left = this.#entries.slice(this.#head);
+    const remaining = this.#entries.slice(this.#head);
     this.#entries = [];
     this.#head = 0;
     this.#timer?.cancel();
     this.#timer = undefined;
-    for (const entry of left) refuse(entry, error);
+    for (const entry of remaining) rejectRecord(entry, error);
   }
 
   #compact(): void {
@@ -113,7 +113,7 @@ export class WaitingLine {
       this.#timer = undefined;
       const now = this.#clock.monotonic();
       while (this.#head < this.#entries.length && this.#entries[this.#head]!.deadline <= now) {
-        refuse(this.#entries[this.#head++]!, bufferFull(this.#entries[this.#head - 1]!.topic.name));
+        rejectRecord(this.#entries[this.#head++]!, bufferFullError(this.#entries[this.#head - 1]!.topic.name));
       }
       this.#compact();
       this.#arm();
@@ -122,28 +122,28 @@ export class WaitingLine {
 }
 
 /** Rejects the record when `signal` is aborted. */
-export function endWith(entry: Waiting, signal: AbortSignal): void {
-  const end = (): void => refuse(entry, aborted(signal, 'send'));
-  signal.addEventListener('abort', end, { once: true });
-  entry.forget = () => signal.removeEventListener('abort', end);
+export function rejectOnAbort(entry: WaitingRecord, signal: AbortSignal): void {
+  const onAbort = (): void => rejectRecord(entry, abortedError(signal, 'send'));
+  signal.addEventListener('abort', onAbort, { once: true });
+  entry.removeAbortListener = () => signal.removeEventListener('abort', onAbort);
 }
 
-export function take(entry: Waiting, batch: ProducerBatch): void {
-  entry.over = true;
-  entry.forget?.();
-  entry.taken(batch);
+export function markAppended(entry: WaitingRecord, batch: ProducerBatch): void {
+  entry.finished = true;
+  entry.removeAbortListener?.();
+  entry.onAppended(batch);
   for (const watcher of entry.watchers) batch.whenSettled(watcher);
 }
 
-export function refuse(entry: Waiting, error: KafkaError): void {
-  if (entry.over) return;
-  entry.over = true;
-  entry.forget?.();
-  entry.refused(error);
+export function rejectRecord(entry: WaitingRecord, error: KafkaError): void {
+  if (entry.finished) return;
+  entry.finished = true;
+  entry.removeAbortListener?.();
+  entry.onRejected(error);
   for (const watcher of entry.watchers) watcher(error);
 }
 
-function bufferFull(topic: string): KafkaError {
+function bufferFullError(topic: string): KafkaError {
   return clientError('BUFFER_FULL', 'no buffer memory became available within maxBlock', {
     topic,
     retriable: true,

@@ -12,13 +12,13 @@ import type { RecordSink } from './send-many.ts';
 import type { AnyRecord } from './record-bytes.ts';
 
 /** Number of records that the stream itself buffers. */
-const IN_STREAM = 1024;
+const STREAM_HIGH_WATER_MARK = 1024;
 
 export function recordStream<Record>(
   sink: RecordSink,
   topic: AnyTopic | string,
   group: RecordGroup,
-  hurry: () => void,
+  wakeSender: () => void,
 ): WritableStream<Record> {
   return new WritableStream<Record>(
     {
@@ -27,11 +27,11 @@ export function recordStream<Record>(
         return sink.offer(topic, record as AnyRecord, group);
       },
       async close() {
-        hurry();
+        wakeSender();
         await group.settled();
         if (group.failure !== undefined) throw group.failure;
       },
     },
-    new CountQueuingStrategy({ highWaterMark: IN_STREAM }),
+    new CountQueuingStrategy({ highWaterMark: STREAM_HIGH_WATER_MARK }),
   );
 }

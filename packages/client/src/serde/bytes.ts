@@ -1,13 +1,13 @@
 import type { Serde } from './serde.ts';
-import { presentBytes } from './present-bytes.ts';
+import { requireBytes } from './present-bytes.ts';
 
-const serde: Serde<Uint8Array> = {
+const bytesSerde: Serde<Uint8Array> = {
   name: 'bytes',
   serialize: (value) => {
     if (!(value instanceof Uint8Array)) throw new TypeError(`expected a Uint8Array, got ${typeof value}`);
     return value;
   },
-  deserialize: (bytes) => presentBytes(bytes),
+  deserialize: (bytes) => requireBytes(bytes),
 };
 
 /**
@@ -15,5 +15,5 @@ const serde: Serde<Uint8Array> = {
  * with `new Uint8Array(value)` to keep it for long.
  */
 export function bytes(): Serde<Uint8Array> {
-  return serde;
+  return bytesSerde;
 }

@@ -1,4 +1,4 @@
-import { presentBytes } from './present-bytes.ts';
+import { requireBytes } from './present-bytes.ts';
 import type { Serde } from './serde.ts';
 
 /** The definition of a custom serde, for formats such as Avro or Protobuf. */
@@ -28,6 +28,6 @@ export function custom<T>(definition: CustomSerde<T>): Serde<T> {
         throw new TypeError(`${name}: serialize() must return a Uint8Array`);
       return bytes;
     },
-    deserialize: (bytes) => definition.deserialize(presentBytes(bytes)),
+    deserialize: (bytes) => definition.deserialize(requireBytes(bytes)),
   };
 }

@@ -3,9 +3,9 @@
 // Invariants: with a schema and `check: 'both'`, every value that this serde writes can be read by it.
 
 import { decodeUtf8 } from '@moldau/protocol/text.ts';
-import { presentBytes } from './present-bytes.ts';
+import { requireBytes } from './present-bytes.ts';
 import type { Serde } from './serde.ts';
-import { isStandardSchema, validated, type SchemaOutput, type StandardSchema } from './standard-schema.ts';
+import { isStandardSchema, validateValue, type SchemaOutput, type StandardSchema } from './standard-schema.ts';
 
 export interface JsonOptions {
   /**
@@ -31,7 +31,7 @@ export interface JsonOptions {
 export function json<T = unknown>(): Serde<T>;
 export function json<S extends StandardSchema>(schema: S, options?: JsonOptions): Serde<SchemaOutput<S>>;
 export function json(schema?: StandardSchema, options: JsonOptions = {}): Serde<unknown> {
-  if (schema === undefined) return plain;
+  if (schema === undefined) return plainJsonSerde;
   if (!isStandardSchema(schema)) {
     throw new TypeError(
       'json() accepts only a Standard Schema v1 validator (an object with `~standard`)',
@@ -42,14 +42,14 @@ export function json(schema?: StandardSchema, options: JsonOptions = {}): Serde<
     name: `json (${schema['~standard'].vendor})`,
     serialize: (value) => {
       const text = stringify(value);
-      if (checkSends) validated(schema, parseText(text));
+      if (checkSends) validateValue(schema, parseText(text));
       return Buffer.from(text, 'utf8');
     },
-    deserialize: (bytes) => validated(schema, parse(bytes)),
+    deserialize: (bytes) => validateValue(schema, parse(bytes)),
   };
 }
 
-const plain: Serde<unknown> = {
+const plainJsonSerde: Serde<unknown> = {
   name: 'json',
   serialize: (value) => Buffer.from(stringify(value), 'utf8'),
   deserialize: parse,
@@ -62,7 +62,7 @@ function stringify(value: unknown): string {
 }
 
 function parse(bytes: Uint8Array | null): unknown {
-  const present = presentBytes(bytes);
+  const present = requireBytes(bytes);
   return parseText(decodeUtf8(present, 0, present.length));
 }
 

@@ -3,7 +3,7 @@
 // Invariants: a value that does not fit, or input of the wrong length, is rejected rather than truncated.
 // Only `float()` rounds.
 
-import { presentBytes } from './present-bytes.ts';
+import { requireBytes } from './present-bytes.ts';
 import type { Serde } from './serde.ts';
 
 /** The binary layout of a number type. */
@@ -11,7 +11,7 @@ interface NumberLayout<T> {
   readonly name: string;
   readonly size: number;
   /** Returns the reason why `value` cannot be written, or undefined if it can. */
-  refusal(value: T): string | undefined;
+  validate(value: T): string | undefined;
   write(view: DataView, value: T): void;
   read(view: DataView): T;
 }
@@ -21,14 +21,14 @@ function numberSerde<T extends number | bigint>(layout: NumberLayout<T>): Serde<
   return {
     name,
     serialize: (value) => {
-      const refusal = layout.refusal(value);
-      if (refusal !== undefined) throw new TypeError(`${name} cannot represent ${String(value)}: ${refusal}`);
+      const problem = layout.validate(value);
+      if (problem !== undefined) throw new TypeError(`${name} cannot represent ${String(value)}: ${problem}`);
       const bytes = new Uint8Array(size);
       layout.write(new DataView(bytes.buffer), value);
       return bytes;
     },
     deserialize: (bytes) => {
-      const present = presentBytes(bytes);
+      const present = requireBytes(bytes);
       if (present.length !== size)
         throw new TypeError(`${name} requires ${size} bytes, got ${present.length}`);
       return layout.read(new DataView(present.buffer, present.byteOffset, size));
@@ -43,14 +43,14 @@ function integerWithin(low: number, high: number): (value: unknown) => string | 
       : `expected an integer from ${low} to ${high}`;
 }
 
-function notANumber(value: unknown): string | undefined {
+function requireNumber(value: unknown): string | undefined {
   return typeof value === 'number' ? undefined : `expected a number, got ${typeof value}`;
 }
 
 const shortSerde = numberSerde<number>({
   name: 'short',
   size: 2,
-  refusal: integerWithin(-32_768, 32_767),
+  validate: integerWithin(-32_768, 32_767),
   write: (view, value) => view.setInt16(0, value),
   read: (view) => view.getInt16(0),
 });
@@ -58,7 +58,7 @@ const shortSerde = numberSerde<number>({
 const intSerde = numberSerde<number>({
   name: 'int',
   size: 4,
-  refusal: integerWithin(-2_147_483_648, 2_147_483_647),
+  validate: integerWithin(-2_147_483_648, 2_147_483_647),
   write: (view, value) => view.setInt32(0, value),
   read: (view) => view.getInt32(0),
 });
@@ -66,7 +66,7 @@ const intSerde = numberSerde<number>({
 const longSerde = numberSerde<number>({
   name: 'long',
   size: 8,
-  refusal: integerWithin(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER),
+  validate: integerWithin(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER),
   write: (view, value) => view.setBigInt64(0, BigInt(value)),
   read: (view) => {
     const value = view.getBigInt64(0);
@@ -80,7 +80,7 @@ const longSerde = numberSerde<number>({
 const bigintSerde = numberSerde<bigint>({
   name: 'bigint',
   size: 8,
-  refusal: (value) =>
+  validate: (value) =>
     typeof value === 'bigint' && BigInt.asIntN(64, value) === value
       ? undefined
       : 'expected a bigint from -2^63 to 2^63-1',
@@ -91,7 +91,7 @@ const bigintSerde = numberSerde<bigint>({
 const floatSerde = numberSerde<number>({
   name: 'float',
   size: 4,
-  refusal: notANumber,
+  validate: requireNumber,
   write: (view, value) => view.setFloat32(0, value),
   read: (view) => view.getFloat32(0),
 });
@@ -99,7 +99,7 @@ const floatSerde = numberSerde<number>({
 const doubleSerde = numberSerde<number>({
   name: 'double',
   size: 8,
-  refusal: notANumber,
+  validate: requireNumber,
   write: (view, value) => view.setFloat64(0, value),
   read: (view) => view.getFloat64(0),
 });

@@ -3,7 +3,7 @@
  *
  * @throws TypeError if it is null
  */
-export function presentBytes(bytes: Uint8Array | null): Uint8Array {
+export function requireBytes(bytes: Uint8Array | null): Uint8Array {
   if (bytes === null) {
     throw new TypeError(
       'unexpected null; declare the topic with `tombstones: true`, or wrap the key serde in nullable()',

@@ -16,4 +16,4 @@ export interface Serde<T> {
 }
 
 /** The value type of a serde. */
-export type Carried<S> = S extends Serde<infer T> ? T : never;
+export type InferSerde<S> = S extends Serde<infer T> ? T : never;

@@ -39,8 +39,8 @@ describe('compatibility with Java\'s serializers', () => {
   for (const [serde, value, expected] of golden) {
     test(`${serde.name} ${String(value)}`, () => {
       assert.equal(hex(serde.serialize(value as never)), expected);
-      const back: unknown = serde.deserialize(unhex(expected));
-      assert.equal(back, serde.name === 'uuid' ? (value as string).toLowerCase() : value);
+      const decoded: unknown = serde.deserialize(unhex(expected));
+      assert.equal(decoded, serde.name === 'uuid' ? (value as string).toLowerCase() : value);
     });
   }
 });
@@ -68,8 +68,8 @@ describe('round trips', () => {
           // Read from a view with a non-zero byte offset, as in a fetched batch.
           const inBatch = written === null ? null : Buffer.concat([Buffer.of(9), written]).subarray(1);
           const expected: unknown = serde.name === 'json' ? JSON.parse(JSON.stringify(value)) : value;
-          const back: unknown = serde.deserialize(inBatch);
-          assert.deepEqual(back instanceof Uint8Array ? Uint8Array.from(back) : back, expected);
+          const decoded: unknown = serde.deserialize(inBatch);
+          assert.deepEqual(decoded instanceof Uint8Array ? Uint8Array.from(decoded) : decoded, expected);
         }),
       );
     });
@@ -90,42 +90,42 @@ describe('round trips', () => {
 });
 
 describe('invalid input', () => {
-  const refused = (act: () => unknown, message: RegExp): void => assert.throws(act, { message });
+  const assertThrows = (act: () => unknown, message: RegExp): void => assert.throws(act, { message });
 
   test('rejects out-of-range numbers and wrong lengths', () => {
-    refused(() => int().serialize(2_147_483_648), /int cannot represent 2147483648.*-2147483648 to 2147483647/);
-    refused(() => int().serialize(1.5), /int cannot represent 1.5/);
-    refused(() => long().serialize(2 ** 53), /long cannot represent/);
-    refused(() => long().deserialize(unhex('7fffffffffffffff')), /declare it as bigint\(\)/);
-    refused(() => bigint().serialize(2n ** 63n), /bigint cannot represent/);
-    refused(() => double().serialize('1' as never), /expected a number, got string/);
-    refused(() => int().deserialize(unhex('0001')), /int requires 4 bytes, got 2/);
-    refused(() => boolean().deserialize(unhex('02')), /0 or 1/);
+    assertThrows(() => int().serialize(2_147_483_648), /int cannot represent 2147483648.*-2147483648 to 2147483647/);
+    assertThrows(() => int().serialize(1.5), /int cannot represent 1.5/);
+    assertThrows(() => long().serialize(2 ** 53), /long cannot represent/);
+    assertThrows(() => long().deserialize(unhex('7fffffffffffffff')), /declare it as bigint\(\)/);
+    assertThrows(() => bigint().serialize(2n ** 63n), /bigint cannot represent/);
+    assertThrows(() => double().serialize('1' as never), /expected a number, got string/);
+    assertThrows(() => int().deserialize(unhex('0001')), /int requires 4 bytes, got 2/);
+    assertThrows(() => boolean().deserialize(unhex('02')), /0 or 1/);
   });
 
   test('rejects null for a non-nullable serde', () => {
     for (const serde of [string(), int(), boolean(), uuid(), json(), bytes()] as Serde<unknown>[]) {
-      refused(() => serde.deserialize(null), /tombstones: true/);
+      assertThrows(() => serde.deserialize(null), /tombstones: true/);
     }
   });
 
   test('rejects lone surrogates, non-strings and malformed UUIDs', () => {
-    refused(() => string().serialize('a\uD800'), /surrogate/);
-    refused(() => string().serialize(1 as never), /expected a string, got number/);
-    refused(() => uuid().serialize('1-1-1-1-1'), /not a UUID.*"1-1-1-1-1"/);
+    assertThrows(() => string().serialize('a\uD800'), /surrogate/);
+    assertThrows(() => string().serialize(1 as never), /expected a string, got number/);
+    assertThrows(() => uuid().serialize('1-1-1-1-1'), /not a UUID.*"1-1-1-1-1"/);
     assert.equal(string().deserialize(unhex('61ff62')), 'a\uFFFDb', 'invalid UTF-8 is decoded as in Java');
   });
 
   test('rejects values that JSON cannot represent, and malformed JSON', () => {
-    refused(() => json().serialize(undefined), /cannot represent undefined as JSON/);
-    refused(() => json().serialize(1n), /BigInt/);
-    refused(() => json().deserialize(Buffer.from('{')), /JSON/);
+    assertThrows(() => json().serialize(undefined), /cannot represent undefined as JSON/);
+    assertThrows(() => json().serialize(1n), /BigInt/);
+    assertThrows(() => json().deserialize(Buffer.from('{')), /JSON/);
   });
 
   test('rejects a custom serde that does not return bytes', () => {
     const broken = custom<string>({ name: 'broken', serialize: () => 'text' as never, deserialize: String });
-    refused(() => broken.serialize('x'), /broken: serialize\(\) must return a Uint8Array/);
-    refused(() => broken.deserialize(null), /tombstones/);
+    assertThrows(() => broken.serialize('x'), /broken: serialize\(\) must return a Uint8Array/);
+    assertThrows(() => broken.deserialize(null), /tombstones/);
   });
 });
 

@@ -30,14 +30,14 @@ export type SchemaOutput<S> = S extends {
   : never;
 
 /** Maximum number of issues listed in an error. */
-const ISSUES_TOLD = 5;
+const MAX_LISTED_ISSUES = 5;
 
 /**
  * Validates a value and returns the schema's output.
  *
  * @throws TypeError if the value is invalid or the schema is asynchronous
  */
-export function validated<Output>(schema: StandardSchema<unknown, Output>, value: unknown): Output {
+export function validateValue<Output>(schema: StandardSchema<unknown, Output>, value: unknown): Output {
   const { vendor, validate } = schema['~standard'];
   const result = validate(value);
   if (result instanceof Promise) {
@@ -47,10 +47,10 @@ export function validated<Output>(schema: StandardSchema<unknown, Output>, value
     );
   }
   if (result.issues === undefined) return result.value;
-  const told = result.issues.slice(0, ISSUES_TOLD).map(describeIssue);
-  const more = result.issues.length - told.length;
+  const listed = result.issues.slice(0, MAX_LISTED_ISSUES).map(describeIssue);
+  const more = result.issues.length - listed.length;
   throw new TypeError(
-    `the value does not match the schema: ${told.join('; ')}${more > 0 ? `; and ${more} more` : ''}`,
+    `the value does not match the schema: ${listed.join('; ')}${more > 0 ? `; and ${more} more` : ''}`,
   );
 }
 

@@ -3,9 +3,9 @@
 
 import { decodeUtf8 } from '@moldau/protocol/text.ts';
 import type { Serde } from './serde.ts';
-import { presentBytes } from './present-bytes.ts';
+import { requireBytes } from './present-bytes.ts';
 
-const serde: Serde<string> = {
+const stringSerde: Serde<string> = {
   name: 'string',
   serialize: (value) => {
     if (typeof value !== 'string') throw new TypeError(`expected a string, got ${typeof value}`);
@@ -15,7 +15,7 @@ const serde: Serde<string> = {
     return Buffer.from(value, 'utf8');
   },
   deserialize: (bytes) => {
-    const present = presentBytes(bytes);
+    const present = requireBytes(bytes);
     return decodeUtf8(present, 0, present.length);
   },
 };
@@ -25,5 +25,5 @@ const serde: Serde<string> = {
  * with a lone surrogate is rejected.
  */
 export function string(): Serde<string> {
-  return serde;
+  return stringSerde;
 }

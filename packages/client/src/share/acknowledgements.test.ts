@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { ACKNOWLEDGE, Acknowledgements, type Acknowledgement } from './acknowledgements.ts';
+import { ACKNOWLEDGE_TYPES, Acknowledgements, type AcknowledgeType } from './acknowledgements.ts';
 
 test('merges consecutive offsets into one batch and collapses equal types', () => {
   const all = new Acknowledgements();
@@ -26,21 +26,21 @@ test('keeps the last acknowledgement of an offset', () => {
 });
 
 test('encodes exactly the added acknowledgements', () => {
-  const kinds = Object.keys(ACKNOWLEDGE) as Acknowledgement[];
+  const kinds = Object.keys(ACKNOWLEDGE_TYPES) as AcknowledgeType[];
   fc.assert(
-    fc.property(fc.dictionary(fc.nat(40).map(String), fc.constantFrom(...kinds)), (said) => {
+    fc.property(fc.dictionary(fc.nat(40).map(String), fc.constantFrom(...kinds)), (added) => {
       const all = new Acknowledgements();
-      for (const [offset, kind] of Object.entries(said)) all.add(Number(offset), kind);
-      const back: Record<string, number> = {};
+      for (const [offset, kind] of Object.entries(added)) all.add(Number(offset), kind);
+      const decoded: Record<string, number> = {};
       for (const { firstOffset, lastOffset, acknowledgeTypes } of all.batches()) {
         const { length } = acknowledgeTypes;
         assert.ok(length === 1 || length === lastOffset - firstOffset + 1);
         for (let offset = firstOffset; offset <= lastOffset; offset++) {
-          back[offset] = acknowledgeTypes[length === 1 ? 0 : offset - firstOffset]!;
+          decoded[offset] = acknowledgeTypes[length === 1 ? 0 : offset - firstOffset]!;
         }
       }
-      const expected = Object.entries(said).map(([offset, kind]) => [offset, ACKNOWLEDGE[kind]]);
-      assert.deepEqual(back, Object.fromEntries(expected));
+      const expected = Object.entries(added).map(([offset, kind]) => [offset, ACKNOWLEDGE_TYPES[kind]]);
+      assert.deepEqual(decoded, Object.fromEntries(expected));
     }),
   );
 });

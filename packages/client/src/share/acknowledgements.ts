@@ -8,7 +8,7 @@
 import type { AcknowledgementBatch } from '@moldau/protocol/generated/share-fetch.ts';
 
 /** The wire values of the acknowledge types (KIP-932; renew is KIP-1222). */
-export const ACKNOWLEDGE = {
+export const ACKNOWLEDGE_TYPES = {
   /** The offset has no record, because it is a marker or was compacted. */
   gap: 0,
   accept: 1,
@@ -17,7 +17,7 @@ export const ACKNOWLEDGE = {
   renew: 4,
 } as const;
 
-export type Acknowledgement = keyof typeof ACKNOWLEDGE;
+export type AcknowledgeType = keyof typeof ACKNOWLEDGE_TYPES;
 
 /** The pending acknowledgements of one partition. */
 export class Acknowledgements {
@@ -28,7 +28,7 @@ export class Acknowledgements {
   }
 
   get hasRenewals(): boolean {
-    return this.#types.values().some((type) => type === ACKNOWLEDGE.renew);
+    return this.#types.values().some((type) => type === ACKNOWLEDGE_TYPES.renew);
   }
 
   get offsets(): readonly number[] {
@@ -36,8 +36,8 @@ export class Acknowledgements {
   }
 
   /** Adds an acknowledgement. It replaces an earlier one for the same offset, such as a renewal. */
-  add(offset: number, acknowledgement: Acknowledgement): void {
-    this.#types.set(offset, ACKNOWLEDGE[acknowledgement]);
+  add(offset: number, acknowledgement: AcknowledgeType): void {
+    this.#types.set(offset, ACKNOWLEDGE_TYPES[acknowledgement]);
   }
 
   batches(): AcknowledgementBatch[] {

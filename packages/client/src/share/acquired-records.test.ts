@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { buildBatch } from '@moldau/protocol/records/index.ts';
 import { KafkaError } from '../errors/kafka-error.ts';
-import { acquiredRecords } from './acquired-records.ts';
+import { readAcquiredRecords } from './acquired-records.ts';
 
 /** A batch with records at these offsets. */
 function batch(offsets: readonly number[]): Uint8Array {
@@ -16,7 +16,7 @@ function batch(offsets: readonly number[]): Uint8Array {
 test('returns only acquired records with their delivery counts, and reports the gaps', () => {
   const bytes = Buffer.concat([batch([10, 11, 13]), batch([20, 21])]);
   const gaps: number[] = [];
-  const records = acquiredRecords(
+  const records = readAcquiredRecords(
     bytes,
     [
       { firstOffset: 11, lastOffset: 14, deliveryCount: 1 },
@@ -47,7 +47,7 @@ test('reports every acquired offset once, as a record or a gap', () => {
       const cut = Math.min(present.length, split);
       const parts = [present.slice(0, cut), present.slice(cut)].filter((part) => part.length > 0);
       const gaps: number[] = [];
-      const records = acquiredRecords(
+      const records = readAcquiredRecords(
         Buffer.concat(parts.map(batch)),
         acquired.map((offset) => ({ firstOffset: offset, lastOffset: offset, deliveryCount: 1 })),
         (offset) => gaps.push(offset),
@@ -68,7 +68,7 @@ test('throws PROTOCOL_ERROR for a corrupt batch', () => {
   const bytes = batch([1, 2]);
   bytes[bytes.length - 1]! ^= 1;
   assert.throws(
-    () => acquiredRecords(bytes, [{ firstOffset: 1, lastOffset: 2, deliveryCount: 1 }], () => {}),
+    () => readAcquiredRecords(bytes, [{ firstOffset: 1, lastOffset: 2, deliveryCount: 1 }], () => {}),
     (error: KafkaError) => error instanceof KafkaError && error.code === 'PROTOCOL_ERROR',
   );
 });
@@ -79,7 +79,7 @@ test('rejects a huge acquired range without iterating over it', () => {
     { firstOffset: 0, lastOffset: Number.MAX_SAFE_INTEGER - 1, deliveryCount: 1 },
   ];
   assert.throws(
-    () => acquiredRecords(batch([10]), acquired, () => assert.fail('no gap is expected')),
+    () => readAcquiredRecords(batch([10]), acquired, () => assert.fail('no gap is expected')),
     (error) => error instanceof KafkaError && error.code === 'PROTOCOL_ERROR',
   );
 });

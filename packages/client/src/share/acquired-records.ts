@@ -11,13 +11,13 @@ import {
   type RecordCursor,
 } from '@moldau/protocol/records/index.ts';
 import type { AcquiredRecords } from '@moldau/protocol/generated/share-fetch.ts';
-import { wholeBatches } from '../consumer/fetch/batch-walk.ts';
+import { scanCompleteBatches } from '../consumer/fetch/batch-walk.ts';
 import { LazyHeaders, NO_HEADERS } from '../consumer/fetch/lazy-headers.ts';
 import { clientError } from '../errors/kafka-error.ts';
 import type { Headers } from '../record.ts';
 
 /** An acquired record before deserialization. */
-export interface AcquiredBytes {
+export interface RawAcquiredRecord {
   readonly offset: number;
   readonly timestamp: number;
   readonly key: Uint8Array | null;
@@ -28,26 +28,26 @@ export interface AcquiredBytes {
 }
 
 /** A sanity limit. A broker locks at most a few thousand records per partition. */
-const MOST_ACQUIRED = 1_000_000;
+const MAX_ACQUIRED = 1_000_000;
 
 /**
  * Returns the acquired records in offset order, and calls `onGap` for acquired offsets without a record.
  *
  * @throws KafkaError PROTOCOL_ERROR if a batch is corrupt or the ranges are implausibly large
  */
-export function acquiredRecords(
+export function readAcquiredRecords(
   bytes: Uint8Array,
   acquired: readonly AcquiredRecords[],
-  gap: (offset: number) => void,
-): AcquiredBytes[] {
+  onGap: (offset: number) => void,
+): RawAcquiredRecord[] {
   const ranges = acquired.toSorted((a, b) => a.firstOffset - b.firstOffset);
   const count = ranges.reduce(
     (sum, { firstOffset, lastOffset }) => sum + Math.max(0, lastOffset - firstOffset + 1),
     0,
   );
-  if (count > MOST_ACQUIRED)
+  if (count > MAX_ACQUIRED)
     throw clientError('PROTOCOL_ERROR', `the broker reported an implausible ${count} acquired records`);
-  const records: AcquiredBytes[] = [];
+  const records: RawAcquiredRecord[] = [];
   let range = 0;
   /** The next acquired offset to account for. */
   let expected = ranges[0]?.firstOffset ?? Infinity;
@@ -56,14 +56,14 @@ export function acquiredRecords(
       if (expected > ranges[range]!.lastOffset) {
         range++;
         expected = Math.max(expected, ranges[range]?.firstOffset ?? Infinity);
-      } else gap(expected++);
+      } else onGap(expected++);
     }
     while (range < ranges.length && expected > ranges[range]!.lastOffset) {
       range++;
       expected = Math.max(expected, ranges[range]?.firstOffset ?? Infinity);
     }
   };
-  const { end } = wholeBatches(bytes);
+  const { end } = scanCompleteBatches(bytes);
   for (let at = 0; at + RECORD_BATCH_OVERHEAD <= end; at += batchSizeInBytes(bytes, at)) {
     const failure = checkBatch(bytes, at, end, 'log');
     if (failure !== undefined) throw clientError('PROTOCOL_ERROR', `a fetched batch is corrupt: ${failure}`);
@@ -73,7 +73,7 @@ export function acquiredRecords(
     while (cursor.next()) {
       advance(Math.min(cursor.offset, (ranges.at(-1)?.lastOffset ?? -1) + 1));
       if (expected !== cursor.offset || range >= ranges.length) continue;
-      records.push(recordAt(cursor, leaderEpoch, ranges[range]!.deliveryCount));
+      records.push(readRecord(cursor, leaderEpoch, ranges[range]!.deliveryCount));
       expected++;
     }
   }
@@ -81,7 +81,7 @@ export function acquiredRecords(
   return records;
 }
 
-function recordAt(cursor: RecordCursor, leaderEpoch: number, deliveryCount: number): AcquiredBytes {
+function readRecord(cursor: RecordCursor, leaderEpoch: number, deliveryCount: number): RawAcquiredRecord {
   return {
     offset: cursor.offset,
     timestamp: cursor.timestamp,

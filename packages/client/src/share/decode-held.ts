@@ -1,6 +1,6 @@
 import { DeserializationError } from '../consumer/deserialization-error.ts';
 import type { Serde } from '../serde/serde.ts';
-import type { Held } from './held-records.ts';
+import type { HeldRecord } from './held-records.ts';
 import { AcquiredRecord, type Acknowledge } from './share-record.ts';
 
 /**
@@ -8,8 +8,8 @@ import { AcquiredRecord, type Acknowledge } from './share-record.ts';
  *
  * @throws DeserializationError
  */
-export function decodeHeld(
-  held: Held,
+export function deserializeHeld(
+  held: HeldRecord,
   serdes: { readonly key: Serde<unknown>; readonly value: Serde<unknown> },
   acknowledge: Acknowledge,
 ): AcquiredRecord {

@@ -3,25 +3,25 @@
 // Invariants: a record whose acquisition lock has expired is dropped and never delivered, because another
 // member may have it.
 
-import type { AcquiredBytes } from './acquired-records.ts';
-import type { ShareBroker } from './share-broker.ts';
+import type { RawAcquiredRecord } from './acquired-records.ts';
+import type { ShareBrokerSession } from './share-broker.ts';
 import { sharePartitionKey, type SharePartition } from './share-session.ts';
 
-export interface Held {
+export interface HeldRecord {
   readonly topic: string;
   readonly partition: SharePartition;
-  readonly broker: ShareBroker;
-  readonly bytes: AcquiredBytes;
+  readonly broker: ShareBrokerSession;
+  readonly bytes: RawAcquiredRecord;
   /** Monotonic time at which the acquisition lock expires, in ms. */
   lockedUntil: number;
 }
 
 /** Fraction of the lock duration kept as a safety margin, because the lock started earlier on the broker. */
-const MARGIN = 0.05;
+const LOCK_MARGIN = 0.05;
 
 export class HeldRecords {
-  readonly #held = new Map<string, Held>();
-  #waiting: Held[] = [];
+  readonly #held = new Map<string, HeldRecord>();
+  #undelivered: HeldRecord[] = [];
   #next = 0;
 
   /** Number of acquired, unacknowledged records. */
@@ -30,41 +30,41 @@ export class HeldRecords {
   }
 
   /** Number of records not yet delivered. */
-  get waiting(): number {
-    return this.#waiting.length - this.#next;
+  get undelivered(): number {
+    return this.#undelivered.length - this.#next;
   }
 
-  add(records: readonly Held[], now: number, lock: number): void {
-    if (this.waiting === 0) {
-      this.#waiting = [];
+  add(records: readonly HeldRecord[], now: number, lockMs: number): void {
+    if (this.undelivered === 0) {
+      this.#undelivered = [];
       this.#next = 0;
     }
     for (const held of records) {
-      held.lockedUntil = now + lock * (1 - MARGIN);
-      this.#held.set(keyOf(held.partition, held.bytes.offset), held);
-      this.#waiting.push(held);
+      held.lockedUntil = now + lockMs * (1 - LOCK_MARGIN);
+      this.#held.set(recordKey(held.partition, held.bytes.offset), held);
+      this.#undelivered.push(held);
     }
   }
 
   /** Returns the next record whose lock is still valid, if any. */
-  take(now: number): Held | undefined {
-    while (this.#next < this.#waiting.length) {
-      const held = this.#waiting[this.#next++]!;
+  poll(now: number): HeldRecord | undefined {
+    while (this.#next < this.#undelivered.length) {
+      const held = this.#undelivered[this.#next++]!;
       if (held.lockedUntil > now) return held;
       this.acknowledged(held);
     }
     return undefined;
   }
 
-  acknowledged({ partition, bytes, broker }: Held): void {
-    const key = keyOf(partition, bytes.offset);
+  acknowledged({ partition, bytes, broker }: HeldRecord): void {
+    const key = recordKey(partition, bytes.offset);
     if (this.#held.get(key)?.broker === broker) this.#held.delete(key);
   }
 
-  renewed(partition: SharePartition, offsets: readonly number[], now: number, lock: number): void {
+  renewed(partition: SharePartition, offsets: readonly number[], now: number, lockMs: number): void {
     for (const offset of offsets) {
-      const held = this.#held.get(keyOf(partition, offset));
-      if (held !== undefined) held.lockedUntil = now + lock * (1 - MARGIN);
+      const held = this.#held.get(recordKey(partition, offset));
+      if (held !== undefined) held.lockedUntil = now + lockMs * (1 - LOCK_MARGIN);
     }
   }
 
@@ -74,6 +74,6 @@ export class HeldRecords {
   }
 }
 
-function keyOf(partition: SharePartition, offset: number): string {
+function recordKey(partition: SharePartition, offset: number): string {
   return `${sharePartitionKey(partition)}@${offset}`;
 }

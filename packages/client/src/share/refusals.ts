@@ -5,43 +5,43 @@ import { backoff } from '../connection/backoff.ts';
 import type { KafkaError } from '../errors/kafka-error.ts';
 
 /** Consecutive failures after which the consumer is `stalled`. */
-const STALLED_FROM = 3;
+const STALL_THRESHOLD = 3;
 
-interface Refusal {
+interface BackoffState {
   readonly count: number;
   readonly error: KafkaError;
   /** Monotonic time at which the backoff ends, in ms. */
   readonly until: number;
 }
 
-export class Refusals<Key> {
+export class BackoffTracker<Key> {
   readonly #cluster: Pick<Cluster, 'clock' | 'random' | 'retryBackoff'>;
-  readonly #refusals = new Map<Key, Refusal>();
+  readonly #states = new Map<Key, BackoffState>();
 
   constructor(cluster: Pick<Cluster, 'clock' | 'random' | 'retryBackoff'>) {
     this.#cluster = cluster;
   }
 
   /** Records a failure. Returns the backoff in ms. */
-  refused(by: Key, error: KafkaError): number {
+  recordFailure(key: Key, error: KafkaError): number {
     const { clock, random, retryBackoff } = this.#cluster;
-    const count = (this.#refusals.get(by)?.count ?? 0) + 1;
+    const count = (this.#states.get(key)?.count ?? 0) + 1;
     const wait = backoff(retryBackoff, count, random);
-    this.#refusals.set(by, { count, error, until: clock.monotonic() + wait });
+    this.#states.set(key, { count, error, until: clock.monotonic() + wait });
     return wait;
   }
 
-  answered(by: Key): void {
-    this.#refusals.delete(by);
+  recordSuccess(key: Key): void {
+    this.#states.delete(key);
   }
 
-  rests(by: Key, now: number): boolean {
-    const refusal = this.#refusals.get(by);
-    return refusal !== undefined && now < refusal.until;
+  isBackingOff(key: Key, now: number): boolean {
+    const state = this.#states.get(key);
+    return state !== undefined && now < state.until;
   }
 
   /** The error of a key that keeps failing, or undefined if there is none. */
-  get trouble(): KafkaError | undefined {
-    return this.#refusals.values().find(({ count }) => count >= STALLED_FROM)?.error;
+  get stallError(): KafkaError | undefined {
+    return this.#states.values().find(({ count }) => count >= STALL_THRESHOLD)?.error;
   }
 }

@@ -23,24 +23,24 @@ import {
   type FetchTopic,
   type PartitionData,
 } from '@moldau/protocol/generated/share-fetch.ts';
-import type { BrokerAnswer, Cluster, NumberedLane } from '../cluster/cluster.ts';
+import type { BrokerResponse, Cluster, DedicatedConnectionKey } from '../cluster/cluster.ts';
 import { brokerError, clientError, KafkaError } from '../errors/kafka-error.ts';
-import { Acknowledgements, type Acknowledgement } from './acknowledgements.ts';
-import type { ShareSettings } from './share-options.ts';
+import { Acknowledgements, type AcknowledgeType } from './acknowledgements.ts';
+import type { ShareConsumerConfig } from './share-options.ts';
 import { sharePartitionKey, ShareSession, type SharePartition } from './share-session.ts';
 
 /** One partition's data from a ShareFetch response. */
-export interface FetchedShare extends SharePartition {
+export interface ShareFetchResult extends SharePartition {
   readonly data: PartitionData;
   /** Duration of the acquisition lock, in ms. */
-  readonly lock: number;
+  readonly lockMs: number;
 }
 
 /** The result of one partition's acknowledgements. */
-export interface AcknowledgedShare extends SharePartition {
+export interface ShareAcknowledgeOutcome extends SharePartition {
   readonly offsets: readonly number[];
   /** Duration of renewed locks, in ms. */
-  readonly lock: number;
+  readonly lockMs: number;
   readonly error: KafkaError | undefined;
 }
 
@@ -54,16 +54,16 @@ interface Pending {
 }
 
 /** A share session is bound to its connection, so all requests use the consumer's dedicated connection. */
-export interface ShareBrokerSettings extends ShareSettings {
-  readonly lane: NumberedLane;
+export interface ShareBrokerConfig extends ShareConsumerConfig {
+  readonly connectionKey: DedicatedConnectionKey;
 }
 
-export class ShareBroker {
+export class ShareBrokerSession {
   readonly id: number;
   readonly #cluster: Cluster;
-  readonly #settings: ShareBrokerSettings;
+  readonly #config: ShareBrokerConfig;
   readonly #memberId: string;
-  readonly #acknowledged: (results: readonly AcknowledgedShare[]) => void;
+  readonly #onAcknowledged: (results: readonly ShareAcknowledgeOutcome[]) => void;
   readonly #session = new ShareSession();
   #pending = new Map<string, Pending>();
   #busy = false;
@@ -73,15 +73,15 @@ export class ShareBroker {
   constructor(
     id: number,
     cluster: Cluster,
-    settings: ShareBrokerSettings,
+    config: ShareBrokerConfig,
     memberId: string,
-    acknowledged: (results: readonly AcknowledgedShare[]) => void,
+    onAcknowledged: (results: readonly ShareAcknowledgeOutcome[]) => void,
   ) {
     this.id = id;
     this.#cluster = cluster;
-    this.#settings = settings;
+    this.#config = config;
     this.#memberId = memberId;
-    this.#acknowledged = acknowledged;
+    this.#onAcknowledged = onAcknowledged;
   }
 
   /** Whether a request is in flight. */
@@ -102,7 +102,7 @@ export class ShareBroker {
     return this.#pending.values().some(({ acknowledgements }) => acknowledgements.hasRenewals);
   }
 
-  add(partition: SharePartition, offset: number, acknowledgement: Acknowledgement): void {
+  add(partition: SharePartition, offset: number, acknowledgement: AcknowledgeType): void {
     const key = sharePartitionKey(partition);
     let pending = this.#pending.get(key);
     if (pending === undefined)
@@ -115,10 +115,10 @@ export class ShareBroker {
    *
    * @throws KafkaError if the request fails
    */
-  async fetch(wanted: readonly SharePartition[], maxRecords: number): Promise<readonly FetchedShare[]> {
+  async fetch(requested: readonly SharePartition[], maxRecords: number): Promise<readonly ShareFetchResult[]> {
     this.#failWithoutSession();
-    const request = this.#session.fetch(wanted);
-    const { maxBytes, maxWait, group, strictLimit, lane } = this.#settings;
+    const request = this.#session.fetch(requested);
+    const { maxBytes, maxWait, group, strictLimit, connectionKey } = this.#config;
     const sent = this.#takePending();
     const topics = fetchTopics([...request.added, ...sent.map(({ partition }) => partition)], sent);
     const message = newShareFetchRequest({
@@ -134,27 +134,27 @@ export class ShareBroker {
       topics,
       forgottenTopicsData: byTopic(request.forgotten, ({ partition }) => partition),
     });
-    const { message: answer } = await this.#ask(sent, () =>
-      this.#cluster.request(this.id, fetchApi, message, { brokerWaits: maxWait, lane }),
+    const { message: response } = await this.#send(sent, () =>
+      this.#cluster.request(this.id, fetchApi, message, { brokerWaitMs: maxWait, connectionKey }),
     );
-    const lock = answer.acquisitionLockTimeoutMs;
-    const parts = answer.responses.flatMap(({ topicId, partitions }) =>
+    const lockMs = response.acquisitionLockTimeoutMs;
+    const results = response.responses.flatMap(({ topicId, partitions }) =>
       partitions.map((data) => ({
         topicId: new Uint8Array(topicId),
         partition: data.partitionIndex,
         data,
-        lock,
+        lockMs,
       })),
     );
-    this.#tell(sent, lock, (partition) => {
-      const part = parts.find((one) => sharePartitionKey(one) === sharePartitionKey(partition));
+    this.#reportResults(sent, lockMs, (partition) => {
+      const result = results.find((item) => sharePartitionKey(item) === sharePartitionKey(partition));
       return {
         // Acknowledgements that the response omits count as failed.
-        errorCode: part === undefined ? ErrorCode.INVALID_RECORD_STATE : part.data.acknowledgeErrorCode,
-        message: part?.data.acknowledgeErrorMessage ?? null,
+        errorCode: result === undefined ? ErrorCode.INVALID_RECORD_STATE : result.data.acknowledgeErrorCode,
+        message: result?.data.acknowledgeErrorMessage ?? null,
       };
     });
-    return parts;
+    return results;
   }
 
   /**
@@ -169,7 +169,7 @@ export class ShareBroker {
     const renews = sent.some(({ acknowledgements }) => acknowledgements.hasRenewals);
     const epoch = close ? this.#session.close() : this.#session.acknowledge();
     const message = newShareAcknowledgeRequest({
-      groupId: this.#settings.group,
+      groupId: this.#config.group,
       memberId: this.#memberId,
       shareSessionEpoch: epoch,
       isRenewAck: renews,
@@ -178,31 +178,31 @@ export class ShareBroker {
         sent,
       ),
     });
-    const request = (): Promise<BrokerAnswer<ShareAcknowledgeResponse>> =>
+    const request = (): Promise<BrokerResponse<ShareAcknowledgeResponse>> =>
       this.#cluster.request(this.id, acknowledgeApi, message, {
-        lane: this.#settings.lane,
+        connectionKey: this.#config.connectionKey,
         ...(renews ? { minVersion: RENEW_VERSION } : {}),
       });
-    let answer: ShareAcknowledgeResponse;
+    let response: ShareAcknowledgeResponse;
     try {
-      answer = (await this.#ask(sent, request)).message;
+      response = (await this.#send(sent, request)).message;
     } catch (error) {
       // Brokers before Kafka 4.2 cannot renew locks. These acknowledgements fail, but the consumer continues.
       if (renews && error instanceof KafkaError && error.code === 'UNSUPPORTED_BY_BROKER') return;
       throw error;
     }
     const codes = new Map(
-      answer.responses.flatMap(({ topicId, partitions }) =>
+      response.responses.flatMap(({ topicId, partitions }) =>
         partitions.map(
-          (one) => [sharePartitionKey({ topicId, partition: one.partitionIndex }), one] as const,
+          (item) => [sharePartitionKey({ topicId, partition: item.partitionIndex }), item] as const,
         ),
       ),
     );
-    this.#tell(sent, answer.acquisitionLockTimeoutMs, (partition) => {
-      const one = codes.get(sharePartitionKey(partition));
+    this.#reportResults(sent, response.acquisitionLockTimeoutMs, (partition) => {
+      const item = codes.get(sharePartitionKey(partition));
       return {
-        errorCode: one === undefined ? ErrorCode.INVALID_RECORD_STATE : one.errorCode,
-        message: one?.errorMessage ?? null,
+        errorCode: item === undefined ? ErrorCode.INVALID_RECORD_STATE : item.errorCode,
+        message: item?.errorMessage ?? null,
       };
     });
     if (close) this.#session.failed();
@@ -215,9 +215,9 @@ export class ShareBroker {
   }
 
   #takePending(): readonly Pending[] {
-    const taken = [...this.#pending.values()];
+    const all = [...this.#pending.values()];
     this.#pending = new Map();
-    return taken;
+    return all;
   }
 
   /**
@@ -231,17 +231,17 @@ export class ShareBroker {
     );
   }
 
-  async #ask<
-    Answer extends { readonly message: { readonly errorCode: number; readonly errorMessage: string | null } },
-  >(sent: readonly Pending[], request: () => Promise<Answer>): Promise<Answer> {
+  async #send<
+    Result extends { readonly message: { readonly errorCode: number; readonly errorMessage: string | null } },
+  >(sent: readonly Pending[], request: () => Promise<Result>): Promise<Result> {
     this.#busy = true;
     this.#acknowledging = sent.length > 0;
     try {
-      const answer = await request();
-      const { errorCode, errorMessage } = answer.message;
+      const response = await request();
+      const { errorCode, errorMessage } = response.message;
       if (errorCode !== 0) throw brokerError(errorCode, { message: errorMessage, broker: String(this.id) });
       this.#session.succeeded();
-      return answer;
+      return response;
     } catch (error) {
       this.#session.failed();
       const failure =
@@ -258,28 +258,28 @@ export class ShareBroker {
 
   #fail(sent: readonly Pending[], error: KafkaError): void {
     if (sent.length === 0) return;
-    this.#acknowledged(
+    this.#onAcknowledged(
       sent.map(({ partition, acknowledgements }) => ({
         ...partition,
         offsets: acknowledgements.offsets,
-        lock: 0,
+        lockMs: 0,
         error,
       })),
     );
   }
 
-  #tell(
+  #reportResults(
     sent: readonly Pending[],
-    lock: number,
-    codeOf: (partition: SharePartition) => { readonly errorCode: number; readonly message: string | null },
+    lockMs: number,
+    findError: (partition: SharePartition) => { readonly errorCode: number; readonly message: string | null },
   ): void {
     if (sent.length === 0) return;
-    this.#acknowledged(
+    this.#onAcknowledged(
       sent.map(({ partition, acknowledgements }) => {
-        const { errorCode, message } = codeOf(partition);
+        const { errorCode, message } = findError(partition);
         const error =
           errorCode === 0 ? undefined : brokerError(errorCode, { message, broker: String(this.id) });
-        return { ...partition, offsets: acknowledgements.offsets, lock, error };
+        return { ...partition, offsets: acknowledgements.offsets, lockMs, error };
       }),
     );
   }

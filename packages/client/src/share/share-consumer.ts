@@ -20,25 +20,25 @@ import { processChannel } from '../diagnostics/channels.ts';
 import type { KafkaError } from '../errors/kafka-error.ts';
 import type { TopicPartition } from '../record.ts';
 import type { AnyTopic } from '../topic.ts';
-import { AssignedTopics } from './assigned-topics.ts';
-import { decodeHeld } from './decode-held.ts';
+import { AssignmentResolver } from './assigned-topics.ts';
+import { deserializeHeld } from './decode-held.ts';
 import { HeldRecords } from './held-records.ts';
-import { ShareFetching, type NamedPartition } from './share-fetching.ts';
+import { ShareFetcher, type NamedPartition } from './share-fetching.ts';
 import { ShareMembership } from './share-membership.ts';
 import {
-  shareSettings,
+  resolveShareConfig,
   type AcknowledgeResult,
   type ShareConsumerOptions,
   type ShareRecordsOf,
-  type ShareSettings,
+  type ShareConsumerConfig,
 } from './share-options.ts';
 import type { AcquiredRecord } from './share-record.ts';
-import { TracedRecords } from './traced-records.ts';
+import { RecordTracer } from './traced-records.ts';
 
 export type ShareConsumerStatus =
   | { readonly state: 'idle' | 'joining' | 'running' | 'closed' }
   /** The consumer is retrying. `reason` describes the cause. */
-  | { readonly state: 'stalled'; readonly why: string; readonly error: KafkaError }
+  | { readonly state: 'stalled'; readonly reason: string; readonly error: KafkaError }
   | { readonly state: 'failed'; readonly error: KafkaError };
 
 export interface ShareConsumer<T extends AnyTopic | string = AnyTopic | string>
@@ -65,7 +65,7 @@ export interface ShareConsumer<T extends AnyTopic | string = AnyTopic | string>
 }
 
 /** Fraction of the close timeout for the final acknowledgements. The rest is for leaving the group. */
-const OF_ACKNOWLEDGEMENTS = 3 / 4;
+const ACKNOWLEDGE_TIMEOUT_FRACTION = 3 / 4;
 
 /**
  * Creates a share consumer. It joins the group on the first read.
@@ -76,38 +76,38 @@ export function createShareConsumer<T extends AnyTopic | string>(
   cluster: Cluster,
   options: ShareConsumerOptions<T>,
 ): ShareConsumer<T> {
-  return new ShareGroupConsumer(cluster, options, shareSettings(options)) as unknown as ShareConsumer<T>;
+  return new ShareGroupConsumer(cluster, options, resolveShareConfig(options)) as unknown as ShareConsumer<T>;
 }
 
 class ShareGroupConsumer {
   #state: Exclude<ShareConsumerStatus, { readonly state: 'stalled' }> = { state: 'idle' };
   assignment: readonly TopicPartition[] = [];
   readonly #cluster: Cluster;
-  readonly #settings: ShareSettings;
+  readonly #config: ShareConsumerConfig;
   readonly #subscription: Subscription;
   readonly #held = new HeldRecords();
   readonly #membership: ShareMembership;
-  readonly #topics: AssignedTopics;
-  readonly #fetching: ShareFetching;
-  readonly #traced: TracedRecords;
+  readonly #topics: AssignmentResolver;
+  readonly #fetcher: ShareFetcher;
+  readonly #traced: RecordTracer;
   #wake: (() => void)[] = [];
   #closing: Promise<void> | undefined;
   readonly #signal: AbortSignal | undefined;
 
-  constructor(cluster: Cluster, options: ShareConsumerOptions, settings: ShareSettings) {
+  constructor(cluster: Cluster, options: ShareConsumerOptions, config: ShareConsumerConfig) {
     this.#cluster = cluster;
-    this.#settings = settings;
+    this.#config = config;
     this.#subscription = new Subscription(options.topics);
-    this.#traced = new TracedRecords({ clientId: cluster.clientId, group: settings.group });
-    this.#membership = new ShareMembership(cluster, settings.group, this.#subscription.names, settings.rack, {
+    this.#traced = new RecordTracer({ clientId: cluster.clientId, group: config.group });
+    this.#membership = new ShareMembership(cluster, config.group, this.#subscription.names, config.rack, {
       assigned: (partitions) => this.#topics.assigned(partitions),
       failed: (error) => this.#fail(error),
     });
-    this.#topics = new AssignedTopics(cluster, this.#subscription.names, {
-      named: (partitions) => this.#assigned(partitions),
+    this.#topics = new AssignmentResolver(cluster, this.#subscription.names, {
+      onResolved: (partitions) => this.#assigned(partitions),
       failed: (error) => this.#fail(error),
     });
-    this.#fetching = new ShareFetching(cluster, settings, this.#membership.memberId, this.#held, {
+    this.#fetcher = new ShareFetcher(cluster, config, this.#membership.memberId, this.#held, {
       received: () => this.#wakeAll(),
       failed: (error) => this.#fail(error),
       acknowledged: (results) => options.onAcknowledged?.(results),
@@ -124,8 +124,8 @@ class ShareGroupConsumer {
     const { state } = this.#state;
     if (state !== 'joining' && state !== 'running') return this.#state;
     const error =
-      this.#cluster.unreachable ?? this.#membership.trouble ?? this.#topics.trouble ?? this.#fetching.trouble;
-    return error === undefined ? this.#state : { state: 'stalled', why: error.message, error };
+      this.#cluster.unreachable ?? this.#membership.stallError ?? this.#topics.lastError ?? this.#fetcher.stallError;
+    return error === undefined ? this.#state : { state: 'stalled', reason: error.message, error };
   }
 
   get memberId(): string {
@@ -137,11 +137,11 @@ class ShareGroupConsumer {
   }
 
   batches(): AsyncIterableIterator<readonly AcquiredRecord[], undefined> {
-    return this.#iterate((_, records) => records, this.#settings.maxRecords);
+    return this.#iterate((_, records) => records, this.#config.maxRecords);
   }
 
   commit(): Promise<readonly AcknowledgeResult[]> {
-    return this.#fetching.commit();
+    return this.#fetcher.commit();
   }
 
   close({ timeout = this.#cluster.closeTimeout }: CloseOptions = {}): Promise<void> {
@@ -154,9 +154,9 @@ class ShareGroupConsumer {
 
   async #close(timeout: number): Promise<void> {
     const { clock } = this.#cluster;
-    const begun = clock.monotonic();
-    const within = (share: number, work: Promise<unknown>): Promise<void> =>
-      waitAtMost(clock, begun + timeout * share - clock.monotonic(), work);
+    const startedAt = clock.monotonic();
+    const within = (fraction: number, work: Promise<unknown>): Promise<void> =>
+      waitAtMost(clock, startedAt + timeout * fraction - clock.monotonic(), work);
     const started = this.#state.state !== 'idle';
     if (this.#state.state !== 'failed') this.#state = { state: 'closed' };
     this.#wakeAll();
@@ -165,7 +165,7 @@ class ShareGroupConsumer {
     // Both signals may outlive this consumer.
     this.#signal?.removeEventListener('abort', this.#end);
     this.#cluster.closed.removeEventListener('abort', this.#end);
-    await within(OF_ACKNOWLEDGEMENTS, this.#fetching.close());
+    await within(ACKNOWLEDGE_TIMEOUT_FRACTION, this.#fetcher.close());
     if (!started) return;
     await within(1, this.#membership.leave());
     this.assignment = [];
@@ -175,20 +175,20 @@ class ShareGroupConsumer {
     out: (first: AcquiredRecord, records: AcquiredRecord[]) => Out,
     max: number,
   ): AsyncIterableIterator<Out, undefined> {
-    let given: readonly AcquiredRecord[] = [];
-    const implicit = this.#settings.acknowledge === 'implicit';
+    let delivered: readonly AcquiredRecord[] = [];
+    const implicit = this.#config.acknowledge === 'implicit';
     const next = async (): Promise<IteratorResult<Out, undefined>> => {
-      if (implicit) for (const record of given) if (!record.settled) record.accept();
-      given = [];
-      const records = await this.#take(max);
+      if (implicit) for (const record of delivered) if (!record.acknowledged) record.accept();
+      delivered = [];
+      const records = await this.#poll(max);
       if (records.length === 0) return { done: true, value: undefined };
-      given = records;
+      delivered = records;
       return { done: false, value: out(records[0]!, records) };
     };
     const end = async (): Promise<IteratorResult<Out, undefined>> => {
       // The current records may not have been processed, so release them for redelivery.
-      if (implicit) for (const record of given) if (!record.settled) record.release();
-      given = [];
+      if (implicit) for (const record of delivered) if (!record.acknowledged) record.release();
+      delivered = [];
       return { done: true, value: undefined };
     };
     const iterator: AsyncIterableIterator<Out, undefined> = {
@@ -204,35 +204,35 @@ class ShareGroupConsumer {
    *
    * @throws KafkaError if the consumer has failed, or DESERIALIZATION_FAILED
    */
-  async #take(max: number): Promise<AcquiredRecord[]> {
+  async #poll(max: number): Promise<AcquiredRecord[]> {
     this.#start();
     for (;;) {
       if (this.#state.state === 'failed') throw this.#state.error;
       if (this.#state.state === 'closed') return [];
-      const records = this.#takeNow(max);
-      this.#fetching.taken();
+      const records = this.#tryPoll(max);
+      this.#fetcher.onPolled();
       if (records.length > 0) return records;
       await new Promise<void>((resolve) => this.#wake.push(resolve));
     }
   }
 
-  #takeNow(max: number): AcquiredRecord[] {
+  #tryPoll(max: number): AcquiredRecord[] {
     const records: AcquiredRecord[] = [];
     while (records.length < max) {
-      const held = this.#held.take(this.#cluster.clock.monotonic());
+      const held = this.#held.poll(this.#cluster.clock.monotonic());
       if (held === undefined) break;
       try {
-        const serdes = this.#subscription.serdesOf(held.topic);
-        let told: (() => void) | undefined;
-        const record = decodeHeld(held, serdes, (_, acknowledgement) => {
-          this.#fetching.acknowledge(held, acknowledgement);
-          if (acknowledgement !== 'renew') told?.();
+        const serdes = this.#subscription.getSerdes(held.topic);
+        let endTrace: (() => void) | undefined;
+        const record = deserializeHeld(held, serdes, (_, acknowledgement) => {
+          this.#fetcher.acknowledge(held, acknowledgement);
+          if (acknowledgement !== 'renew') endTrace?.();
         });
-        if (processChannel.hasSubscribers) told = this.#traced.begin(record);
+        if (processChannel.hasSubscribers) endTrace = this.#traced.begin(record);
         records.push(record);
       } catch (error) {
         // Release this record and the ones polled with it, so that other members can process them.
-        this.#fetching.acknowledge(held, 'release');
+        this.#fetcher.acknowledge(held, 'release');
         for (const record of records) record.release();
         throw error;
       }
@@ -246,11 +246,11 @@ class ShareGroupConsumer {
     this.#membership.start();
   }
 
-  #assigned(named: readonly NamedPartition[]): void {
+  #assigned(partitions: readonly NamedPartition[]): void {
     if (this.#closing !== undefined) return;
     if (this.#state.state === 'joining') this.#state = { state: 'running' };
-    this.assignment = named.map(({ topic, partition }) => ({ topic, partition: partition.partition }));
-    this.#fetching.assign(named);
+    this.assignment = partitions.map(({ topic, partition }) => ({ topic, partition: partition.partition }));
+    this.#fetcher.assign(partitions);
   }
 
   #fail(error: KafkaError): void {

@@ -6,21 +6,21 @@
 // - At most `maxRecords` records are held, except that a broker may round up to whole batches.
 
 import { ErrorCode, uuidToString } from '@moldau/protocol';
-import { inOnePiece } from '@moldau/protocol/records/record-pieces.ts';
+import { concatRecords } from '@moldau/protocol/records/record-pieces.ts';
 import type { Timer } from '@moldau/runtime';
 import type { Cluster } from '../cluster/cluster.ts';
-import { takeLane, type TakenLane } from '../cluster/numbered-lanes.ts';
+import { acquireConnectionKey, type ConnectionKeyLease } from '../cluster/numbered-lanes.ts';
 import { fetchChannel } from '../diagnostics/channels.ts';
 import { KafkaError, brokerError, clientError } from '../errors/kafka-error.ts';
-import type { Acknowledgement } from './acknowledgements.ts';
-import { acquiredRecords } from './acquired-records.ts';
-import type { Held, HeldRecords } from './held-records.ts';
-import { Refusals } from './refusals.ts';
-import { ShareBroker, type AcknowledgedShare, type FetchedShare } from './share-broker.ts';
-import type { AcknowledgeResult, ShareSettings } from './share-options.ts';
+import type { AcknowledgeType } from './acknowledgements.ts';
+import { readAcquiredRecords } from './acquired-records.ts';
+import type { HeldRecord, HeldRecords } from './held-records.ts';
+import { BackoffTracker } from './refusals.ts';
+import { ShareBrokerSession, type ShareAcknowledgeOutcome, type ShareFetchResult } from './share-broker.ts';
+import type { AcknowledgeResult, ShareConsumerConfig } from './share-options.ts';
 import { sharePartitionKey, type SharePartition } from './share-session.ts';
 
-export interface ShareFetchingEvents {
+export interface ShareFetcherEvents {
   /** Called when new records may be available. */
   received(): void;
   failed(error: KafkaError): void;
@@ -33,9 +33,9 @@ export interface NamedPartition {
 }
 
 /** How often a full consumer checks for expired locks. */
-const RECHECK = 500;
+const LOCK_CHECK_MS = 500;
 /** Maximum time that closing waits for in-flight requests. */
-const CLOSE_TIMEOUT = 5_000;
+const CLOSE_TIMEOUT_MS = 5_000;
 
 /** Errors that fail the consumer. */
 const FATAL: ReadonlySet<string> = new Set([
@@ -55,18 +55,18 @@ const MOVED: ReadonlySet<number> = new Set([
   ErrorCode.LEADER_NOT_AVAILABLE,
 ]);
 
-export class ShareFetching {
+export class ShareFetcher {
   readonly #cluster: Cluster;
-  readonly #settings: ShareSettings;
+  readonly #config: ShareConsumerConfig;
   readonly #memberId: string;
   readonly #held: HeldRecords;
-  readonly #events: ShareFetchingEvents;
-  readonly #brokers = new Map<number, ShareBroker>();
+  readonly #events: ShareFetcherEvents;
+  readonly #brokers = new Map<number, ShareBrokerSession>();
   readonly #topics = new Map<string, string>();
   #assigned: readonly NamedPartition[] = [];
-  readonly #brokerRefusals: Refusals<number>;
+  readonly #brokerBackoff: BackoffTracker<number>;
   /** Keyed by `sharePartitionKey`. */
-  readonly #partitionRefusals: Refusals<string>;
+  readonly #partitionBackoff: BackoffTracker<string>;
   #timers = new Set<Timer>();
   #rechecking = false;
   /** Monotonic time at which acknowledgements are sent even without a fetch. */
@@ -74,74 +74,74 @@ export class ShareFetching {
   #idle: (() => void)[] = [];
   #collectors = new Set<AcknowledgeResult[]>();
   #closed = false;
-  readonly #unlisten: () => void;
-  readonly #lane: TakenLane;
+  readonly #unsubscribe: () => void;
+  readonly #connectionKey: ConnectionKeyLease;
 
   // oxlint-disable-next-line eslint/max-params -- constructed in one place
   constructor(
     cluster: Cluster,
-    settings: ShareSettings,
+    config: ShareConsumerConfig,
     memberId: string,
     held: HeldRecords,
-    events: ShareFetchingEvents,
+    events: ShareFetcherEvents,
   ) {
     this.#cluster = cluster;
-    this.#settings = settings;
+    this.#config = config;
     this.#memberId = memberId;
     this.#held = held;
     this.#events = events;
-    this.#brokerRefusals = new Refusals(cluster);
-    this.#partitionRefusals = new Refusals(cluster);
-    this.#lane = takeLane(cluster, 'fetch');
+    this.#brokerBackoff = new BackoffTracker(cluster);
+    this.#partitionBackoff = new BackoffTracker(cluster);
+    this.#connectionKey = acquireConnectionKey(cluster, 'fetch');
     // New metadata may name a leader for a leaderless partition.
-    this.#unlisten = cluster.onImage(() => this.pump());
+    this.#unsubscribe = cluster.onImage(() => this.sendRequests());
   }
 
   /** The error of a broker or partition that keeps failing, if any. */
-  get trouble(): KafkaError | undefined {
-    return this.#brokerRefusals.trouble ?? this.#partitionRefusals.trouble;
+  get stallError(): KafkaError | undefined {
+    return this.#brokerBackoff.stallError ?? this.#partitionBackoff.stallError;
   }
 
   assign(partitions: readonly NamedPartition[]): void {
     this.#assigned = partitions;
     for (const { topic, partition } of partitions) this.#topics.set(sharePartitionKey(partition), topic);
-    this.pump();
+    this.sendRequests();
   }
 
   /** Sends any fetches and acknowledgements that are due. */
-  pump(): void {
+  sendRequests(): void {
     if (this.#closed || this.#allBusy()) return;
     const now = this.#cluster.clock.monotonic();
     const byLeader = this.#byLeader(now);
     for (const id of byLeader.keys()) this.#broker(id);
     for (const broker of this.#brokers.values()) {
-      if (broker.busy || this.#brokerRefusals.rests(broker.id, now)) continue;
-      const wanted = byLeader.get(broker.id) ?? [];
-      const room = this.#room(now, Math.max(1, byLeader.size));
+      if (broker.busy || this.#brokerBackoff.isBackingOff(broker.id, now)) continue;
+      const requested = byLeader.get(broker.id) ?? [];
+      const capacity = this.#capacity(now, Math.max(1, byLeader.size));
       // A renewal cannot be combined with a fetch.
       if (
         broker.hasPending &&
-        (broker.hasRenewals || ((room === 0 || wanted.length === 0) && now >= this.#flushAt))
+        (broker.hasRenewals || ((capacity === 0 || requested.length === 0) && now >= this.#flushAt))
       ) {
         void this.#run(broker, () => broker.acknowledge());
-      } else if (wanted.length > 0 && room > 0) {
+      } else if (requested.length > 0 && capacity > 0) {
         void this.#run(broker, async () => {
-          this.#received(broker, wanted, await broker.fetch(wanted, room));
+          this.#received(broker, requested, await broker.fetch(requested, capacity));
         });
       } else if (broker.hasPending) this.#flushSoon();
-      else if (wanted.length > 0 && this.#held.waiting === 0) this.#recheckSoon();
+      else if (requested.length > 0 && this.#held.undelivered === 0) this.#recheckSoon();
     }
     if (![...this.#brokers.values()].some(({ hasPending }) => hasPending)) this.#flushAt = Infinity;
   }
 
   /** Fetches more once half of the buffer is free. It runs for every record, so it must be cheap. */
-  taken(): void {
-    if (this.#held.waiting * 2 <= this.#settings.maxRecords) this.pump();
+  onPolled(): void {
+    if (this.#held.undelivered * 2 <= this.#config.maxRecords) this.sendRequests();
   }
 
-  acknowledge(held: Held, acknowledgement: Acknowledgement): void {
+  acknowledge(held: HeldRecord, acknowledgement: AcknowledgeType): void {
     held.broker.add(held.partition, held.bytes.offset, acknowledgement);
-    if (acknowledgement === 'renew') this.pump();
+    if (acknowledgement === 'renew') this.sendRequests();
     else {
       this.#held.acknowledged(held);
       this.#flushSoon();
@@ -158,7 +158,7 @@ export class ShareFetching {
         [...this.#brokers.values()].some((broker) => broker.hasPending || broker.acknowledging)
       ) {
         this.#flushAt = 0;
-        this.pump();
+        this.sendRequests();
         await new Promise<void>((resolve) => this.#idle.push(resolve));
       }
     } finally {
@@ -171,9 +171,9 @@ export class ShareFetching {
   async close(): Promise<void> {
     if (this.#closed) return;
     this.#closed = true;
-    this.#unlisten();
+    this.#unsubscribe();
     for (const timer of this.#timers) timer.cancel();
-    const deadline = this.#cluster.clock.monotonic() + CLOSE_TIMEOUT;
+    const deadline = this.#cluster.clock.monotonic() + CLOSE_TIMEOUT_MS;
     await Promise.all(
       Array.from(this.#brokers.values(), async (broker) => {
         while (broker.busy && this.#cluster.clock.monotonic() < deadline && !this.#cluster.closed.aborted) {
@@ -187,7 +187,7 @@ export class ShareFetching {
         broker.abandon(clientError('CLOSED', 'the share consumer was closed'));
       }),
     );
-    this.#lane.release();
+    this.#connectionKey.release();
     this.#wakeIdle();
   }
 
@@ -200,19 +200,19 @@ export class ShareFetching {
     const byLeader = new Map<number, SharePartition[]>();
     for (const { topic, partition } of this.#assigned) {
       const leader = this.#cluster.image.topics.get(topic)?.partitions[partition.partition]?.leader ?? -1;
-      if (leader < 0 || this.#partitionRefusals.rests(sharePartitionKey(partition), now)) continue;
-      const own = byLeader.get(leader);
-      if (own === undefined) byLeader.set(leader, [partition]);
-      else own.push(partition);
+      if (leader < 0 || this.#partitionBackoff.isBackingOff(sharePartitionKey(partition), now)) continue;
+      const existing = byLeader.get(leader);
+      if (existing === undefined) byLeader.set(leader, [partition]);
+      else existing.push(partition);
     }
     return byLeader;
   }
 
-  #broker(id: number): ShareBroker {
+  #broker(id: number): ShareBrokerSession {
     let broker = this.#brokers.get(id);
     if (broker === undefined) {
-      const settings = { ...this.#settings, lane: this.#lane.name };
-      broker = new ShareBroker(id, this.#cluster, settings, this.#memberId, (results) => this.#told(results));
+      const config = { ...this.#config, connectionKey: this.#connectionKey.name };
+      broker = new ShareBrokerSession(id, this.#cluster, config, this.#memberId, (results) => this.#reportResults(results));
       this.#brokers.set(id, broker);
     }
     return broker;
@@ -222,26 +222,26 @@ export class ShareFetching {
    * Returns how many records to request from each broker. Fetching waits until half of the buffer is
    * consumed, because buffered records hold locks.
    */
-  #room(now: number, brokers: number): number {
-    const { maxRecords } = this.#settings;
-    if (this.#held.waiting * 2 > maxRecords) return 0;
+  #capacity(now: number, brokers: number): number {
+    const { maxRecords } = this.#config;
+    if (this.#held.undelivered * 2 > maxRecords) return 0;
     if (this.#held.size >= maxRecords) this.#held.expire(now);
     const free = maxRecords - this.#held.size;
     return free <= 0 ? 0 : Math.max(1, Math.floor(free / brokers));
   }
 
-  async #run(broker: ShareBroker, ask: () => Promise<void>): Promise<void> {
+  async #run(broker: ShareBrokerSession, send: () => Promise<void>): Promise<void> {
     try {
-      await ask();
-      this.#brokerRefusals.answered(broker.id);
+      await send();
+      this.#brokerBackoff.recordSuccess(broker.id);
     } catch (error) {
-      this.#refused(error, broker);
+      this.#handleFailure(error, broker);
     }
     this.#wakeIdle();
-    this.pump();
+    this.sendRequests();
   }
 
-  #refused(error: unknown, broker: ShareBroker): void {
+  #handleFailure(error: unknown, broker: ShareBrokerSession): void {
     if (this.#closed) return;
     if (!(error instanceof KafkaError) || FATAL.has(error.code) || error.code === 'CLOSED') {
       const failure =
@@ -251,16 +251,16 @@ export class ShareFetching {
       this.#events.failed(failure);
       return;
     }
-    this.#later(this.#brokerRefusals.refused(broker.id, error));
+    this.#wakeAfter(this.#brokerBackoff.recordFailure(broker.id, error));
     void this.#refresh();
   }
 
-  #received(broker: ShareBroker, wanted: readonly SharePartition[], parts: readonly FetchedShare[]): void {
+  #received(broker: ShareBrokerSession, requested: readonly SharePartition[], results: readonly ShareFetchResult[]): void {
     const now = this.#cluster.clock.monotonic();
     let moved = false;
     // The response omits partitions that have nothing new.
-    const well = new Set(wanted.map(sharePartitionKey));
-    for (const { topicId, partition: number, data, lock } of parts) {
+    const healthy = new Set(requested.map(sharePartitionKey));
+    for (const { topicId, partition: number, data, lockMs } of results) {
       const partition = { topicId, partition: number };
       const topic = this.#topics.get(sharePartitionKey(partition));
       if (topic === undefined) continue;
@@ -273,22 +273,22 @@ export class ShareFetching {
         });
         if (FATAL.has(error.code)) return this.#events.failed(error);
         moved ||= MOVED.has(data.errorCode);
-        well.delete(sharePartitionKey(partition));
-        this.#later(this.#partitionRefusals.refused(sharePartitionKey(partition), error));
+        healthy.delete(sharePartitionKey(partition));
+        this.#wakeAfter(this.#partitionBackoff.recordFailure(sharePartitionKey(partition), error));
         continue;
       }
-      const records = acquiredRecords(inOnePiece(data.records), data.acquiredRecords, (offset) =>
+      const records = readAcquiredRecords(concatRecords(data.records), data.acquiredRecords, (offset) =>
         broker.add(partition, offset, 'gap'),
       );
       this.#held.add(
         records.map((bytes) => ({ topic, partition, broker, bytes, lockedUntil: 0 })),
         now,
-        lock,
+        lockMs,
       );
       if (fetchChannel.hasSubscribers && records.length > 0)
         fetchChannel.publish({
           clientId: this.#cluster.clientId,
-          group: this.#settings.group,
+          group: this.#config.group,
           topic,
           partition: number,
           records: records.length,
@@ -296,15 +296,15 @@ export class ShareFetching {
           highWatermark: undefined,
         });
     }
-    for (const key of well) this.#partitionRefusals.answered(key);
+    for (const key of healthy) this.#partitionBackoff.recordSuccess(key);
     if (moved) void this.#refresh();
     this.#events.received();
   }
 
-  #told(results: readonly AcknowledgedShare[]): void {
+  #reportResults(results: readonly ShareAcknowledgeOutcome[]): void {
     const now = this.#cluster.clock.monotonic();
-    const named = results.map(({ topicId, partition, offsets, error, lock }) => {
-      if (error === undefined && lock > 0) this.#held.renewed({ topicId, partition }, offsets, now, lock);
+    const named = results.map(({ topicId, partition, offsets, error, lockMs }) => {
+      if (error === undefined && lockMs > 0) this.#held.renewed({ topicId, partition }, offsets, now, lockMs);
       const topic = this.#topics.get(sharePartitionKey({ topicId, partition })) ?? uuidToString(topicId);
       return { topic, partition, offsets, error };
     });
@@ -318,29 +318,29 @@ export class ShareFetching {
     } catch {
       // The next failed request triggers another refresh.
     }
-    this.pump();
+    this.sendRequests();
   }
 
   #flushSoon(): void {
     if (this.#flushAt < Infinity) return;
-    const { acknowledgeLinger } = this.#settings;
+    const { acknowledgeLinger } = this.#config;
     this.#flushAt = this.#cluster.clock.monotonic() + acknowledgeLinger;
-    this.#later(acknowledgeLinger);
+    this.#wakeAfter(acknowledgeLinger);
   }
 
   /** Schedules a single check for expired locks. */
   #recheckSoon(): void {
     if (this.#rechecking) return;
     this.#rechecking = true;
-    this.#later(RECHECK, () => (this.#rechecking = false));
+    this.#wakeAfter(LOCK_CHECK_MS, () => (this.#rechecking = false));
   }
 
-  #later(delay: number, then: () => void = () => {}): void {
+  #wakeAfter(delay: number, callback: () => void = () => {}): void {
     // Add 1 ms, because a timer that fired early would find nothing due and not be rearmed.
     const timer = this.#cluster.clock.setTimer(delay + 1, () => {
       this.#timers.delete(timer);
-      then();
-      this.pump();
+      callback();
+      this.sendRequests();
     });
     this.#timers.add(timer);
   }

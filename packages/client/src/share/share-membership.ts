@@ -16,7 +16,7 @@ import {
 import type { Timer } from '@moldau/runtime';
 import type { Cluster } from '../cluster/cluster.ts';
 import { backoff } from '../connection/backoff.ts';
-import { HeartbeatPace } from '../consumer/group/heartbeat-pace.ts';
+import { HeartbeatSchedule } from '../consumer/group/heartbeat-pace.ts';
 import { KafkaError, brokerError, clientError } from '../errors/kafka-error.ts';
 import type { SharePartition } from './share-session.ts';
 
@@ -29,11 +29,11 @@ export interface ShareMembershipEvents {
 const JOIN = 0;
 const LEAVE = -1;
 const DEFAULT_INTERVAL = 5_000;
-const STALLED_FROM = 3;
+const STALL_THRESHOLD = 3;
 /** A short timeout, because the session expires anyway. */
-const LEAVE_TIMEOUT = 2_000;
+const LEAVE_TIMEOUT_MS = 2_000;
 const api = { request: shareGroupHeartbeatRequest, response: shareGroupHeartbeatResponse };
-const NEEDS = 'Share groups require Kafka 4.1 or later with the feature share.version=1.';
+const REQUIREMENTS_HINT = 'Share groups require Kafka 4.1 or later with the feature share.version=1.';
 
 export class ShareMembership {
   /** The broker requires Kafka's base64 UUID format. */
@@ -44,7 +44,7 @@ export class ShareMembership {
   readonly #topics: readonly string[];
   readonly #events: ShareMembershipEvents;
   #epoch = JOIN;
-  readonly #pace = new HeartbeatPace(DEFAULT_INTERVAL);
+  readonly #schedule = new HeartbeatSchedule(DEFAULT_INTERVAL);
   #failures = 0;
   /** The error of the last failed heartbeat. */
   #failure: KafkaError | undefined;
@@ -71,12 +71,12 @@ export class ShareMembership {
   }
 
   /** The heartbeat error after several consecutive failures, otherwise undefined. */
-  get trouble(): KafkaError | undefined {
-    return this.#failures >= STALLED_FROM ? this.#failure : undefined;
+  get stallError(): KafkaError | undefined {
+    return this.#failures >= STALL_THRESHOLD ? this.#failure : undefined;
   }
 
   start(): void {
-    void this.#beat();
+    void this.#heartbeat();
   }
 
   /** Leaves the group and stops. Waits at most LEAVE_TIMEOUT_MS and never throws. */
@@ -86,30 +86,30 @@ export class ShareMembership {
     this.#timer?.cancel();
     if (this.#epoch === JOIN) return;
     try {
-      await this.#send(LEAVE, LEAVE_TIMEOUT);
+      await this.#send(LEAVE, LEAVE_TIMEOUT_MS);
     } catch {
       // The session expires anyway.
     }
   }
 
-  async #beat(): Promise<void> {
+  async #heartbeat(): Promise<void> {
     let wait: number;
     try {
-      wait = this.#answered(await this.#send(this.#epoch, this.#cluster.requestTimeout));
+      wait = this.#handleResponse(await this.#send(this.#epoch, this.#cluster.requestTimeout));
     } catch (error) {
       if (this.#stopped) return;
       if (!(error instanceof KafkaError) || !error.retriable) {
-        this.#fail(refusal(error));
+        this.#fail(toFatalError(error));
         return;
       }
-      wait = this.#nextTry(error);
+      wait = this.#retryDelay(error);
     }
-    if (!this.#stopped) this.#timer = this.#cluster.clock.setTimer(wait, () => void this.#beat());
+    if (!this.#stopped) this.#timer = this.#cluster.clock.setTimer(wait, () => void this.#heartbeat());
   }
 
   async #send(epoch: number, timeout: number): Promise<ShareGroupHeartbeatResponse> {
     const joining = epoch === JOIN;
-    const answer = await this.#cluster.request(
+    const response = await this.#cluster.request(
       { coordinator: 'group', key: this.#group },
       api,
       newShareGroupHeartbeatRequest({
@@ -119,56 +119,56 @@ export class ShareMembership {
         rackId: joining ? this.#rack : null,
         subscribedTopicNames: joining ? [...this.#topics] : null,
       }),
-      { timeout, lane: 'group' },
+      { timeout, connectionKey: 'group' },
     );
-    return answer.message;
+    return response.message;
   }
 
   /** Handles a heartbeat response. Returns the delay until the next heartbeat, in ms. */
-  #answered(answer: ShareGroupHeartbeatResponse): number {
-    const { errorCode } = answer;
+  #handleResponse(response: ShareGroupHeartbeatResponse): number {
+    const { errorCode } = response;
     if (this.#stopped) return 0;
     if (errorCode === 0) {
       this.#failures = 0;
-      if (answer.memberEpoch !== this.#epoch || answer.assignment !== null) this.#pace.news();
-      this.#epoch = answer.memberEpoch;
-      if (answer.assignment !== null) {
+      if (response.memberEpoch !== this.#epoch || response.assignment !== null) this.#schedule.reset();
+      this.#epoch = response.memberEpoch;
+      if (response.assignment !== null) {
         this.#events.assigned(
-          answer.assignment.topicPartitions.flatMap(({ topicId, partitions }) =>
+          response.assignment.topicPartitions.flatMap(({ topicId, partitions }) =>
             partitions.map((partition) => ({ topicId: new Uint8Array(topicId), partition })),
           ),
         );
       }
-      return this.#pace.next(answer.heartbeatIntervalMs);
+      return this.#schedule.next(response.heartbeatIntervalMs);
     }
     const error = (fatal: boolean): KafkaError =>
-      brokerError(errorCode, { message: answer.errorMessage, group: this.#group, fatal });
+      brokerError(errorCode, { message: response.errorMessage, group: this.#group, fatal });
     if (errorCode === ErrorCode.UNKNOWN_MEMBER_ID || errorCode === ErrorCode.FENCED_MEMBER_EPOCH) {
       this.#epoch = JOIN;
       this.#events.assigned([]);
-      return this.#nextTry(error(false));
+      return this.#retryDelay(error(false));
     }
     if (errorCode === ErrorCode.NOT_COORDINATOR || errorCode === ErrorCode.COORDINATOR_NOT_AVAILABLE) {
-      this.#cluster.coordinatorMoved('group', this.#group);
-      return this.#nextTry(error(false));
+      this.#cluster.invalidateCoordinator('group', this.#group);
+      return this.#retryDelay(error(false));
     }
     if (isRetriable(errorCode) && errorCode !== ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-      return this.#nextTry(error(false));
-    this.#fail(errorCode === ErrorCode.UNSUPPORTED_VERSION ? this.#switchedOff(error(true)) : error(true));
+      return this.#retryDelay(error(false));
+    this.#fail(errorCode === ErrorCode.UNSUPPORTED_VERSION ? this.#disabledError(error(true)) : error(true));
     return 0;
   }
 
   /** Brokers have the API since Kafka 4.1, but share groups must be enabled as a cluster feature. */
-  #switchedOff(cause: KafkaError): KafkaError {
+  #disabledError(cause: KafkaError): KafkaError {
     return clientError('UNSUPPORTED_BY_BROKER', 'share groups are disabled on the brokers', {
       group: this.#group,
       cause,
-      hint: NEEDS,
+      hint: REQUIREMENTS_HINT,
       fatal: true,
     });
   }
 
-  #nextTry(error: KafkaError): number {
+  #retryDelay(error: KafkaError): number {
     this.#failure = error;
     this.#failures++;
     return backoff(this.#cluster.retryBackoff, this.#failures, this.#cluster.random);
@@ -180,14 +180,14 @@ export class ShareMembership {
   }
 }
 
-function refusal(error: unknown): KafkaError {
+function toFatalError(error: unknown): KafkaError {
   if (!(error instanceof KafkaError))
     return clientError('PROTOCOL_ERROR', String(error), { cause: error, fatal: true });
   if (error.code !== 'UNSUPPORTED_BY_BROKER') return error;
   return clientError('UNSUPPORTED_BY_BROKER', 'the broker does not support share groups', {
     cause: error,
     broker: error.broker,
-    hint: NEEDS,
+    hint: REQUIREMENTS_HINT,
     fatal: true,
   });
 }

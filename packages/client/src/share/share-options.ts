@@ -52,7 +52,7 @@ export interface ShareConsumerOptions<T extends AnyTopic | string = AnyTopic | s
   readonly signal?: AbortSignal;
 }
 
-export interface ShareSettings {
+export interface ShareConsumerConfig {
   readonly group: string;
   readonly acknowledge: 'implicit' | 'explicit';
   readonly maxRecords: number;
@@ -68,7 +68,7 @@ export interface ShareSettings {
  *
  * @throws KafkaError INVALID_ARGUMENT if an option is invalid
  */
-export function shareSettings(options: ShareConsumerOptions): ShareSettings {
+export function resolveShareConfig(options: ShareConsumerOptions): ShareConsumerConfig {
   if (typeof options.group !== 'string' || options.group === '')
     throw clientError('INVALID_ARGUMENT', '`group` must be a non-empty string');
   if (!Array.isArray(options.topics) || options.topics.length === 0)
@@ -79,16 +79,16 @@ export function shareSettings(options: ShareConsumerOptions): ShareSettings {
   return {
     group: options.group,
     acknowledge,
-    maxRecords: atLeast(options.maxRecords ?? 500, 1, 'maxRecords'),
-    maxBytes: atLeast(options.maxBytes ?? 8 * 1024 * 1024, 1, 'maxBytes'),
-    maxWait: atLeast(options.maxWait ?? 500, 0, 'maxWait'),
+    maxRecords: checkInteger(options.maxRecords ?? 500, 1, 'maxRecords'),
+    maxBytes: checkInteger(options.maxBytes ?? 8 * 1024 * 1024, 1, 'maxBytes'),
+    maxWait: checkInteger(options.maxWait ?? 500, 0, 'maxWait'),
     strictLimit: options.strictLimit ?? false,
-    acknowledgeLinger: atLeast(options.acknowledgeLinger ?? 20, 0, 'acknowledgeLinger'),
+    acknowledgeLinger: checkInteger(options.acknowledgeLinger ?? 20, 0, 'acknowledgeLinger'),
     rack: options.rack ?? null,
   };
 }
 
-function atLeast(value: number, low: number, name: string): number {
+function checkInteger(value: number, low: number, name: string): number {
   if (Number.isInteger(value) && value >= low && value <= 2_147_483_647) return value;
   throw clientError('INVALID_ARGUMENT', `\`${name}\` must be an integer of at least ${low}, got ${value}`);
 }

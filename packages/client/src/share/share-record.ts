@@ -9,10 +9,10 @@
 
 import { clientError } from '../errors/kafka-error.ts';
 import type { ConsumerRecord, Headers } from '../record.ts';
-import type { Acknowledgement } from './acknowledgements.ts';
+import type { AcknowledgeType } from './acknowledgements.ts';
 
 /** The callback through which a record acknowledges itself. */
-export type Acknowledge = (record: AcquiredRecord, acknowledgement: Acknowledgement) => void;
+export type Acknowledge = (record: AcquiredRecord, acknowledgement: AcknowledgeType) => void;
 
 export interface ShareRecord<Name extends string = string, K = unknown, V = unknown> extends ConsumerRecord<
   Name,
@@ -48,7 +48,7 @@ export interface ShareRecord<Name extends string = string, K = unknown, V = unkn
   renew(): void;
 }
 
-interface RecordParts {
+interface RecordFields {
   readonly topic: string;
   readonly partition: number;
   readonly offset: number;
@@ -71,51 +71,51 @@ export class AcquiredRecord implements ShareRecord {
   readonly leaderEpoch: number;
   readonly deliveryCount: number;
   readonly #acknowledge: Acknowledge;
-  #settled = false;
+  #acknowledged = false;
 
-  constructor(parts: RecordParts, acknowledge: Acknowledge) {
-    this.topic = parts.topic;
-    this.partition = parts.partition;
-    this.offset = parts.offset;
-    this.timestamp = parts.timestamp;
-    this.key = parts.key;
-    this.value = parts.value;
-    this.headers = parts.headers;
-    this.leaderEpoch = parts.leaderEpoch;
-    this.deliveryCount = parts.deliveryCount;
+  constructor(fields: RecordFields, acknowledge: Acknowledge) {
+    this.topic = fields.topic;
+    this.partition = fields.partition;
+    this.offset = fields.offset;
+    this.timestamp = fields.timestamp;
+    this.key = fields.key;
+    this.value = fields.value;
+    this.headers = fields.headers;
+    this.leaderEpoch = fields.leaderEpoch;
+    this.deliveryCount = fields.deliveryCount;
     this.#acknowledge = acknowledge;
   }
 
   /** Whether the record was accepted, released or rejected. */
-  get settled(): boolean {
-    return this.#settled;
+  get acknowledged(): boolean {
+    return this.#acknowledged;
   }
 
   accept(): void {
-    this.#settle('accept');
+    this.#complete('accept');
   }
 
   release(): void {
-    this.#settle('release');
+    this.#complete('release');
   }
 
   reject(): void {
-    this.#settle('reject');
+    this.#complete('reject');
   }
 
   renew(): void {
-    this.#refuseSettled();
+    this.#throwIfAcknowledged();
     this.#acknowledge(this, 'renew');
   }
 
-  #settle(acknowledgement: Acknowledgement): void {
-    this.#refuseSettled();
+  #complete(acknowledgement: AcknowledgeType): void {
+    this.#throwIfAcknowledged();
     this.#acknowledge(this, acknowledgement);
-    this.#settled = true;
+    this.#acknowledged = true;
   }
 
-  #refuseSettled(): void {
-    if (!this.#settled) return;
+  #throwIfAcknowledged(): void {
+    if (!this.#acknowledged) return;
     throw clientError('INVALID_STATE', 'the record was already accepted, released or rejected', {
       topic: this.topic,
       partition: this.partition,

@@ -8,19 +8,19 @@ const numbers = (partitions: readonly SharePartition[]): string =>
   partitions.map(({ partition }) => partition).join();
 
 /** Formats a request as `epoch +added -forgotten`. */
-function told({ epoch, added, forgotten }: ReturnType<ShareSession['fetch']>): string {
+function summarize({ epoch, added, forgotten }: ReturnType<ShareSession['fetch']>): string {
   return `${epoch} +${numbers(added)} -${numbers(forgotten)}`;
 }
 
 test('lists all partitions in the first request, then only changes', () => {
   const session = new ShareSession();
   assert.equal(session.isNew, true);
-  assert.equal(told(session.fetch([p(0), p(1)])), '0 +0,1 -');
+  assert.equal(summarize(session.fetch([p(0), p(1)])), '0 +0,1 -');
   session.succeeded();
   assert.equal(session.isNew, false);
-  assert.equal(told(session.fetch([p(0), p(1)])), '1 + -');
+  assert.equal(summarize(session.fetch([p(0), p(1)])), '1 + -');
   session.succeeded();
-  assert.equal(told(session.fetch([p(1), p(2)])), '2 +2 -0');
+  assert.equal(summarize(session.fetch([p(1), p(2)])), '2 +2 -0');
   session.succeeded();
   assert.deepEqual([session.has(p(0)), session.has(p(2))], [false, true]);
 });
@@ -31,7 +31,7 @@ test('an acknowledgement advances the epoch without changing the partitions', ()
   session.succeeded();
   assert.equal(session.acknowledge(), 1);
   session.succeeded();
-  assert.equal(told(session.fetch([p(0)])), '2 + -');
+  assert.equal(summarize(session.fetch([p(0)])), '2 + -');
 });
 
 test('starts a new session after a failure', () => {
@@ -41,7 +41,7 @@ test('starts a new session after a failure', () => {
   session.fetch([p(0), p(1)]);
   session.failed();
   assert.equal(session.isNew, true);
-  assert.equal(told(session.fetch([p(1)])), '0 +1 -');
+  assert.equal(summarize(session.fetch([p(1)])), '0 +1 -');
 });
 
 test('closes with epoch -1', () => {

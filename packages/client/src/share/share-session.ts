@@ -34,7 +34,7 @@ export function sharePartitionKey({ topicId, partition }: SharePartition): strin
 export class ShareSession {
   #epoch = NEW;
   #partitions = new Map<string, SharePartition>();
-  #wanted: Map<string, SharePartition> | undefined;
+  #requested: Map<string, SharePartition> | undefined;
 
   /** Whether the next request opens a new session. */
   get isNew(): boolean {
@@ -46,9 +46,9 @@ export class ShareSession {
   }
 
   /** Returns the session fields of a fetch for these partitions. */
-  fetch(wanted: readonly SharePartition[]): SessionRequest {
-    const next = new Map(wanted.map((partition) => [sharePartitionKey(partition), partition]));
-    this.#wanted = next;
+  fetch(requested: readonly SharePartition[]): SessionRequest {
+    const next = new Map(requested.map((partition) => [sharePartitionKey(partition), partition]));
+    this.#requested = next;
     const added = [...next].flatMap(([key, partition]) => (this.#partitions.has(key) ? [] : [partition]));
     const forgotten = [...this.#partitions].flatMap(([key, partition]) => (next.has(key) ? [] : [partition]));
     return { epoch: this.#epoch, added, forgotten };
@@ -56,25 +56,25 @@ export class ShareSession {
 
   /** Returns the epoch for a ShareAcknowledge request. The session must be open. */
   acknowledge(): number {
-    this.#wanted = undefined;
+    this.#requested = undefined;
     return this.#epoch;
   }
 
   /** Returns the epoch that closes the session. The broker then releases unacknowledged records. */
   close(): number {
-    this.#wanted = undefined;
+    this.#requested = undefined;
     return FINAL;
   }
 
   succeeded(): void {
-    if (this.#wanted !== undefined) this.#partitions = this.#wanted;
-    this.#wanted = undefined;
+    if (this.#requested !== undefined) this.#partitions = this.#requested;
+    this.#requested = undefined;
     this.#epoch = this.#epoch === MAX_EPOCH ? 1 : this.#epoch + 1;
   }
 
   failed(): void {
     this.#epoch = NEW;
     this.#partitions = new Map();
-    this.#wanted = undefined;
+    this.#requested = undefined;
   }
 }

@@ -19,12 +19,12 @@ import {
   shareGroupHeartbeatResponse,
 } from '@moldau/protocol/generated/share-group-heartbeat.ts';
 
-import { inEachWorld, type World } from '../testing/scripted-broker.ts';
+import { forEachSeed, type Simulation } from '../testing/scripted-broker.ts';
 import { ScriptedCluster } from '../testing/scripted-cluster.ts';
 import { createShareConsumer, type ShareConsumer } from './share-consumer.ts';
 
-interface Story {
-  readonly world: World;
+interface Scenario {
+  readonly simulation: Simulation;
   readonly cluster: ScriptedCluster;
   readonly consumer: ShareConsumer;
   /** The partition error code for the next ShareFetch responses. */
@@ -34,38 +34,38 @@ interface Story {
 }
 
 /** Runs a test in which the only member is assigned `t-0`, which has no records. */
-function story(name: string, tell: (story: Story) => Promise<void>): void {
+function scenario(name: string, notify: (scenario: Scenario) => Promise<void>): void {
   void it(name, () =>
-    inEachWorld(async (world) => {
-      const cluster = new ScriptedCluster(world);
+    forEachSeed(async (simulation) => {
+      const cluster = new ScriptedCluster(simulation);
       cluster.topic('t', [{ leader: 1, epoch: 3 }]);
       const client = cluster.client();
       const consumer = createShareConsumer(client, { group: 'g', topics: ['t'] });
       let assigned: unknown;
-      const told: Story = { world, cluster, consumer, errorCode: 0, heartbeatError: 0 };
+      const context: Scenario = { simulation, cluster, consumer, errorCode: 0, heartbeatError: 0 };
       cluster
         .broker(1)
         .on(
           { request: shareGroupHeartbeatRequest, response: shareGroupHeartbeatResponse },
           ({ memberId }) => {
             const topic = cluster.topics.get('t');
-            const isNews = topic !== assigned;
+            const changed = topic !== assigned;
             assigned = topic;
             const topicPartitions =
               topic === undefined ? [] : [newTopicPartitions({ topicId: topic.id, partitions: [0] })];
             return newShareGroupHeartbeatResponse({
-              errorCode: told.heartbeatError,
+              errorCode: context.heartbeatError,
               memberId,
               memberEpoch: 1,
               heartbeatIntervalMs: 3_000,
-              assignment: isNews ? newAssignment({ topicPartitions }) : null,
+              assignment: changed ? newAssignment({ topicPartitions }) : null,
             });
           },
         )
         .on({ request: shareFetchRequest, response: shareFetchResponse }, ({ maxWaitMs }, _, reply) => {
-          const { errorCode } = told;
+          const { errorCode } = context;
           if (errorCode === 0) {
-            void world.sleep(maxWaitMs).then(() => reply(newShareFetchResponse()));
+            void simulation.sleep(maxWaitMs).then(() => reply(newShareFetchResponse()));
             return undefined;
           }
           // Repeat the error in every response, even if the partition is only in the session.
@@ -79,69 +79,69 @@ function story(name: string, tell: (story: Story) => Promise<void>): void {
       void consumer[Symbol.asyncIterator]()
         .next()
         .catch(() => {});
-      await tell(told);
+      await notify(context);
       await consumer.close();
       await client.close();
     }),
   );
 }
 
-const whyStalled = ({ status }: ShareConsumer): string =>
-  status.state === 'stalled' ? status.why : status.state;
+const stallReason = ({ status }: ShareConsumer): string =>
+  status.state === 'stalled' ? status.reason : status.state;
 
 void describe('share consumer status', () => {
-  story(
+  scenario(
     'reports a partition with a retriable error and retries with backoff',
-    async (told) => {
-      const { world, cluster, consumer } = told;
-      await world.sleep(2_000);
-      assert.equal(whyStalled(consumer), 'running');
-      told.errorCode = ErrorCode.KAFKA_STORAGE_ERROR;
-      const before = cluster.asked('ShareFetch').length;
-      await world.sleep(20_000);
-      const asked = cluster.asked('ShareFetch').length - before;
-      assert.ok(asked < 100, `${asked} fetches`);
-      assert.match(whyStalled(consumer), /KAFKA_STORAGE_ERROR.*t-0/);
-      told.errorCode = 0;
-      await world.sleep(5_000);
-      assert.equal(whyStalled(consumer), 'running');
+    async (context) => {
+      const { simulation, cluster, consumer } = context;
+      await simulation.sleep(2_000);
+      assert.equal(stallReason(consumer), 'running');
+      context.errorCode = ErrorCode.KAFKA_STORAGE_ERROR;
+      const before = cluster.requests('ShareFetch').length;
+      await simulation.sleep(20_000);
+      const fetchCount = cluster.requests('ShareFetch').length - before;
+      assert.ok(fetchCount < 100, `${fetchCount} fetches`);
+      assert.match(stallReason(consumer), /KAFKA_STORAGE_ERROR.*t-0/);
+      context.errorCode = 0;
+      await simulation.sleep(5_000);
+      assert.equal(stallReason(consumer), 'running');
     },
   );
 
-  story('reports a deleted topic and resumes when it is recreated', async (told) => {
-    const { world, cluster, consumer } = told;
-    await world.sleep(2_000);
+  scenario('reports a deleted topic and resumes when it is recreated', async (context) => {
+    const { simulation, cluster, consumer } = context;
+    await simulation.sleep(2_000);
     assert.deepEqual(consumer.assignment, [{ topic: 't', partition: 0 }]);
     cluster.topics.delete('t');
-    await world.sleep(10_000);
+    await simulation.sleep(10_000);
     assert.deepEqual(consumer.assignment, []);
-    assert.match(whyStalled(consumer), /the topic does not exist/);
+    assert.match(stallReason(consumer), /the topic does not exist/);
     cluster.topic('other', [{ leader: 1, epoch: 1 }]);
     cluster.topic('t', [{ leader: 1, epoch: 1 }]);
-    await world.sleep(10_000);
+    await simulation.sleep(10_000);
     assert.deepEqual(consumer.assignment, [{ topic: 't', partition: 0 }]);
-    assert.equal(whyStalled(consumer), 'running');
+    assert.equal(stallReason(consumer), 'running');
   });
 
-  story('follows a topic that is recreated between two heartbeats', async (told) => {
-    const { world, cluster, consumer } = told;
-    await world.sleep(2_000);
+  scenario('follows a topic that is recreated between two heartbeats', async (context) => {
+    const { simulation, cluster, consumer } = context;
+    await simulation.sleep(2_000);
     cluster.topics.delete('t');
     cluster.topic('other', [{ leader: 1, epoch: 1 }]);
     cluster.topic('t', [{ leader: 1, epoch: 1 }]);
-    await world.sleep(10_000);
+    await simulation.sleep(10_000);
     assert.deepEqual(consumer.assignment, [{ topic: 't', partition: 0 }]);
   });
 
-  story('reports failing heartbeats', async (told) => {
-    told.heartbeatError = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS;
-    await told.world.sleep(10_000);
-    assert.match(whyStalled(told.consumer), /COORDINATOR_LOAD_IN_PROGRESS.*group g/);
+  scenario('reports failing heartbeats', async (context) => {
+    context.heartbeatError = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS;
+    await context.simulation.sleep(10_000);
+    assert.match(stallReason(context.consumer), /COORDINATOR_LOAD_IN_PROGRESS.*group g/);
   });
 
-  story('is failed after TOPIC_AUTHORIZATION_FAILED', async (told) => {
-    told.errorCode = ErrorCode.TOPIC_AUTHORIZATION_FAILED;
-    await told.world.sleep(2_000);
-    assert.equal(told.consumer.status.state, 'failed');
+  scenario('is failed after TOPIC_AUTHORIZATION_FAILED', async (context) => {
+    context.errorCode = ErrorCode.TOPIC_AUTHORIZATION_FAILED;
+    await context.simulation.sleep(2_000);
+    assert.equal(context.consumer.status.state, 'failed');
   });
 });

@@ -4,17 +4,17 @@
 import { processChannel, type ProcessContext } from '../diagnostics/channels.ts';
 import type { AcquiredRecord } from './share-record.ts';
 
-export class TracedRecords {
-  readonly #of: { readonly clientId: string; readonly group: string };
+export class RecordTracer {
+  readonly #identity: { readonly clientId: string; readonly group: string };
   readonly #open = new Set<ProcessContext>();
 
-  constructor(of: { readonly clientId: string; readonly group: string }) {
-    this.#of = of;
+  constructor(identity: { readonly clientId: string; readonly group: string }) {
+    this.#identity = identity;
   }
 
   /** Starts a record's span. Returns a function that ends it. */
   begin({ topic, partition, offset, key, value, headers }: AcquiredRecord): () => void {
-    const context = { ...this.#of, topic, partition, offset, key, tombstone: value === null, headers };
+    const context = { ...this.#identity, topic, partition, offset, key, tombstone: value === null, headers };
     this.#open.add(context);
     processChannel.start.publish(context);
     processChannel.end.publish(context);

@@ -22,30 +22,30 @@ import type { OpenCluster } from '../cluster/open-cluster.ts';
 import type { Consumer } from '../consumer/consumer-api.ts';
 import type { CommonConsumerOptions } from '../consumer/consumer-options.ts';
 import { createConsumer } from '../consumer/consumer.ts';
-import { inEachWorld, type World } from './scripted-broker.ts';
+import { forEachSeed, type Simulation } from './scripted-broker.ts';
 import { ScriptedCluster, type ScriptedPartition } from './scripted-cluster.ts';
 
-export const AT = { topic: 't', partition: 0 };
+export const PARTITION_0 = { topic: 't', partition: 0 };
 
-export interface Story {
-  readonly world: World;
+export interface Scenario {
+  readonly simulation: Simulation;
   readonly cluster: ScriptedCluster;
   readonly partition: ScriptedPartition;
   readonly client: OpenCluster;
   /** The committed offsets, in order. */
   readonly commits: number[];
   /** Error codes for the next commits. */
-  readonly refusals: number[];
+  readonly commitErrors: number[];
 }
 
 /** Defines a test with two brokers and one partition, for a consumer with a group and manual assignment. */
-export function story(name: string, tell: (story: Story) => Promise<void>): void {
+export function scenario(name: string, run: (scenario: Scenario) => Promise<void>): void {
   void it(name, () =>
-    inEachWorld(async (world) => {
-      const cluster = new ScriptedCluster(world, { brokers: 2 });
+    forEachSeed(async (simulation) => {
+      const cluster = new ScriptedCluster(simulation, { brokers: 2 });
       const [partition] = cluster.topic('t', [{ leader: 1, epoch: 3 }]);
       const commits: number[] = [];
-      const refusals: number[] = [];
+      const commitErrors: number[] = [];
       cluster
         .broker(1)
         .on({ request: offsetFetchRequest, response: offsetFetchResponse }, ({ groups }) =>
@@ -71,7 +71,7 @@ export function story(name: string, tell: (story: Story) => Promise<void>): void
           }),
         )
         .on({ request: offsetCommitRequest, response: offsetCommitResponse }, ({ topics }) => {
-          const errorCode = refusals.shift() ?? 0;
+          const errorCode = commitErrors.shift() ?? 0;
           if (errorCode === 0) commits.push(topics[0]!.partitions[0]!.committedOffset);
           return newOffsetCommitResponse({
             topics: topics.map(({ name: topic, topicId, partitions }) =>
@@ -87,7 +87,7 @@ export function story(name: string, tell: (story: Story) => Promise<void>): void
         });
       await cluster.listen();
       const client = cluster.client();
-      await tell({ world, cluster, partition: partition!, client, commits, refusals });
+      await run({ simulation, cluster, partition: partition!, client, commits, commitErrors });
       await client.close();
     }),
   );
@@ -96,7 +96,7 @@ export function story(name: string, tell: (story: Story) => Promise<void>): void
 export function consume(client: OpenCluster, options: Partial<CommonConsumerOptions> = {}): Consumer {
   return createConsumer(client, {
     group: 'g',
-    assign: [AT],
+    assign: [PARTITION_0],
     from: 'earliest',
     ...options,
   });

@@ -11,7 +11,7 @@ import type {
   RawRecord,
   RecordSource,
   SkippedRecord,
-  TakenRecords,
+  FetchedRecords,
 } from '../consumer/record-source.ts';
 import type { ExactlyOnceOptions } from '../exactly-once/exactly-once-options.ts';
 import { exactlyOnce } from '../exactly-once/exactly-once.ts';
@@ -24,37 +24,37 @@ const METADATA = { groupId: 'g', generationId: 1, memberId: 'm', groupInstanceId
 export class FakePartition implements OwnedPartition {
   readonly topic = 'in';
   readonly partition: number;
-  readonly away = new AbortController();
-  readonly signal = this.away.signal;
+  readonly controller = new AbortController();
+  readonly signal = this.controller.signal;
 
   constructor(partition: number) {
     this.partition = partition;
   }
 }
 
-export class ExactlyOnceBench {
-  readonly said: string[] = [];
+export class ExactlyOnceFixture {
+  readonly log: string[] = [];
   /** The offsets reported to the source as committed. */
   readonly committed: string[] = [];
-  ownCommits = true;
+  autoCommit = true;
   /** Number of idle commits. */
   idleCommits = 0;
   readonly clock = new SimulatedClock();
   readonly stop = new AbortController();
-  readonly queue: (TakenRecords | KafkaError)[] = [];
+  readonly queue: (FetchedRecords | KafkaError)[] = [];
   readonly undecodable = new Map<KafkaError, SkippedRecord>();
   wake: () => void = () => {};
   revoke: ((partitions: readonly OwnedPartition[], deadline: AbortSignal) => Promise<void>) | undefined;
   /** Errors for the next commits. */
-  commitFails: unknown[] = [];
+  commitErrors: unknown[] = [];
   /** Errors for the next sends. */
-  sendFails: unknown[] = [];
+  sendErrors: unknown[] = [];
   handler: (records: readonly ConsumerRecord[], tx: Transaction) => unknown = () => {};
   result: Promise<unknown> = Promise.resolve();
 
   start(options: Partial<ExactlyOnceOptions> = {}): this {
     const source = {
-      take: async (_max: number, signal?: AbortSignal) => {
+      poll: async (_max: number, signal?: AbortSignal) => {
         while (this.queue.length === 0) {
           signal?.throwIfAborted();
           await new Promise<void>((resolve) => {
@@ -64,55 +64,55 @@ export class ExactlyOnceBench {
         }
         return this.#shift();
       },
-      takeNow: () => this.#shift(),
+      tryPoll: () => this.#shift(),
       raw: (record: ConsumerRecord) => record as RawRecord,
       skip: (error: KafkaError) => this.undecodable.get(error),
       rewind: (partition: OwnedPartition, offset: number) =>
-        this.said.push(`rewind ${partition.partition} ${offset}`),
+        this.log.push(`rewind ${partition.partition} ${offset}`),
       done: () => assert.fail('offsets must be committed only by transactions'),
-      takeOverCommits: async () => {
-        this.ownCommits = false;
-        return () => (this.ownCommits = true);
+      suspendAutoCommit: async () => {
+        this.autoCommit = false;
+        return () => (this.autoCommit = true);
       },
       commit: async () => void this.idleCommits++,
       committed: (partition: OwnedPartition, next: number) =>
         this.committed.push(`${partition.partition}:${next}`),
-      onRevoke: (listener: NonNullable<ExactlyOnceBench['revoke']>) => {
+      onRevoke: (listener: NonNullable<ExactlyOnceFixture['revoke']>) => {
         this.revoke = listener;
         return () => {};
       },
     } as unknown as RecordSource;
     const transaction = async <T>(
       body: (tx: Transaction) => Promise<T> | T,
-      how?: { readonly signal?: AbortSignal | undefined },
+      transactionOptions?: { readonly signal?: AbortSignal | undefined },
     ): Promise<T> => {
       const tx = {
         send: async (
           topic: string,
           { headers }: { readonly headers: readonly (readonly [string, string])[] },
         ) => {
-          const failure = this.sendFails.shift();
+          const failure = this.sendErrors.shift();
           if (failure !== undefined) throw failure;
-          const of = (name: string): string | undefined =>
+          const header = (name: string): string | undefined =>
             headers.findLast(([key]) => key === `moldau.dlt.${name}`)?.[1];
-          this.said.push(
-            `send ${topic} ${of('partition')}:${of('offset')} ${of('error.message')} #${of('attempts')}`,
+          this.log.push(
+            `send ${topic} ${header('partition')}:${header('offset')} ${header('error.message')} #${header('attempts')}`,
           );
         },
         sendOffsets: async (_: unknown, offsets: readonly { partition: number; offset: number }[]) =>
-          this.said.push(`offsets ${offsets.map((each) => `${each.partition}:${each.offset}`).join(' ')}`),
+          this.log.push(`offsets ${offsets.map((entry) => `${entry.partition}:${entry.offset}`).join(' ')}`),
       } as unknown as Transaction;
-      const cut = new Promise<never>((_, reject) =>
-        how?.signal?.addEventListener('abort', () => reject(new KafkaError('ABORTED')), { once: true }),
+      const cancelled = new Promise<never>((_, reject) =>
+        transactionOptions?.signal?.addEventListener('abort', () => reject(new KafkaError('ABORTED')), { once: true }),
       );
       try {
-        const value = await Promise.race([Promise.resolve(body(tx)), cut]);
-        const failure = this.commitFails.shift();
+        const value = await Promise.race([Promise.resolve(body(tx)), cancelled]);
+        const failure = this.commitErrors.shift();
         if (failure !== undefined) throw failure;
-        this.said.push('commit');
+        this.log.push('commit');
         return value;
       } catch (error) {
-        this.said.push('abort');
+        this.log.push('abort');
         throw error;
       }
     };
@@ -139,14 +139,14 @@ export class ExactlyOnceBench {
 
   pushUndecodable(partition: FakePartition, offset: number): void {
     const error = new KafkaError('DESERIALIZATION_FAILED', { message: 'not JSON' });
-    const record = recordOf(partition, offset) as RawRecord;
+    const record = createRecord(partition, offset) as RawRecord;
     this.undecodable.set(error, { partition, record, nextOffset: offset + 1 });
     this.queue.push(error);
     this.wake();
   }
 
   async push(partition: OwnedPartition, ...offsets: readonly number[]): Promise<void> {
-    const records = offsets.map((offset) => recordOf(partition, offset));
+    const records = offsets.map((offset) => createRecord(partition, offset));
     this.queue.push({ partition, records, nextOffset: offsets.at(-1)! + 1, highWatermark: 100 });
     this.wake();
     await settled();
@@ -158,14 +158,14 @@ export class ExactlyOnceBench {
     await settled();
   }
 
-  #shift(): TakenRecords | undefined {
+  #shift(): FetchedRecords | undefined {
     const next = this.queue.shift();
     if (next instanceof KafkaError) throw next;
     return next;
   }
 }
 
-function recordOf({ partition }: OwnedPartition, offset: number): ConsumerRecord {
+function createRecord({ partition }: OwnedPartition, offset: number): ConsumerRecord {
   const headers = [] as unknown as Headers;
   return { topic: 'in', partition, offset, timestamp: 0, key: null, value: null, headers, leaderEpoch: 0 };
 }

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 
 import type { Consumer } from '../consumer/consumer-api.ts';
 import type { ProcessingContext } from '../consumer/run/run-options.ts';
-import type { World } from './scripted-broker.ts';
+import type { Simulation } from './scripted-broker.ts';
 
 /** Decodes a record value as UTF-8. */
 export function text(value: unknown): string {
@@ -12,53 +12,53 @@ export function text(value: unknown): string {
 }
 
 /** Starts a run whose handler calls are released by record value. */
-export class Handlers {
+export class BlockingHandlers {
   /** The values passed to the handler, in order. */
   readonly called: string[] = [];
-  readonly inWork = new Map<
+  readonly running = new Map<
     string,
     { readonly end: () => void; readonly fail: (error: unknown) => void; readonly context: ProcessingContext }
   >();
   readonly result: Promise<void>;
-  readonly #world: World;
+  readonly #simulation: Simulation;
 
   constructor(
-    world: World,
+    simulation: Simulation,
     consumer: Consumer,
-    options: { readonly concurrency?: number; readonly maxRecordsOfPartition?: number } = {},
+    options: { readonly concurrency?: number; readonly maxRecordsPerPartition?: number } = {},
   ) {
-    this.#world = world;
+    this.#simulation = simulation;
     this.result = consumer.run({
       ...options,
       retry: { attempts: 1 },
       handler: ({ value }, context) => {
         const name = text(value);
         this.called.push(name);
-        assert.ok(!this.inWork.has(name), `${name} is running twice concurrently`);
-        return new Promise<void>((end, fail) => this.inWork.set(name, { end, fail, context }));
+        assert.ok(!this.running.has(name), `${name} is running twice concurrently`);
+        return new Promise<void>((end, fail) => this.running.set(name, { end, fail, context }));
       },
     });
   }
 
   context(name: string): ProcessingContext {
-    return this.inWork.get(name)!.context;
+    return this.running.get(name)!.context;
   }
 
   /** Lets these handler calls return, in order. */
   async end(...names: readonly string[]): Promise<void> {
     for (const name of names) {
-      const work = this.inWork.get(name);
-      assert.ok(work !== undefined, `${name} is not running; running: ${[...this.inWork.keys()].join()}`);
-      this.inWork.delete(name);
-      work.end();
-      await this.#world.sleep(50);
+      const call = this.running.get(name);
+      assert.ok(call !== undefined, `${name} is not running; running: ${[...this.running.keys()].join()}`);
+      this.running.delete(name);
+      call.end();
+      await this.#simulation.sleep(50);
     }
   }
 
   async fail(name: string, error: Error): Promise<void> {
-    const work = this.inWork.get(name)!;
-    this.inWork.delete(name);
-    work.fail(error);
-    await this.#world.sleep(50);
+    const call = this.running.get(name)!;
+    this.running.delete(name);
+    call.fail(error);
+    await this.#simulation.sleep(50);
   }
 }

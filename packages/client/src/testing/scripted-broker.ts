@@ -28,7 +28,7 @@ import type { Address, Connection, ConnectionHandler, Listener } from '@moldau/r
 import { SimulatedNetwork } from '@moldau/runtime/simulated/simulated-network.ts';
 import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
 
-import { FrameAssembly } from '../connection/frame-assembly.ts';
+import { FrameReader } from '../connection/frame-assembly.ts';
 
 export interface Api<Request, Response> {
   readonly request: Codec<Request>;
@@ -36,7 +36,7 @@ export interface Api<Request, Response> {
 }
 
 /** A received request, for assertions. */
-export interface SeenRequest {
+export interface ReceivedRequest {
   readonly api: string;
   readonly version: number;
   readonly connection: Connection;
@@ -56,13 +56,13 @@ interface Script {
   ) => unknown;
 }
 
-export interface World {
+export interface Simulation {
   readonly scheduler: SimulatedScheduler;
   readonly network: SimulatedNetwork;
   sleep(ms: number): Promise<void>;
 }
 
-export function worldOf(seed: number): World {
+export function createSimulation(seed: number): Simulation {
   const scheduler = SimulatedScheduler.fromSeed(seed);
   return {
     scheduler,
@@ -75,19 +75,19 @@ export function worldOf(seed: number): World {
 }
 
 /** Runs a test once per seed. Each seed changes the network's chunking and timing. */
-export async function inEachWorld(
-  body: (world: World) => Promise<void>,
+export async function forEachSeed(
+  body: (simulation: Simulation) => Promise<void>,
   seeds: readonly number[] = [1, 2, 3, 4],
 ): Promise<void> {
   for (const seed of seeds) {
-    const world = worldOf(seed);
-    await world.scheduler.run(body(world));
+    const simulation = createSimulation(seed);
+    await simulation.scheduler.run(body(simulation));
   }
 }
 
 export class ScriptedBroker {
   readonly address: Address;
-  readonly seen: SeenRequest[] = [];
+  readonly received: ReceivedRequest[] = [];
   /** The open connections. */
   readonly connections = new Set<Connection>();
   /** Total number of accepted connections. */
@@ -96,9 +96,9 @@ export class ScriptedBroker {
   readonly #scripts = new Map<number, Script>();
   #listener: Listener | undefined;
 
-  constructor(world: World, address: Address) {
+  constructor(simulation: Simulation, address: Address) {
     this.address = address;
-    this.#network = world.network;
+    this.#network = simulation.network;
     this.on<ApiVersionsRequest, ApiVersionsResponse>(
       { request: apiVersionsRequest, response: apiVersionsResponse },
       () => this.apiVersions(),
@@ -148,12 +148,12 @@ export class ScriptedBroker {
   }
 
   /** The API names of the received requests, except ApiVersions. */
-  get asked(): string[] {
-    return this.seen.filter(({ api }) => api !== 'ApiVersions').map(({ api }) => api);
+  get requestedApis(): string[] {
+    return this.received.filter(({ api }) => api !== 'ApiVersions').map(({ api }) => api);
   }
 
   #serve(connection: Connection): ConnectionHandler {
-    const frames = new FrameAssembly(1 << 24, (frame) => this.#request(frame, connection));
+    const frames = new FrameReader(1 << 24, (frame) => this.#request(frame, connection));
     return {
       data: (bytes) => frames.push(bytes),
       drain: () => {},
@@ -163,15 +163,15 @@ export class ScriptedBroker {
 
   #request(frame: Uint8Array, connection: Connection): void {
     const key = Buffer.from(frame).readInt16BE(0);
-    const asked = Buffer.from(frame).readInt16BE(2);
+    const requestedApis = Buffer.from(frame).readInt16BE(2);
     const script = this.#scripts.get(key);
     assert(script !== undefined, `no script for API ${key}`);
     const { request, response } = script.api;
     const reader = new Reader(frame);
-    const header = requestHeader.decode(reader, requestHeaderVersion(key, asked));
-    const message = request.decode(reader, asked);
-    this.seen.push({ api: request.name.replace(/Request$/, ''), version: asked, connection, message });
-    const reply: Reply<unknown> = (body, version = asked) => {
+    const header = requestHeader.decode(reader, requestHeaderVersion(key, requestedApis));
+    const message = request.decode(reader, requestedApis);
+    this.received.push({ api: request.name.replace(/Request$/, ''), version: requestedApis, connection, message });
+    const reply: Reply<unknown> = (body, version = requestedApis) => {
       const writer = new Writer();
       writer.int32(0, 'length');
       writer.int32(header.correlationId, 'correlationId');
@@ -181,6 +181,6 @@ export class ScriptedBroker {
       writer.patchInt32(0, writer.length - 4);
       connection.write([writer.toBytes()]);
     };
-    const result = script.handler(message, asked, reply, connection); if (result !== undefined) reply(result);
+    const result = script.handler(message, requestedApis, reply, connection); if (result !== undefined) reply(result);
   }
 }

@@ -69,12 +69,12 @@ import {
   buildBatch,
   openBatch,
 } from '@moldau/protocol/records/index.ts';
-import { inOnePiece } from '@moldau/protocol/records/record-pieces.ts';
+import { concatRecords } from '@moldau/protocol/records/record-pieces.ts';
 
 import type { ClusterOptions } from '../cluster/cluster-options.ts';
 import { openCluster, type OpenCluster } from '../cluster/open-cluster.ts';
 import type { Release } from './kafka-releases.ts';
-import { ScriptedBroker, type SeenRequest, type World } from './scripted-broker.ts';
+import { ScriptedBroker, type ReceivedRequest, type Simulation } from './scripted-broker.ts';
 
 export const METADATA = { request: metadataRequest, response: metadataResponse };
 export const PRODUCE = { request: produceRequest, response: produceResponse };
@@ -136,7 +136,7 @@ export class ScriptedPartition {
   }
 
   /** Truncates the log at a batch boundary, like an unclean leader election. */
-  cut(offset: number): void {
+  truncate(offset: number): void {
     this.batches = this.batches.filter((batch) => batchNextOffset(batch, 0) <= offset);
   }
 
@@ -169,7 +169,7 @@ export class ScriptedPartition {
 }
 
 export class ScriptedCluster {
-  readonly world: World;
+  readonly simulation: Simulation;
   readonly brokers: ScriptedBroker[];
   readonly topics = new Map<string, { readonly id: Uint8Array; readonly partitions: ScriptedPartition[] }>();
   /** Id of the broker that coordinates all groups and transactions. */
@@ -178,8 +178,8 @@ export class ScriptedCluster {
   features: Readonly<Record<string, number>>;
   readonly #options: ScriptedClusterOptions;
 
-  constructor(world: World, options: ScriptedClusterOptions = {}) {
-    this.world = world;
+  constructor(simulation: Simulation, options: ScriptedClusterOptions = {}) {
+    this.simulation = simulation;
     this.#options = options;
     this.features = options.features ?? {};
     this.brokers = Array.from({ length: options.brokers ?? 1 }, (_, index) => this.#broker(index + 1));
@@ -193,12 +193,12 @@ export class ScriptedCluster {
     name: string,
     partitions: readonly { readonly leader: number; readonly epoch: number }[],
   ): ScriptedPartition[] {
-    const made = partitions.map(({ leader, epoch }) => new ScriptedPartition(leader, epoch));
-    const id = this.#knows(METADATA.request.apiKey, 10)
+    const created = partitions.map(({ leader, epoch }) => new ScriptedPartition(leader, epoch));
+    const id = this.#supports(METADATA.request.apiKey, 10)
       ? new Uint8Array(16).fill(this.topics.size + 1)
       : ZERO_UUID;
-    this.topics.set(name, { id, partitions: made });
-    return made;
+    this.topics.set(name, { id, partitions: created });
+    return created;
   }
 
   async listen(): Promise<this> {
@@ -207,7 +207,7 @@ export class ScriptedCluster {
   }
 
   client(options: Partial<ClusterOptions> = {}): OpenCluster {
-    const { scheduler, network } = this.world;
+    const { scheduler, network } = this.simulation;
     const runtime = {
       clock: scheduler.clock,
       random: scheduler.random.fork(),
@@ -223,13 +223,13 @@ export class ScriptedCluster {
   }
 
   /** Returns all requests of one API, ordered by broker. */
-  asked(api: string): SeenRequest[] {
-    return this.brokers.flatMap(({ seen }) => seen.filter((one) => one.api === api));
+  requests(api: string): ReceivedRequest[] {
+    return this.brokers.flatMap(({ received }) => received.filter((item) => item.api === api));
   }
 
   find(name: string, id: Uint8Array, partition: number): ScriptedPartition | undefined {
-    for (const [topic, one] of this.topics)
-      if (topic === name || (!isZeroUuid(id) && uuidEquals(one.id, id))) return one.partitions[partition];
+    for (const [topic, item] of this.topics)
+      if (topic === name || (!isZeroUuid(id) && uuidEquals(item.id, id))) return item.partitions[partition];
     return undefined;
   }
 
@@ -260,7 +260,7 @@ export class ScriptedCluster {
   fetch(
     id: number,
     request: FetchRequest,
-    each: (data: PartitionData, partition: ScriptedPartition) => PartitionData = (data) => data,
+    transform: (data: PartitionData, partition: ScriptedPartition) => PartitionData = (data) => data,
   ): FetchResponse {
     const responses = request.topics.map(({ topic, topicId, partitions }) =>
       newFetchableTopicResponse({
@@ -280,20 +280,20 @@ export class ScriptedCluster {
             logStartOffset: logStart,
             records: outside ? null : partition.from(fetchOffset),
           });
-          return each(data, partition);
+          return transform(data, partition);
         }),
       }),
     );
     return newFetchResponse({ responses });
   }
 
-  #knows(apiKey: number, version: number): boolean {
+  #supports(apiKey: number, version: number): boolean {
     const { release } = this.#options;
     return release === undefined || (release[apiKey] ?? -1) >= version;
   }
 
   #broker(id: number): ScriptedBroker {
-    const broker = new ScriptedBroker(this.world, { host: `b${id}`, port: 9092 });
+    const broker = new ScriptedBroker(this.simulation, { host: `b${id}`, port: 9092 });
     const { release } = this.#options;
     return broker
       .on({ request: apiVersionsRequest, response: apiVersionsResponse }, (_, version, reply) => {
@@ -311,7 +311,7 @@ export class ScriptedCluster {
             newFinalizedFeatureKey({ name, maxVersionLevel: level, minVersionLevel: level }),
           ),
         });
-        if (this.#knows(apiVersionsRequest.apiKey, version)) return known;
+        if (this.#supports(apiVersionsRequest.apiKey, version)) return known;
         // A broker responds in version 0 to an ApiVersions version that it does not support.
         known.errorCode = ErrorCode.UNSUPPORTED_VERSION;
         reply(known, 0);
@@ -361,24 +361,24 @@ export class ScriptedCluster {
               const partition = this.find(name, topicId, index);
               if (partition === undefined || partition.leader !== id)
                 return newPartitionProduceResponse({ index, errorCode: ErrorCode.NOT_LEADER_OR_FOLLOWER });
-              return newPartitionProduceResponse({ index, ...partition.produce(inOnePiece(records)) });
+              return newPartitionProduceResponse({ index, ...partition.produce(concatRecords(records)) });
             }),
           }),
         );
         return acks === 0 ? undefined : newProduceResponse({ responses });
       })
       .on(FETCH, (request, _, reply) => {
-        const answer = this.fetch(id, request);
-        if (hasNews(answer)) return answer;
-        void this.world.sleep(request.maxWaitMs).then(() => reply(this.fetch(id, request)));
+        const response = this.fetch(id, request);
+        if (hasRecordsOrErrors(response)) return response;
+        void this.simulation.sleep(request.maxWaitMs).then(() => reply(this.fetch(id, request)));
         return undefined;
       });
   }
 }
 
 /** Whether the response has records or errors, so that a broker would send it immediately. */
-export function hasNews({ responses }: FetchResponse): boolean {
+export function hasRecordsOrErrors({ responses }: FetchResponse): boolean {
   return responses.some(({ partitions }) =>
-    partitions.some(({ errorCode, records }) => errorCode !== 0 || inOnePiece(records).length > 0),
+    partitions.some(({ errorCode, records }) => errorCode !== 0 || concatRecords(records).length > 0),
   );
 }

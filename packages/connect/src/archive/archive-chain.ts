@@ -12,7 +12,7 @@
 //   forge one. A link never moves a file out of the archive or into it.
 
 import type { TopicPartition } from '@moldau/client';
-import { ConnectorFailure, ReadAgain } from '../connector.ts';
+import { ConnectorFailure, RewindError } from '../connector.ts';
 import type { FileStore } from './file-store.ts';
 
 /** An uploaded file and its final path. */
@@ -79,14 +79,14 @@ export class ArchiveChain {
     const names = await this.#store.list(this.#directory);
     const newest = newestLink(names);
     if (newest !== undefined && newest > name)
-      throw new ReadAgain('another worker has written later records');
+      throw new RewindError('another worker has written later records');
     const link: Link = { next, by: id, files };
     const missing = files.find((file) => !this.#isListed(file, names));
     if (newest !== name && missing !== undefined)
-      throw new ReadAgain(`the draft ${missing.from} has disappeared`);
+      throw new RewindError(`the draft ${missing.from} has disappeared`);
     if (!(await this.#store.claim(`${this.#directory}/${name}`, Buffer.from(JSON.stringify(link))))) {
       const existing = await this.#read(name);
-      if (existing.by !== id) throw new ReadAgain('another worker has written these records');
+      if (existing.by !== id) throw new RewindError('another worker has written these records');
     }
     // Do not skip any rename. Repeating one that took effect in a failed attempt makes it durable.
     for (const { from, to } of files) await this.#store.move(from, to);

@@ -8,8 +8,8 @@ import { trustedAccess } from '../connector-access.ts';
 import { DataError } from '../data/data-error.ts';
 import { planConnectors } from '../planned-connectors.ts';
 import { sinkRecord } from '../testing/open-sink.ts';
-import { type ArchivePlan, archivePlan } from './archive-plan.ts';
-import type { ArchiveSettings } from './archive-settings.ts';
+import { type ArchivePlan, createArchivePlan } from './archive-plan.ts';
+import type { ArchiveConfig } from './archive-settings.ts';
 
 const P = 'io.confluent.connect.storage.partitioner.';
 const S3 = { 'connector.class': 'io.confluent.connect.s3.S3SinkConnector', 's3.bucket.name': 'bucket' };
@@ -20,13 +20,13 @@ const HDFS = {
 const clock = new SimulatedClock();
 
 async function plan(config: object): Promise<ArchivePlan & { readonly warnings: string }> {
-  const given = { sink: { topics: 'clicks', ...config } };
-  const [planned] = await planConnectors(given, { access: trustedAccess({}) });
-  const options = await archivePlan(planned!.settings as ArchiveSettings, {
+  const raw = { sink: { topics: 'clicks', ...config } };
+  const [planned] = await planConnectors(raw, { access: trustedAccess({}) });
+  const options = await createArchivePlan(planned!.config as ArchiveConfig, {
     clock,
     random: new SeededRandom(1),
   });
-  return { ...options, warnings: planned!.passedOver.join('\n') };
+  return { ...options, warnings: planned!.warnings.join('\n') };
 }
 
 const record = (value: unknown, more: Partial<SinkRecord> = {}): SinkRecord => ({
@@ -37,10 +37,10 @@ const byTime = (pattern: string, config: object = {}): Promise<ArchivePlan> =>
   plan({ ...S3, 'partitioner.class': `${P}TimeBasedPartitioner`, 'path.format': pattern, ...config });
 
 void test('Confluent\'s class names select Confluent\'s defaults', async () => {
-  const each = record({ n: 1 }, { valueSchema: { type: 'struct', fields: [{ field: 'n', type: 'int8' }] } });
+  const sample = record({ n: 1 }, { valueSchema: { type: 'struct', fields: [{ field: 'n', type: 'int8' }] } });
   const described = async (config: object): Promise<string> => {
-    const { partitioner, fileName, formatOf, nulls, rotation } = await plan(config);
-    return `${partitioner(each)}/${fileName(each, 5, 9)}${formatOf(each).extension} ${nulls} ${rotation.ageMs}`;
+    const { partitioner, fileName, getFormat, nulls, rotation } = await plan(config);
+    return `${partitioner(sample)}/${fileName(sample, 5, 9)}${getFormat(sample).extension} ${nulls} ${rotation.ageMs}`;
   };
   const typed = { 'value.converter.schemas.enable': true };
   assert.equal(await described(S3), 'partition=0/clicks+0+0000000005.json fail Infinity');
@@ -77,9 +77,9 @@ void test('the field partitioner creates one escaped directory level per field',
 });
 
 void test('timestamp.extractor selects the wall clock by default, the record time, or a field', async () => {
-  const each = record({ timestamp: Date.UTC(2020, 4, 5), at: '2021-06-07T00:00:00+0900' });
+  const sample = record({ timestamp: Date.UTC(2020, 4, 5), at: '2021-06-07T00:00:00+0900' });
   const path = async (config: object): Promise<string> =>
-    (await byTime('YYYY-MM-dd', config)).partitioner(each);
+    (await byTime('YYYY-MM-dd', config)).partitioner(sample);
   assert.equal(await path({ 'timestamp.field': 'at' }), new Date(clock.now()).toISOString().slice(0, 10));
   assert.equal(await path({ 'timestamp.extractor': 'Record', 'timestamp.field': 'at' }), '2026-12-20');
   assert.equal(await path({ 'timestamp.extractor': 'RecordField' }), '2020-05-05');

@@ -1,7 +1,7 @@
 // Turns the validated config of a file sink into the options of its writers.
 
 import type { Clock, Random } from '@moldau/runtime';
-import type { ArchiveSettings } from './archive-settings.ts';
+import type { ArchiveConfig } from './archive-settings.ts';
 import type { ArchiveOptions, Rotation } from './archive-writer.ts';
 import { parseColumns, type Table } from './columns.ts';
 import type { FileFormat } from './file-format.ts';
@@ -22,7 +22,7 @@ import { formatBySchema } from './schema-columns.ts';
 
 export type ArchivePlan = Pick<
   ArchiveOptions,
-  'formatOf' | 'partitioner' | 'fileName' | 'nulls' | 'rotation'
+  'getFormat' | 'partitioner' | 'fileName' | 'nulls' | 'rotation'
 >;
 
 const DEFAULT_ROTATE_MS = 60_000;
@@ -32,112 +32,112 @@ const DEFAULT_ROTATE_MS = 60_000;
  *
  * @param gzipLevel applies if `gzip` is set. -1 is zlib's default.
  */
-export async function archivePlan(
-  settings: ArchiveSettings,
+export async function createArchivePlan(
+  config: ArchiveConfig,
   { clock, random }: { readonly clock: Clock; readonly random: Random },
   gzipLevel = -1,
 ): Promise<ArchivePlan> {
-  const zone = new TimeZone(settings.timezone);
-  const extract = createExtractor(settings, clock);
+  const zone = new TimeZone(config.timezone);
+  const extract = createExtractor(config, clock);
   return {
-    formatOf: await selectFormat(settings, random, settings.gzip ? gzipLevel : undefined),
-    partitioner: createPartitioner(settings, zone, extract),
-    fileName: createFileName(settings),
-    nulls: settings['behavior.on.null.values'],
-    rotation: createRotation(settings, zone, extract),
+    getFormat: await selectFormat(config, random, config.gzip ? gzipLevel : undefined),
+    partitioner: createPartitioner(config, zone, extract),
+    fileName: createFileName(config),
+    nulls: config['behavior.on.null.values'],
+    rotation: createRotation(config, zone, extract),
   };
 }
 
 /** The Parquet library is loaded only when it is needed. */
 async function selectFormat(
-  settings: ArchiveSettings,
+  config: ArchiveConfig,
   random: Random,
   gzipLevel: number | undefined,
-): Promise<ArchivePlan['formatOf']> {
-  const { columns, 'file.conventions': conventions } = settings;
+): Promise<ArchivePlan['getFormat']> {
+  const { columns, 'file.conventions': conventions } = config;
   const table = columns === undefined ? undefined : (parseColumns(columns) as Table);
   const always = (format: FileFormat) => (): FileFormat => format;
-  const withColumns = (create: (table: Table) => FileFormat): ArchivePlan['formatOf'] =>
-    table === undefined ? formatBySchema(create, settings['schema.compatibility']) : always(create(table));
-  switch (settings['format.class']) {
+  const withColumns = (create: (table: Table) => FileFormat): ArchivePlan['getFormat'] =>
+    table === undefined ? formatBySchema(create, config['schema.compatibility']) : always(create(table));
+  switch (config['format.class']) {
     case 'json': {
-      const own = conventions === 'moldau';
-      const style = { plainDecimals: settings['json.decimal.format'] === 'NUMERIC', isoTimes: own };
-      return always(jsonLines({ extension: own ? '.jsonl' : '.json', gzipLevel }, style, table));
+      const isMoldau = conventions === 'moldau';
+      const style = { plainDecimals: config['json.decimal.format'] === 'NUMERIC', isoTimes: isMoldau };
+      return always(jsonLines({ extension: isMoldau ? '.jsonl' : '.json', gzipLevel }, style, table));
     }
     case 'text':
       return always(textLines({ extension: '.txt', gzipLevel }));
     case 'bytes': {
-      const separator = (settings['format.bytearray.separator'] ?? '\n')
+      const separator = (config['format.bytearray.separator'] ?? '\n')
         .replaceAll(String.raw`\n`, '\n')
         .replaceAll(String.raw`\r`, '\r');
-      return always(byteLines({ extension: settings['format.bytearray.extension'], gzipLevel }, separator));
+      return always(byteLines({ extension: config['format.bytearray.extension'], gzipLevel }, separator));
     }
     case 'csv':
-      return withColumns((each) => csv(each, { extension: '.csv', gzipLevel }));
+      return withColumns((item) => csv(item, { extension: '.csv', gzipLevel }));
     case 'parquet': {
       const { parquet } = await import('./parquet-format.ts');
-      const options = { codec: settings['parquet.codec'], codecInName: conventions === 'confluent-s3' };
-      return withColumns((each) => parquet(each, options));
+      const options = { codec: config['parquet.codec'], codecInName: conventions === 'confluent-s3' };
+      return withColumns((item) => parquet(item, options));
     }
     default: {
       const { avro } = await import('./avro-format.ts');
-      const options = { codec: settings['avro.codec'], randomBytes: (count: number) => random.bytes(count) };
-      return withColumns((each) => avro(each, options));
+      const options = { codec: config['avro.codec'], randomBytes: (count: number) => random.bytes(count) };
+      return withColumns((item) => avro(item, options));
     }
   }
 }
 
-function createExtractor(settings: ArchiveSettings, clock: Clock): TimestampExtractor {
-  const field = settings['timestamp.field'];
-  const extractor = settings['timestamp.extractor'] ?? (field === undefined ? 'Record' : 'RecordField');
+function createExtractor(config: ArchiveConfig, clock: Clock): TimestampExtractor {
+  const field = config['timestamp.field'];
+  const extractor = config['timestamp.extractor'] ?? (field === undefined ? 'Record' : 'RecordField');
   if (extractor === 'Wallclock') return () => clock.now();
   return extractor === 'Record' ? recordTimestamp : fieldTimestamp(field ?? 'timestamp');
 }
 
 function createPartitioner(
-  settings: ArchiveSettings,
+  config: ArchiveConfig,
   zone: TimeZone,
   extract: TimestampExtractor,
 ): Partitioner {
-  switch (settings['partitioner.class']) {
+  switch (config['partitioner.class']) {
     case 'none':
       return () => '';
     case 'partition':
       return byKafkaPartition;
     case 'field':
-      return byFields(settings['partition.field.name']!);
+      return byFields(config['partition.field.name']!);
     case 'hourly':
       return byTime({ pattern: HOURLY, durationMs: 3_600_000, zone }, extract);
     case 'daily':
       return byTime({ pattern: DAILY, durationMs: 86_400_000, zone }, extract);
     default: {
-      const durationMs = Math.max(1, settings['partition.duration.ms'] ?? 1);
-      return byTime({ pattern: settings['path.format'] ?? HOURLY, durationMs, zone }, extract);
+      const durationMs = Math.max(1, config['partition.duration.ms'] ?? 1);
+      return byTime({ pattern: config['path.format'] ?? HOURLY, durationMs, zone }, extract);
     }
   }
 }
 
 /** Confluent's S3 sink names a file by its first offset. Its HDFS sink adds the last offset, and so do we. */
-function createFileName(settings: ArchiveSettings): ArchivePlan['fileName'] {
+function createFileName(config: ArchiveConfig): ArchivePlan['fileName'] {
   const pad = (offset: number): string =>
-    String(offset).padStart(settings['filename.offset.zero.pad.width'], '0');
-  const withLast = settings['file.conventions'] !== 'confluent-s3';
+    String(offset).padStart(config['filename.offset.zero.pad.width'], '0');
+  const withLast = config['file.conventions'] !== 'confluent-s3';
   return ({ topic, partition }, first, last) =>
-    [topic, partition, pad(first), ...(withLast ? [pad(last)] : [])].join(settings['file.delim']);
+    [topic, partition, pad(first), ...(withLast ? [pad(last)] : [])].join(config['file.delim']);
 }
 
-function createRotation(settings: ArchiveSettings, zone: TimeZone, extract: TimestampExtractor): Rotation {
-  const scheduleMs = settings['rotate.schedule.interval.ms'];
-  const intervalMs = settings['rotate.interval.ms'] ?? (scheduleMs === undefined ? DEFAULT_ROTATE_MS : -1);
+function createRotation(config: ArchiveConfig, zone: TimeZone, extract: TimestampExtractor): Rotation {
+  const scheduleMs = config['rotate.schedule.interval.ms'];
+  const intervalMs = config['rotate.interval.ms'] ?? (scheduleMs === undefined ? DEFAULT_ROTATE_MS : -1);
   // Confluent's connectors measure the interval with the time partitioner's extractor.
   const byRecordTime =
-    settings['file.conventions'] !== 'moldau' &&
-    ['time', 'hourly', 'daily'].includes(settings['partitioner.class']) &&
-    settings['timestamp.extractor'] !== 'Wallclock';
+    config['file.conventions'] !== 'moldau' &&
+    ['time', 'hourly', 'daily'].includes(config['partitioner.class']) &&
+    config['timestamp.extractor'] !== 'Wallclock';
   return {
-    records: settings['flush.size'],
-    bytes: settings['flush.bytes'],
+    records: config['flush.size'],
+    bytes: config['flush.bytes'],
     ageMs: intervalMs > 0 && !byRecordTime ? intervalMs : Infinity,
     span: intervalMs > 0 && byRecordTime ? { ms: intervalMs, extract } : undefined,
     schedule:

@@ -3,10 +3,10 @@
 //
 // Invariants: a config is applied, rejected, or reported as having no effect.
 
-import { type GivenSettings, settingText } from '../settings/check-settings.ts';
-import { anyText, choice, flag, list, optional, text, whole, type SettingsOf } from '../settings/setting.ts';
+import { type RawConfig, toConfigString } from '../settings/check-settings.ts';
+import { string, oneOf, boolean, list, optional, nonEmptyString, integer, type ParsedConfig } from '../settings/setting.ts';
 import { COLUMN_TYPES, parseColumns } from './columns.ts';
-import { HOURLY, patternProblem, TimeZone } from './partitioner.ts';
+import { HOURLY, validatePathFormat, TimeZone } from './partitioner.ts';
 
 const PARTITIONER = 'io.confluent.connect.storage.partitioner.';
 const EXTRACTORS = ['Wallclock', 'Record', 'RecordField'] as const;
@@ -26,51 +26,51 @@ const FORMAT_CLASSES = {
   'io.confluent.connect.hdfs3.string.StringFormat': 'text',
 } as const;
 
-export const ARCHIVE_SETTINGS = {
-  'format.class': choice('the file format', ['json', 'csv', 'parquet', 'avro', 'text', 'bytes'], {
+export const ARCHIVE_CONFIG_DEF = {
+  'format.class': oneOf('the file format', ['json', 'csv', 'parquet', 'avro', 'text', 'bytes'], {
     default: 'json',
-    others: FORMAT_CLASSES,
+    aliases: FORMAT_CLASSES,
   }),
   columns: optional(
     list(
       `the fields to write, such as page, amount:long, @offset:long. The types are ${COLUMN_TYPES}. Default: all fields of the value's schema`,
     ),
   ),
-  gzip: flag('compress JSON, CSV, text and bytes files', { default: false }),
-  'avro.codec': choice('the compression of Avro files', ['null', 'deflate', 'snappy', 'zstandard'], {
+  gzip: boolean('compress JSON, CSV, text and bytes files', { default: false }),
+  'avro.codec': oneOf('the compression of Avro files', ['null', 'deflate', 'snappy', 'zstandard'], {
     default: 'deflate',
   }),
-  'parquet.codec': choice('the compression of Parquet files', ['none', 'snappy', 'gzip', 'brotli', 'zstd'], {
+  'parquet.codec': oneOf('the compression of Parquet files', ['none', 'snappy', 'gzip', 'brotli', 'zstd'], {
     default: 'snappy',
-    others: { uncompressed: 'none' },
+    aliases: { uncompressed: 'none' },
   }),
-  'json.decimal.format': choice('how decimals are encoded in JSON files', ['NUMERIC', 'BASE64'], {
+  'json.decimal.format': oneOf('how decimals are encoded in JSON files', ['NUMERIC', 'BASE64'], {
     default: 'NUMERIC',
   }),
-  'format.bytearray.extension': anyText('the extension of bytes files', { default: '.bin' }),
+  'format.bytearray.extension': string('the extension of bytes files', { default: '.bin' }),
   'format.bytearray.separator': optional(
-    anyText(String.raw`what follows each record in bytes files; \n and \r are escapes. Default: \n`),
+    string(String.raw`what follows each record in bytes files; \n and \r are escapes. Default: \n`),
   ),
-  'schema.compatibility': choice(
+  'schema.compatibility': oneOf(
     'write a record with the newest (BACKWARD, FULL) or oldest (FORWARD) version of its schema, if that loses no value',
     ['NONE', 'BACKWARD', 'FORWARD', 'FULL'],
     { default: 'NONE' },
   ),
-  'behavior.on.null.values': choice(
+  'behavior.on.null.values': oneOf(
     'how to handle a null value: write it (a record error in formats with columns), ignore it, or ' + 'treat it as a record error',
     ['write', 'ignore', 'fail'],
     { default: 'write' },
   ),
-  'flush.size': whole("number of records after which a partition's files are published", {
+  'flush.size': integer("number of records after which a partition's files are published", {
     default: 100_000,
     min: 1,
   }),
-  'flush.bytes': whole('file size at which the files are published, in bytes', {
+  'flush.bytes': integer('file size at which the files are published, in bytes', {
     default: 134_217_728,
     min: 1,
   }),
   'rotate.interval.ms': optional(
-    whole(
+    integer(
       'publish files this long after their first record; -1: never. Default: 60000, unless a schedule is set',
       {
         min: -1,
@@ -78,16 +78,16 @@ export const ARCHIVE_SETTINGS = {
     ),
   ),
   'rotate.schedule.interval.ms': optional(
-    whole('publish files at each multiple of this interval after midnight in timezone; -1: never', {
+    integer('publish files at each multiple of this interval after midnight in timezone; -1: never', {
       min: -1,
     }),
   ),
-  'partitioner.class': choice(
+  'partitioner.class': oneOf(
     'the subdirectories: none, partition=N, by hour, by day, by path.format, or by fields',
     ['none', 'partition', 'hourly', 'daily', 'time', 'field'],
     {
       default: 'none',
-      others: {
+      aliases: {
         [`${PARTITIONER}DefaultPartitioner`]: 'partition',
         [`${PARTITIONER}HourlyPartitioner`]: 'hourly',
         [`${PARTITIONER}DailyPartitioner`]: 'daily',
@@ -101,42 +101,42 @@ export const ARCHIVE_SETTINGS = {
       },
     },
   ),
-  'path.format': optional(text(`the Joda-Time pattern of the time partitioner. Default: ${HOURLY}`)),
+  'path.format': optional(nonEmptyString(`the Joda-Time pattern of the time partitioner. Default: ${HOURLY}`)),
   'partition.duration.ms': optional(
-    whole('the time partitioner rounds the local time down to a multiple of this', { min: -1 }),
+    integer('the time partitioner rounds the local time down to a multiple of this', { min: -1 }),
   ),
-  timezone: text('the time zone of directories and of the rotation schedule', { default: 'UTC' }),
-  locale: text('the language of month and day names in path.format; only English has names', {
+  timezone: nonEmptyString('the time zone of directories and of the rotation schedule', { default: 'UTC' }),
+  locale: nonEmptyString('the language of month and day names in path.format; only English has names', {
     default: 'en',
   }),
   'timestamp.extractor': optional(
-    choice(
+    oneOf(
       'the source of the timestamp. Default: RecordField if timestamp.field is set, else Record',
       EXTRACTORS,
       {
-        others: Object.fromEntries(
+        aliases: Object.fromEntries(
           EXTRACTORS.map((name) => [`${PARTITIONER}TimeBasedPartitioner$${name}TimestampExtractor`, name]),
         ),
       },
     ),
   ),
-  'timestamp.field': optional(text('the field that RecordField reads. Default: timestamp')),
+  'timestamp.field': optional(nonEmptyString('the field that RecordField reads. Default: timestamp')),
   'partition.field.name': optional(list('the fields of the field partitioner, one directory level each')),
-  'file.delim': text('the separator within file names', { default: '+' }),
-  'directory.delim': choice('the separator of directories', ['/'], { default: '/' }),
-  'filename.offset.zero.pad.width': whole('the minimum number of digits of an offset in a file name', {
+  'file.delim': nonEmptyString('the separator within file names', { default: '+' }),
+  'directory.delim': oneOf('the separator of directories', ['/'], { default: '/' }),
+  'filename.offset.zero.pad.width': integer('the minimum number of digits of an offset in a file name', {
     default: 10,
     max: 20,
   }),
-  'file.conventions': choice(
+  'file.conventions': oneOf(
     'the conventions for file names, the JSON encoding of times, and the meaning of rotate.interval.ms',
     ['moldau', 'confluent-s3', 'confluent-hdfs'],
     { default: 'moldau' },
   ),
-  'retry.backoff.ms': whole('the delay before the first retry', { default: 100, min: 1 }),
+  'retry.backoff.ms': integer('the delay before the first retry', { default: 100, min: 1 }),
 };
 
-export type ArchiveSettings = SettingsOf<typeof ARCHIVE_SETTINGS>;
+export type ArchiveConfig = ParsedConfig<typeof ARCHIVE_CONFIG_DEF>;
 
 /** The documented defaults of Confluent's storage connectors, where ours differ. */
 const CONFLUENT_DEFAULTS = {
@@ -149,14 +149,14 @@ const CONFLUENT_DEFAULTS = {
   'retry.backoff.ms': '5000',
 };
 
-function archiveDefaults(given: GivenSettings): GivenSettings {
-  const name = settingText(given['connector.class']) ?? '';
+function archiveDefaults(raw: RawConfig): RawConfig {
+  const name = toConfigString(raw['connector.class']) ?? '';
   if (name.endsWith('S3SinkConnector')) return { ...CONFLUENT_DEFAULTS, 'file.conventions': 'confluent-s3' };
   if (!/Hdfs3?SinkConnector$/.test(name)) return {};
   return { ...CONFLUENT_DEFAULTS, 'file.conventions': 'confluent-hdfs', 'format.class': 'avro' };
 }
 
-const ARCHIVE_WITHOUT_EFFECT = {
+const ARCHIVE_IGNORED_CONFIGS = {
   'storage.class': 'connector.class determines the storage',
   'schema.generator.class': 'Hive tables are not created',
   'schemas.cache.config': 'the schema cache has a fixed size',
@@ -168,25 +168,25 @@ const ARCHIVE_WITHOUT_EFFECT = {
 
 /** The members of a sink definition that the files, S3 and HDFS sinks share. */
 export const ARCHIVE_SINK = {
-  knowsOffsets: true,
-  withoutEffect: ARCHIVE_WITHOUT_EFFECT,
+  storesOffsets: true,
+  ignoredConfigs: ARCHIVE_IGNORED_CONFIGS,
   defaults: archiveDefaults,
-  check: archiveProblems,
+  check: validateArchiveConfig,
   warnings: archiveWarnings,
-  retryPolicy: (settings: ArchiveSettings) => ({ initialBackoffMs: settings['retry.backoff.ms'] }),
-  batchSize: (settings: ArchiveSettings) => Math.min(1000, settings['flush.size']),
+  retryPolicy: (config: ArchiveConfig) => ({ initialBackoffMs: config['retry.backoff.ms'] }),
+  batchSize: (config: ArchiveConfig) => Math.min(1000, config['flush.size']),
 };
 
 /** True if the values will be JSON without a schema. */
-function isSchemalessJson(given: GivenSettings): boolean {
+function isSchemalessJson(raw: RawConfig): boolean {
   // A config for Kafka Connect often relies on the worker's converter, which is unknown here.
-  if (given['value.converter'] === undefined && given['file.conventions'] !== undefined) return false;
-  const converter = settingText(given['value.converter'] ?? 'json') ?? '';
-  const envelope = given['value.converter.schemas.enable'] ?? converter !== 'json';
-  return /(?:^json|\.JsonConverter)$/.test(converter) && settingText(envelope)?.toLowerCase() !== 'true';
+  if (raw['value.converter'] === undefined && raw['file.conventions'] !== undefined) return false;
+  const converter = toConfigString(raw['value.converter'] ?? 'json') ?? '';
+  const envelope = raw['value.converter.schemas.enable'] ?? converter !== 'json';
+  return /(?:^json|\.JsonConverter)$/.test(converter) && toConfigString(envelope)?.toLowerCase() !== 'true';
 }
 
-function hasColumns(format: ArchiveSettings['format.class']): boolean {
+function hasColumns(format: ArchiveConfig['format.class']): boolean {
   return format === 'csv' || format === 'parquet' || format === 'avro';
 }
 
@@ -195,40 +195,40 @@ function hasColumns(format: ArchiveSettings['format.class']): boolean {
  *
  * @param raw the unparsed config, including the keys of the converters
  */
-function archiveProblems(settings: ArchiveSettings, given: GivenSettings): readonly string[] {
-  const problems: string[] = [];
-  const { columns, 'format.class': format, 'partitioner.class': partitioner } = settings;
-  if (hasColumns(format) && columns === undefined && isSchemalessJson(given))
-    problems.push(
+function validateArchiveConfig(config: ArchiveConfig, raw: RawConfig): readonly string[] {
+  const errors: string[] = [];
+  const { columns, 'format.class': format, 'partitioner.class': partitioner } = config;
+  if (hasColumns(format) && columns === undefined && isSchemalessJson(raw))
+    errors.push(
       '"columns" is missing, and the values have no schema to derive columns from. For example: ' + 'page, amount:long, at:timestamp.',
     );
   if (columns !== undefined && (format === 'text' || format === 'bytes'))
-    problems.push(`"columns" cannot be used with the format ${format}.`);
+    errors.push(`"columns" cannot be used with the format ${format}.`);
   if (
     format === 'bytes' &&
-    given['value.converter'] !== undefined &&
-    !/(?:^bytes|\.ByteArrayConverter)$/.test(settingText(given['value.converter']) ?? '')
+    raw['value.converter'] !== undefined &&
+    !/(?:^bytes|\.ByteArrayConverter)$/.test(toConfigString(raw['value.converter']) ?? '')
   )
-    problems.push('The bytes format requires value.converter=bytes (the ByteArrayConverter).');
+    errors.push('The bytes format requires value.converter=bytes (the ByteArrayConverter).');
   const table = parseColumns(columns ?? []);
-  if (typeof table === 'string') problems.push(`"columns": ${table}.`);
-  if (partitioner === 'field' && settings['partition.field.name'] === undefined)
-    problems.push('"partition.field.name" is missing. The field partitioner requires it.');
-  const pattern = patternProblem(settings['path.format'] ?? HOURLY, settings.locale);
-  if (partitioner === 'time' && pattern !== undefined) problems.push(`"path.format": ${pattern}.`);
-  if (!isTimeZone(settings.timezone))
-    problems.push(`"timezone" is "${settings.timezone}". It must be a name such as Asia/Seoul, or UTC.`);
+  if (typeof table === 'string') errors.push(`"columns": ${table}.`);
+  if (partitioner === 'field' && config['partition.field.name'] === undefined)
+    errors.push('"partition.field.name" is missing. The field partitioner requires it.');
+  const pattern = validatePathFormat(config['path.format'] ?? HOURLY, config.locale);
+  if (partitioner === 'time' && pattern !== undefined) errors.push(`"path.format": ${pattern}.`);
+  if (!isTimeZone(config.timezone))
+    errors.push(`"timezone" is "${config.timezone}". It must be a name such as Asia/Seoul, or UTC.`);
   for (const name of ['file.delim', 'format.bytearray.extension'] as const)
-    if (/[/\\\p{Cc}]/u.test(settings[name]))
-      problems.push(`"${name}" must not contain a slash or a control character.`);
-  if (/\d/.test(settings['file.delim'])) problems.push('"file.delim" must not contain a digit.');
-  return problems;
+    if (/[/\\\p{Cc}]/u.test(config[name]))
+      errors.push(`"${name}" must not contain a slash or a control character.`);
+  if (/\d/.test(config['file.delim'])) errors.push('"file.delim" must not contain a digit.');
+  return errors;
 }
 
-function archiveWarnings(settings: ArchiveSettings): readonly string[] {
-  const { 'partitioner.class': partitioner, 'format.class': format } = settings;
+function archiveWarnings(config: ArchiveConfig): readonly string[] {
+  const { 'partitioner.class': partitioner, 'format.class': format } = config;
   const byTime = partitioner === 'time' || partitioner === 'hourly' || partitioner === 'daily';
-  const readsField = byTime && (settings['timestamp.extractor'] ?? 'RecordField') === 'RecordField';
+  const readsField = byTime && (config['timestamp.extractor'] ?? 'RecordField') === 'RecordField';
   const conditions = [
     ['partition.field.name', partitioner === 'field', 'the field partitioner'],
     ['path.format', partitioner === 'time', 'the time partitioner (TimeBasedPartitioner)'],
@@ -237,7 +237,7 @@ function archiveWarnings(settings: ArchiveSettings): readonly string[] {
     ['gzip', format !== 'parquet' && format !== 'avro', 'a line format. Use "parquet.codec" or "avro.codec"'],
   ] as const;
   return conditions
-    .filter(([name, applies]) => !applies && settings[name] !== undefined && settings[name] !== false)
+    .filter(([name, applies]) => !applies && config[name] !== undefined && config[name] !== false)
     .map(([name, , needs]) => `"${name}" has no effect: it needs ${needs}.`);
 }
 

@@ -10,12 +10,12 @@
 
 import type { TopicPartition } from '@moldau/client';
 import { type Clock, type Disk, DiskError } from '@moldau/runtime';
-import { type PartitionWriter, ReadAgain, type Refuse, type SinkRecord } from '../connector.ts';
+import { type PartitionWriter, RewindError, type RejectRecord, type SinkRecord } from '../connector.ts';
 import { DataError, describeValue } from '../data/data-error.ts';
 import { ArchiveChain, type Draft } from './archive-chain.ts';
 import type { FileFormat } from './file-format.ts';
 import { classify, type FileStore, IncompleteFile, rethrowClassified } from './file-store.ts';
-import { GrowingFile } from './growing-file.ts';
+import { StagedFile } from './growing-file.ts';
 import {
   escapeSegment,
   MAX_SEGMENT_BYTES,
@@ -47,7 +47,7 @@ export interface ArchiveOptions {
    *
    * @throws DataError if no file can hold the record
    */
-  readonly formatOf: (record: SinkRecord) => FileFormat;
+  readonly getFormat: (record: SinkRecord) => FileFormat;
   readonly nulls: 'write' | 'ignore' | 'fail';
   /** Returns a globally unique id. */
   readonly newId: () => string;
@@ -64,7 +64,7 @@ interface SealedFiles {
   readonly id: string;
   /** The offset after their last record. */
   readonly next: number;
-  readonly files: readonly GrowingFile[];
+  readonly files: readonly StagedFile[];
   /** The files that have been uploaded so far. */
   readonly drafts: Draft[];
 }
@@ -80,8 +80,8 @@ export class ArchiveWriter implements PartitionWriter {
   readonly #partition: TopicPartition;
   readonly #chain: ArchiveChain;
   /** Open files, and the same files by directory. */
-  #files: GrowingFile[] = [];
-  readonly #byDirectory = new Map<string, GrowingFile[]>();
+  #files: StagedFile[] = [];
+  readonly #byDirectory = new Map<string, StagedFile[]>();
   readonly #sealed: SealedFiles[] = [];
   #records = 0;
   #memory = 0;
@@ -111,7 +111,7 @@ export class ArchiveWriter implements PartitionWriter {
     return this.#chain.position;
   }
 
-  take(records: readonly SinkRecord[], next: number, refuse: Refuse): Promise<void> {
+  put(records: readonly SinkRecord[], next: number, reject: RejectRecord): Promise<void> {
     return this.#stage(async () => {
       const { rotation, memoryLimit, nulls } = this.#options;
       const limit = memoryLimit();
@@ -124,7 +124,7 @@ export class ArchiveWriter implements PartitionWriter {
           this.#add(record, time);
         } catch (error) {
           if (!(error instanceof DataError) || this.#failure !== undefined) throw error;
-          refuse(record, error);
+          reject(record, error);
         }
         if (this.#records >= rotation.records || this.#files.length >= MAX_OPEN_FILES)
           await this.#seal(record.offset + 1);
@@ -139,7 +139,7 @@ export class ArchiveWriter implements PartitionWriter {
     });
   }
 
-  async settle(all: boolean): Promise<number> {
+  async flush(all: boolean): Promise<number> {
     await this.#stage(async () => {
       if (this.#records > 0 && (all || this.#isDue())) await this.#seal(this.#next);
     });
@@ -172,17 +172,17 @@ export class ArchiveWriter implements PartitionWriter {
   }
 
   #add(record: SinkRecord, time: number): void {
-    const { nulls, formatOf, partitioner, clock, rotation, disk, staging, newId } = this.#options;
+    const { nulls, getFormat, partitioner, clock, rotation, disk, staging, newId } = this.#options;
     if (record.value === null && nulls === 'fail')
       throw new DataError('The value is null, and "behavior.on.null.values" is fail.');
-    const format = formatOf(record);
+    const format = getFormat(record);
     const directory = this.#directory(record.topic, partitioner(record));
     const siblings = this.#byDirectory.get(directory);
-    let file = siblings?.find((each) => each.format === format);
+    let file = siblings?.find((item) => item.format === format);
     const before = file?.memory ?? 0;
     if (file === undefined) {
       checkPath(this.#path({ directory, format, first: MAX_OFFSET, last: MAX_OFFSET }));
-      file = new GrowingFile(disk, `${staging}/${newId()}`, directory, format);
+      file = new StagedFile(disk, `${staging}/${newId()}`, directory, format);
       // The file is registered only if the record is accepted, so no file is empty.
       file.add(record);
       this.#files.push(file);
@@ -208,7 +208,7 @@ export class ArchiveWriter implements PartitionWriter {
     format,
     first,
     last,
-  }: Pick<GrowingFile, 'directory' | 'format' | 'first' | 'last'>): string {
+  }: Pick<StagedFile, 'directory' | 'format' | 'first' | 'last'>): string {
     return `${directory}/${this.#options.fileName(this.#partition, first, last)}${format.extension}`;
   }
 
@@ -243,7 +243,7 @@ export class ArchiveWriter implements PartitionWriter {
       await this.#options.store.upload(file.path, from, file.bytes).catch((error: unknown) => {
         const lost =
           error instanceof IncompleteFile || (error instanceof DiskError && error.code === 'NOT_FOUND');
-        throw lost ? new ReadAgain(error.message, { cause: classify(error) }) : error;
+        throw lost ? new RewindError(error.message, { cause: classify(error) }) : error;
       });
       drafts.push({ from, to: this.#path(file) });
     }
@@ -251,7 +251,7 @@ export class ArchiveWriter implements PartitionWriter {
   }
 
   /** A file that cannot be removed now is removed with the staging directory. */
-  async #removeStaged(files: readonly GrowingFile[]): Promise<void> {
+  async #removeStaged(files: readonly StagedFile[]): Promise<void> {
     for (const { path } of files) await this.#options.disk.remove(path).catch(() => {});
   }
 }

@@ -2,12 +2,12 @@
 // memory budget.
 
 import type { TopicPartition } from '@moldau/client';
-import type { GatheringTarget } from '../connector.ts';
+import type { BufferingSinkWriter } from '../connector.ts';
 import { type ArchiveOptions, ArchiveWriter } from './archive-writer.ts';
 import { type FileStore, rethrowClassified } from './file-store.ts';
-import { StagingFolder } from './staging-folder.ts';
+import { StagingDirectory } from './staging-folder.ts';
 
-export interface ArchiveTargetOptions extends Omit<ArchiveOptions, 'store' | 'staging' | 'memoryLimit'> {
+export interface ArchiveSinkOptions extends Omit<ArchiveOptions, 'store' | 'staging' | 'memoryLimit'> {
   /** Called for each partition, because the store may be unavailable when the connector starts. */
   readonly store: () => FileStore | Promise<FileStore>;
   /** The local directory under which files are staged. */
@@ -19,12 +19,12 @@ export interface ArchiveTargetOptions extends Omit<ArchiveOptions, 'store' | 'st
 const MEMORY_BUDGET = 32 * 1024 * 1024;
 const MIN_MEMORY_PER_PARTITION = 512 * 1024;
 
-export class Archive implements GatheringTarget {
-  readonly #options: ArchiveTargetOptions;
-  #staging: Promise<StagingFolder> | undefined;
+export class Archive implements BufferingSinkWriter {
+  readonly #options: ArchiveSinkOptions;
+  #staging: Promise<StagingDirectory> | undefined;
   #writers = 0;
 
-  constructor(options: ArchiveTargetOptions) {
+  constructor(options: ArchiveSinkOptions) {
     this.#options = options;
   }
 
@@ -43,7 +43,7 @@ export class Archive implements GatheringTarget {
   async #openWriter(partition: TopicPartition): Promise<ArchiveWriter> {
     const { disk, stagingParent, newId } = this.#options;
     const store = await this.#options.store();
-    const { path: staging } = await (this.#staging ??= StagingFolder.open(disk, stagingParent, newId).catch(
+    const { path: staging } = await (this.#staging ??= StagingDirectory.open(disk, stagingParent, newId).catch(
       (error: unknown) => {
         this.#staging = undefined;
         throw error;

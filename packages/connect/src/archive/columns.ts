@@ -10,7 +10,7 @@
 import type { SinkRecord } from '../connector.ts';
 import { conform, fromBase64 } from '../data/conform.ts';
 import { atField, DataError, mismatch } from '../data/data-error.ts';
-import { decimalValue, logicalTypeOf, temporalText, temporalTypeOf } from '../data/logical-type.ts';
+import { decimalValue, getLogicalType, temporalText, getTemporalType } from '../data/logical-type.ts';
 import { READABLE, toPayload } from '../data/payload.ts';
 import {
   type Data,
@@ -70,7 +70,7 @@ export function parseColumns(texts: readonly string[]): Table | string {
     if (schema === undefined || /^@?$/.test(path))
       return `"${text}" is not a column. Write FIELD or FIELD:TYPE, where TYPE is ${COLUMN_TYPES}`;
     const field = identifier(path.replace(/^@/, ''));
-    if (columns.some(([, each]) => each.field === field)) return `there are two columns "${field}"`;
+    if (columns.some(([, item]) => item.field === field)) return `there are two columns "${field}"`;
     columns.push([path, { ...schema, field, optional: true }]);
   }
   const row = (record: SinkRecord): unknown => {
@@ -101,11 +101,11 @@ function cast({ schema, value }: Data, column: DataSchema): unknown {
     const payload = toPayload(schema, value, READABLE);
     return typeof payload === 'string' ? payload : JSON.stringify(payload);
   }
-  if (logicalTypeOf(schema)?.kind === 'decimal') return conform(column, decimalValue(schema!, value));
-  const temporal = temporalTypeOf(column);
+  if (getLogicalType(schema)?.kind === 'decimal') return conform(column, decimalValue(schema!, value));
+  const temporal = getTemporalType(column);
   // Convert through text, which preserves the unit. A bare count of microseconds would be read as
   // milliseconds.
-  const source = temporal !== undefined && temporalTypeOf(schema) ? temporalText(schema!, value) : value;
+  const source = temporal !== undefined && getTemporalType(schema) ? temporalText(schema!, value) : value;
   if (typeof source !== 'string') return conform(column, source);
   if (column.type === 'bytes' && column.name === undefined) return fromBase64(source);
   return conform(column, temporal?.kind === 'timestamp' ? isoTimestamp(source) : source);
@@ -140,7 +140,7 @@ export function selectField(record: SinkRecord, path: string): Data {
 /** Returns the table with a struct as its row. Any other value gets a single column, `value`. */
 export function asStruct(table: Table): Table {
   const { schema, row } = table;
-  if (schema.type !== 'struct' || logicalTypeOf(schema) !== undefined)
+  if (schema.type !== 'struct' || getLogicalType(schema) !== undefined)
     return {
       schema: { type: 'struct', fields: [{ ...schema, field: 'value' }] },
       row: (record) => ({ value: row(record) }),

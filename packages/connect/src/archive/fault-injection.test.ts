@@ -11,17 +11,17 @@ import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
 import { SimulatedObjectStore } from '@moldau/runtime/simulated/simulated-object-store.ts';
 import avsc from 'avsc';
 import { parquetReadObjects } from 'hyparquet';
-import { ReadAgain } from '../connector.ts';
+import { RewindError } from '../connector.ts';
 import { BucketStore } from '../connectors/s3/bucket-store.ts';
 import type { DeadLetters } from '../sink/dead-letters.ts';
-import { PartitionLane } from '../sink/partition-lane.ts';
+import { PartitionPipeline } from '../sink/partition-lane.ts';
 import { sinkRecord } from '../testing/open-sink.ts';
 import { Archive } from './archive.ts';
 import { avro } from './avro-format.ts';
 import { parseColumns, type Table } from './columns.ts';
 import type { FileFormat } from './file-format.ts';
 import type { FileStore } from './file-store.ts';
-import { FolderStore } from './folder-store.ts';
+import { DirectoryStore } from './folder-store.ts';
 import { jsonLines } from './line-format.ts';
 import { parquet } from './parquet-format.ts';
 
@@ -83,32 +83,32 @@ class Scenario {
     let committed = 0;
     for (let attempts = 0; committed < COUNT; attempts++) {
       assert.ok(attempts < 2, 'one fault causes at most one restart');
-      const lane = this.#lane(committed);
+      const pipeline = this.#createPipeline(committed);
       try {
         for (let from = committed; from < COUNT; from += BATCH) {
           const next = Math.min(COUNT, from + BATCH);
-          const offsets = Array.from({ length: next - from }, (_, at) => from + at);
+          const offsets = Array.from({ length: next - from }, (_, index) => from + index);
           const records = offsets.map((n) => sinkRecord(n, null, { n }));
           const convert = async (position: number) => ({
             records: records.filter(({ offset }) => offset >= position),
-            refused: [],
+            rejected: [],
           });
-          await lane.write(next, convert, () => assert.fail('no record is at fault'));
-          if (this.#fault !== 'power') await this.#check(lane.durable);
+          await pipeline.write(next, convert, () => assert.fail('no record is at fault'));
+          if (this.#fault !== 'power') await this.#check(pipeline.durable);
         }
-        await lane.end(new AbortController().signal);
+        await pipeline.end(new AbortController().signal);
       } catch (error) {
-        const ours = this.injected?.startsWith('encoder') === true;
+        const isEncoderFault = this.injected?.startsWith('encoder') === true;
         const expected =
-          ours || this.#fault === 'power' || /Retriable|Incomplete|RewindError/.test(String(error));
+          isEncoderFault || this.#fault === 'power' || /Retriable|Incomplete|RewindError/.test(String(error));
         if (!expected) throw error;
-        if (ours) assert.ok(!(error instanceof ReadAgain), 'a bug is not retried');
+        if (isEncoderFault) assert.ok(!(error instanceof RewindError), 'a bug is not retried');
         // The task flushes every partition when it fails or loses its assignment.
-        await lane.end(new AbortController().signal);
+        await pipeline.end(new AbortController().signal);
       }
-      await lane.discard();
+      await pipeline.discard();
       if (!this.#powered) this.#reboot();
-      committed = lane.durable;
+      committed = pipeline.durable;
       await this.#check(committed);
     }
     this.#reboot();
@@ -140,10 +140,10 @@ class Scenario {
   }
 
   #store(disk: Disk, bucket: ObjectStore | undefined): FileStore {
-    return bucket === undefined ? new FolderStore(disk, '') : new BucketStore(disk, bucket);
+    return bucket === undefined ? new DirectoryStore(disk, '') : new BucketStore(disk, bucket);
   }
 
-  #lane(begin: number): PartitionLane {
+  #createPipeline(startOffset: number): PartitionPipeline {
     const clock = new SimulatedClock();
     const disk = this.#faulty(this.#disk, () => new DiskError('NO_SPACE', '/', 'injected'));
     const bucket =
@@ -154,7 +154,7 @@ class Scenario {
       stagingParent: '/staging',
       disk,
       clock,
-      formatOf: () => format,
+      getFormat: () => format,
       newId: () => `id${this.#ids++}`,
       partitioner: ({ offset }) => String(offset % 2),
       fileName: (_, first, last) => `${first}+${last}`,
@@ -162,19 +162,19 @@ class Scenario {
       rotation: { records: 4, bytes: Infinity, ageMs: Infinity },
     });
     const partition = { topic: 'clicks', partition: 0, signal: new AbortController().signal };
-    return new PartitionLane({
+    return new PartitionPipeline({
       partition,
-      begin,
+      startOffset,
       open: (signal) => archive.openPartition(partition, signal),
-      deadLetters: { allowed: true } as DeadLetters,
-      patience: {
+      deadLetters: { canSkip: true } as DeadLetters,
+      retryOptions: {
         clock,
         random: new SeededRandom(1),
         // After a power failure every call fails, so the task must not retry.
-        lasts: this.#fault === 'power' ? 0 : -1,
-        longest: 1,
-        failed: () => queueMicrotask(() => clock.advance(10)),
-        recovered: () => {},
+        timeoutMs: this.#fault === 'power' ? 0 : -1,
+        maxBackoffMs: 1,
+        onFailure: () => queueMicrotask(() => clock.advance(10)),
+        onRecovery: () => {},
       },
     });
   }

@@ -8,7 +8,7 @@ import { checkSize, type FileStore } from './file-store.ts';
 
 const MAX_CACHED_DIRECTORIES = 10_000;
 
-export class FolderStore implements FileStore {
+export class DirectoryStore implements FileStore {
   readonly #disk: Disk;
   readonly #root: string;
   /** Directories whose creation is known to be durable. */
@@ -53,7 +53,7 @@ export class FolderStore implements FileStore {
   }
 
   async sync(path: string): Promise<void> {
-    const directory = parentOf(this.#path(path));
+    const directory = parentDirectory(this.#path(path));
     if (await this.#disk.exists(directory)) await this.#disk.syncDirectory(directory);
   }
 
@@ -91,19 +91,19 @@ export class FolderStore implements FileStore {
 
   /** Creates the directory of a file, and syncs its ancestors up to the archive. */
   async #makeParent(file: string): Promise<string> {
-    const directory = parentOf(file);
+    const directory = parentDirectory(file);
     // A retention job may have removed the directory since it was cached.
     if (this.#durable.has(directory) && (await this.#disk.exists(directory))) return directory;
     this.#durable.delete(directory);
     await this.#disk.makeDirectory(directory);
-    for (let at = directory; at.length > this.#root.length; at = parentOf(at))
-      await this.#disk.syncDirectory(parentOf(at));
+    for (let current = directory; current.length > this.#root.length; current = parentDirectory(current))
+      await this.#disk.syncDirectory(parentDirectory(current));
     if (this.#durable.size >= MAX_CACHED_DIRECTORIES) this.#durable.clear();
     this.#durable.add(directory);
     return directory;
   }
 }
 
-function parentOf(path: string): string {
+function parentDirectory(path: string): string {
   return path.slice(0, path.lastIndexOf('/'));
 }

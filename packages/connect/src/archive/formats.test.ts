@@ -21,10 +21,10 @@ const AT = Date.UTC(2026, 11, 20, 9);
 const table = (columns: string): Table => parseColumns(columns.split(' ')) as Table;
 const COLUMNS = table('page amount:long score:double new:boolean at:timestamp buyer.country @offset:long');
 
-const toParquet = (each: Table): FileFormat => parquet(each, { codec: 'snappy' });
-const toAvro = (each: Table): FileFormat =>
-  avro(each, { codec: 'deflate', randomBytes: (count) => new Uint8Array(count).fill(7) });
-const toCsv = (each: Table): FileFormat => csv(each, { extension: '.csv' });
+const toParquet = (item: Table): FileFormat => parquet(item, { codec: 'snappy' });
+const toAvro = (item: Table): FileFormat =>
+  avro(item, { codec: 'deflate', randomBytes: (count) => new Uint8Array(count).fill(7) });
+const toCsv = (item: Table): FileFormat => csv(item, { extension: '.csv' });
 const typed = (schema: DataSchema): Table => ({ schema, row: ({ value }) => value });
 
 const click = (n: number): unknown => ({
@@ -36,7 +36,7 @@ const click = (n: number): unknown => ({
   buyer: { country: 'KR' },
 });
 
-function fileOf(format: FileFormat, values: readonly unknown[]): Uint8Array<ArrayBuffer> {
+function encodeFile(format: FileFormat, values: readonly unknown[]): Uint8Array<ArrayBuffer> {
   const encoder = format.begin();
   const parts = values.map((value, offset) => {
     encoder.add(sinkRecord(offset, null, value));
@@ -61,7 +61,7 @@ async function readAvro(bytes: Uint8Array): Promise<{ schema: { fields: object[]
 
 void test('Parquet: rows of several row groups keep their types', async () => {
   const clicks = Array.from({ length: 25_000 }, (_, n) => click(n));
-  const rows = await parquetReadObjects({ file: fileOf(toParquet(COLUMNS), [...clicks, {}]).buffer });
+  const rows = await parquetReadObjects({ file: encodeFile(toParquet(COLUMNS), [...clicks, {}]).buffer });
   assert.equal(rows.length, 25_001);
   assert.deepEqual(rows[12_345], {
     page: '/책/12345, "new"',
@@ -77,7 +77,7 @@ void test('Parquet: rows of several row groups keep their types', async () => {
 
 void test('Avro: records of several blocks keep their types', async () => {
   const clicks = Array.from({ length: 5000 }, (_, n) => click(n));
-  const { rows } = await readAvro(fileOf(toAvro(COLUMNS), [...clicks, {}]));
+  const { rows } = await readAvro(encodeFile(toAvro(COLUMNS), [...clicks, {}]));
   assert.equal(rows.length, 5001);
   assert.deepEqual(rows[4321], {
     page: '/책/4321, "new"',
@@ -93,7 +93,7 @@ void test('Avro: records of several blocks keep their types', async () => {
 
 void test('CSV has a header and quotes, and distinguishes null from the empty string', () => {
   assert.equal(
-    Buffer.from(fileOf(toCsv(COLUMNS), [click(1), { page: '' }])).toString(),
+    Buffer.from(encodeFile(toCsv(COLUMNS), [click(1), { page: '' }])).toString(),
     'page,amount,score,new,at,buyer_country,offset\n"/책/1, ""new""",1000,0.125,false,2026-12-20T09:00:00.001Z,KR,0\n"",,,,,,1\n',
   );
 });
@@ -103,7 +103,7 @@ void test('gzip members of JSON lines form one file with every digit', () => {
     { length: 9000 },
     (_, n) => `{"n":${n}.0,"id":18446744073709551611,"__proto__":1}\n`,
   );
-  const bytes = fileOf(jsonLines({ extension: '', gzipLevel: -1 }), lines.map(parseJson));
+  const bytes = encodeFile(jsonLines({ extension: '', gzipLevel: -1 }), lines.map(parseJson));
   assert.equal(gunzipSync(bytes).toString(), lines.join(''));
 });
 
@@ -132,9 +132,9 @@ const order = {
 
 void test('Parquet stores decimals, dates, bytes, lists, maps and structs as native types', async () => {
   const zero = { ...order, stock: new Map([[1, 0]]), buyer: null };
-  const { buffer } = fileOf(toParquet(typed(ORDER)), [...Array.from({ length: 50 }, () => zero), order]);
+  const { buffer } = encodeFile(toParquet(typed(ORDER)), [...Array.from({ length: 50 }, () => zero), order]);
   const types = parquetMetadata(buffer).schema.map(
-    (each) => `${each.name}:${each.converted_type ?? each.logical_type?.type ?? each.type ?? ''}`,
+    (item) => `${item.name}:${item.converted_type ?? item.logical_type?.type ?? item.type ?? ''}`,
   );
   assert.equal(
     types.join(' '),
@@ -145,7 +145,7 @@ void test('Parquet stores decimals, dates, bytes, lists, maps and structs as nat
 });
 
 void test('Avro stores decimals, dates, bytes, lists, maps and structs as native types', async () => {
-  const { schema, rows } = await readAvro(fileOf(toAvro(typed(ORDER)), [order]));
+  const { schema, rows } = await readAvro(encodeFile(toAvro(typed(ORDER)), [order]));
   assert.deepEqual(schema.fields.slice(0, 3), [
     { name: 'price', type: { type: 'bytes', logicalType: 'decimal', precision: 12, scale: 2 } },
     { name: 'day', type: { type: 'int', logicalType: 'date' } },
@@ -196,7 +196,7 @@ void test('Parquet and Avro reject values outside the range of their logical typ
   ];
   for (const format of [toParquet, toAvro])
     for (const [schema, value] of cases)
-      assert.throws(() => fileOf(format(typed(schema)), [value]), DataError);
+      assert.throws(() => encodeFile(format(typed(schema)), [value]), DataError);
 });
 
 void test('a timestamp column uses the unit of a typed field', () => {

@@ -8,13 +8,13 @@
 
 import { crc32 } from 'node:zlib';
 import { type Disk, DiskError, type DiskFile } from '@moldau/runtime';
-import { ReadAgain, RetriableError, type SinkRecord } from '../connector.ts';
+import { RewindError, RetriableError, type SinkRecord } from '../connector.ts';
 import type { DrainMode, FileEncoder, FileFormat } from './file-format.ts';
 import { classify } from './file-store.ts';
 
 const VERIFY_BYTES = 1_048_576;
 
-export class GrowingFile {
+export class StagedFile {
   readonly path: string;
   /** The file's final directory, relative to the archive. */
   readonly directory: string;
@@ -89,7 +89,7 @@ export class GrowingFile {
       checksum = crc32(buffer.subarray(0, length), checksum);
     if (size === this.bytes && checksum === this.#checksum) return;
     const message = `The staging file ${this.path} does not have the ${this.bytes} bytes that were written to it.`;
-    throw new ReadAgain(message, { cause: new RetriableError(message) });
+    throw new RewindError(message, { cause: new RetriableError(message) });
   }
 
   /** Opens the file for each write, because a partition can have hundreds of files. */
@@ -103,7 +103,7 @@ export class GrowingFile {
       }
     } catch (error) {
       const cause = error instanceof DiskError ? classify(error) : error;
-      throw cause instanceof RetriableError ? new ReadAgain(cause.message, { cause }) : cause;
+      throw cause instanceof RetriableError ? new RewindError(cause.message, { cause }) : cause;
     }
   }
 }

@@ -63,7 +63,7 @@ function schemaElements(name: string, type: StorageType): SchemaElement[] {
     case 'struct':
       return [
         { ...self, num_children: type.fields.length },
-        ...type.fields.flatMap(([field, each]) => schemaElements(field, each)),
+        ...type.fields.flatMap(([field, item]) => schemaElements(field, item)),
       ];
     case 'list':
       return [

@@ -11,8 +11,8 @@ import type { SinkRecord } from '../connector.ts';
 import { DataError, describeValue, mismatch } from '../data/data-error.ts';
 import { isNumeric } from '../data/exact-number.ts';
 import { floorDiv, MILLIS_PER_DAY, parseTimestamp } from '../data/iso-time.ts';
-import { dateFormatProblem, JavaDateFormat } from '../data/java-date-format.ts';
-import { temporalCount, temporalTypeOf } from '../data/logical-type.ts';
+import { validateDateFormat, JavaDateFormat } from '../data/java-date-format.ts';
+import { temporalCount, getTemporalType } from '../data/logical-type.ts';
 import { READABLE, toPayload } from '../data/payload.ts';
 import { isoTimestamp, selectField } from './columns.ts';
 import { wellFormed } from './storage-type.ts';
@@ -63,15 +63,15 @@ function fieldText(record: SinkRecord, path: string): string {
 }
 
 /** Returns the validation error of a `path.format`, or undefined if it is valid. */
-export function patternProblem(pattern: string, locale: string): string | undefined {
+export function validatePathFormat(pattern: string, locale: string): string | undefined {
   const runs = (pattern.match(QUOTED_OR_LETTERS) ?? []).filter((run) => !run.startsWith("'"));
   const unknown = runs.find((run) => !LETTERS.includes(run[0]!));
   if (unknown !== undefined)
     return `"${unknown}" is not supported. Use the letters ${LETTERS}, and put other text in 'quotes'`;
   if (!/^(?:en|us)(?![a-z])/i.test(locale) && runs.some((run) => /^(?:MMM|E|a)/.test(run)))
     return `names of months and days are available only in English, but "locale" is ${locale}`;
-  const problem = dateFormatProblem(javaPattern(pattern));
-  if (problem !== undefined) return problem;
+  const error = validateDateFormat(javaPattern(pattern));
+  if (error !== undefined) return error;
   const sample = normalize(new JavaDateFormat(javaPattern(pattern)).format(new Date(0)));
   const unsafe = sample === '' || /(?:^|\/)\.\.?(?:\/|$)|[\p{Cc}\p{Cs}\\]/u.test(sample);
   return unsafe
@@ -125,7 +125,7 @@ export const recordTimestamp: TimestampExtractor = ({ timestamp }) => {
 export function fieldTimestamp(path: string): TimestampExtractor {
   return (record) => {
     const { schema, value } = selectField(record, path);
-    const kind = temporalTypeOf(schema)?.kind;
+    const kind = getTemporalType(schema)?.kind;
     if (value !== null && (kind === 'timestamp' || kind === 'date'))
       return Number(floorDiv(temporalCount(schema!, value, 'nanos'), 1_000_000n));
     if (isNumeric(value) || value instanceof Date) return Number(value);

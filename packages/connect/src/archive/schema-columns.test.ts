@@ -9,10 +9,10 @@ import { type Compatibility, formatBySchema } from './schema-columns.ts';
 type Typed = readonly [schema: DataSchema | undefined, value: unknown];
 
 /** Returns the contents of the CSV files that the records are written to. */
-function filesOf(compatibility: Compatibility, ...records: readonly Typed[]): string[] {
-  const formatOf = formatBySchema((table) => csv(table, { extension: '' }), compatibility);
+function writeFiles(compatibility: Compatibility, ...records: readonly Typed[]): string[] {
+  const getFormat = formatBySchema((table) => csv(table, { extension: '' }), compatibility);
   const all = records.map(([valueSchema, value]) => ({ ...sinkRecord(0, null, value), valueSchema }));
-  return [...Map.groupBy(all, formatOf)].map(([format, group]) => {
+  return [...Map.groupBy(all, getFormat)].map(([format, group]) => {
     const encoder = format.begin();
     for (const record of group) encoder.add(record);
     return Buffer.from(encoder.drain('end')).toString();
@@ -33,21 +33,21 @@ void test('records with equal schemas share a file, and other schemas get their 
     [version(2, A, B), { a: 1, 이름: 'x' }],
     [version(1, A), { a: 2 }],
   ];
-  assert.deepEqual(filesOf('NONE', ...records), ['a\n0\n2\n', 'a,이름\n1,x\n']);
-  assert.deepEqual(filesOf('BACKWARD', ...records), ['a\n0\n', 'a,이름\n1,x\n2,none\n']);
+  assert.deepEqual(writeFiles('NONE', ...records), ['a\n0\n2\n', 'a,이름\n1,x\n']);
+  assert.deepEqual(writeFiles('BACKWARD', ...records), ['a\n0\n', 'a,이름\n1,x\n2,none\n']);
 });
 
 void test('schema.compatibility does not drop a field or reinterpret a value', () => {
   const micros = version(2, { ...A, name: 'avro.timestamp-micros' });
   assert.equal(
-    filesOf('FORWARD', [version(1, A), { a: 0 }], [version(2, A, B), { a: 1, 이름: 'x' }]).length,
+    writeFiles('FORWARD', [version(1, A), { a: 0 }], [version(2, A, B), { a: 1, 이름: 'x' }]).length,
     2,
   );
-  assert.equal(filesOf('BACKWARD', [micros, { a: 0 }], [version(1, A), { a: 1 }]).length, 2);
+  assert.equal(writeFiles('BACKWARD', [micros, { a: 0 }], [version(1, A), { a: 1 }]).length, 2);
 });
 
 void test('a value that is not a struct gets the column "value"', () => {
-  assert.deepEqual(filesOf('NONE', [{ type: 'string' }, 'text']), ['value\ntext\n']);
+  assert.deepEqual(writeFiles('NONE', [{ type: 'string' }, 'text']), ['value\ntext\n']);
 });
 
 void test('a value without a schema or without fields is a record error', () => {
@@ -56,5 +56,5 @@ void test('a value without a schema or without fields is a record error', () => 
     [version(1, A), null],
     [version(1), {}],
   ];
-  for (const record of records) assert.throws(() => filesOf('NONE', record), DataError);
+  for (const record of records) assert.throws(() => writeFiles('NONE', record), DataError);
 });

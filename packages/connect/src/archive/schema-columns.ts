@@ -8,7 +8,7 @@
 import type { SinkRecord } from '../connector.ts';
 import { conform } from '../data/conform.ts';
 import { DataError } from '../data/data-error.ts';
-import { type DataSchema, remembered } from '../data/schema.ts';
+import { type DataSchema, memoizeBySchema } from '../data/schema.ts';
 import type { Table } from './columns.ts';
 import type { FileFormat } from './file-format.ts';
 
@@ -26,7 +26,7 @@ export function formatBySchema(
   /** The preferred version of each schema, by topic and schema name. */
   const preferred = new Map<string, DataSchema>();
   let cached = 0;
-  const formatFor = remembered((schema) => {
+  const formatFor = memoizeBySchema((schema) => {
     const key = JSON.stringify(schema);
     const existing = formats.get(key);
     if (existing !== undefined) return existing;
@@ -68,7 +68,7 @@ function sameMeaning(a: DataSchema | undefined, b: DataSchema | undefined): bool
     (a.fields ?? []).every((field) =>
       sameMeaning(
         field,
-        b.fields?.find((each) => each.field === field.field),
+        b.fields?.find((item) => item.field === field.field),
       ),
     )
   );

@@ -12,9 +12,9 @@ import { DiskError } from '@moldau/runtime';
 
 const LOCK = 'lock';
 /** These errors mean that another connector considered the new directory abandoned before we locked it. */
-const TAKEN: ReadonlySet<string> = new Set(['LOCKED', 'NOT_FOUND']);
+const LOST_RACE_CODES: ReadonlySet<string> = new Set(['LOCKED', 'NOT_FOUND']);
 
-export class StagingFolder {
+export class StagingDirectory {
   readonly path: string;
   readonly #disk: Disk;
   readonly #lock: DiskLock | undefined;
@@ -31,23 +31,23 @@ export class StagingFolder {
    * @param parent may be shared by all connectors on a machine
    * @throws DiskError
    */
-  static async open(disk: Disk, parent: string, newId: () => string): Promise<StagingFolder> {
+  static async open(disk: Disk, parent: string, newId: () => string): Promise<StagingDirectory> {
     await disk.makeDirectory(parent);
     for (const { name, kind } of await disk.list(parent))
-      if (kind === 'directory') await removeDead(disk, `${parent}/${name}`);
+      if (kind === 'directory') await removeIfAbandoned(disk, `${parent}/${name}`);
     for (;;) {
       const path = `${parent}/${newId()}`;
       const file = `${path}/${LOCK}`;
       await disk.makeDirectory(path);
       try {
-        const lock = await disk.lock(file, { patience: 0 });
-        if (await disk.exists(file)) return new StagingFolder(disk, path, lock);
+        const lock = await disk.lock(file, { timeoutMs: 0 });
+        if (await disk.exists(file)) return new StagingDirectory(disk, path, lock);
         await lock.release();
       } catch (error) {
         if (!(error instanceof DiskError)) throw error;
-        if (TAKEN.has(error.code)) continue;
+        if (LOST_RACE_CODES.has(error.code)) continue;
         await disk.remove(file);
-        return new StagingFolder(disk, path, undefined);
+        return new StagingDirectory(disk, path, undefined);
       }
     }
   }
@@ -58,11 +58,11 @@ export class StagingFolder {
   }
 }
 
-async function removeDead(disk: Disk, path: string): Promise<void> {
+async function removeIfAbandoned(disk: Disk, path: string): Promise<void> {
   const file = `${path}/${LOCK}`;
   try {
     if (!(await disk.exists(file))) return;
-    const lock = await disk.lock(file, { patience: 0 });
+    const lock = await disk.lock(file, { timeoutMs: 0 });
     await disk.removeTree(path);
     await lock.release();
   } catch (error) {

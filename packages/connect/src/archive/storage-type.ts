@@ -20,7 +20,7 @@ import { toBigInt, toUnscaled } from '../data/exact-number.ts';
 import { NANOS_PER_DAY } from '../data/iso-time.ts';
 import {
   decimalValue,
-  logicalTypeOf,
+  getLogicalType,
   temporalCount,
   type TemporalType,
   type TimeUnit,
@@ -76,11 +76,11 @@ const NANOS = { millis: 1_000_000n, micros: 1000n, nanos: 1n } as const;
 export function storageType(schema: DataSchema, limits: FormatLimits, depth = 0): StorageType {
   const [shape, leaves, convertPresent] = compile(schema, limits, depth);
   if (leaves > MAX_LEAVES) throw new DataError(`The schema has more than ${MAX_LEAVES} columns.`);
-  const convert = (given: unknown, cost: Cost): unknown => {
+  const convert = (input: unknown, cost: Cost): unknown => {
     cost.bytes += leaves * BYTES_PER_CELL;
     if (cost.bytes > MAX_RECORD_COST)
       throw new DataError(`The record needs more than ${MAX_RECORD_COST} bytes of memory as a row.`);
-    const value = given ?? conform(schema, given);
+    const value = input ?? conform(schema, input);
     return value === null ? null : convertPresent(value, cost);
   };
   return { ...shape, schema, leaves, convert };
@@ -93,12 +93,12 @@ export function wellFormed(text: string): string {
 }
 
 function compile(schema: DataSchema, limits: FormatLimits, depth: number): Compiled {
-  const logical = logicalTypeOf(schema);
+  const logical = getLogicalType(schema);
   if (logical?.kind === 'decimal') return decimal(schema, logical.scale, logical.precision, limits);
   if (logical !== undefined && (logical.kind === 'date' || 'unit' in logical))
     return temporal(schema, logical);
   if (logical?.kind === 'uuid') return text('uuid', uuid);
-  const child = (each: DataSchema): StorageType => storageType(each, limits, depth + 1);
+  const child = (item: DataSchema): StorageType => storageType(item, limits, depth + 1);
   const checked = (value: unknown): unknown => conform(schema, value);
   const json = text('json', (value) => stringifyJson(value, schema));
   switch (schema.type) {
@@ -196,7 +196,7 @@ function struct(schema: DataSchema, child: (schema: DataSchema) => StorageType):
   return [
     { kind: 'struct', fields },
     fields.reduce((sum, [, type]) => sum + type.leaves, 0),
-    (value, cost) => mapFields(schema, value, (field, each) => types.get(field)!.convert(each, cost)),
+    (value, cost) => mapFields(schema, value, (field, item) => types.get(field)!.convert(item, cost)),
   ];
 }
 

@@ -12,25 +12,25 @@ import { runConnectors, type RunningConnectors } from '../run-connectors.ts';
 
 const clicks = topic('clicks', { key: string(), value: json<{ n: number }>() });
 
-function folderFor(t: TestContext): string {
-  const folder = mkdtempSync(join(tmpdir(), 'moldau-files-'));
-  t.after(() => rmSync(folder, { recursive: true, force: true }));
-  return folder;
+function createTempDirectory(t: TestContext): string {
+  const directory = mkdtempSync(join(tmpdir(), 'moldau-files-'));
+  t.after(() => rmSync(directory, { recursive: true, force: true }));
+  return directory;
 }
 
 async function send(broker: TestBroker, from: number, to: number): Promise<void> {
   await using kafka = connect({ brokers: broker.brokers });
-  const records = Array.from({ length: to - from }, (_, at) => ({
-    key: `k${at % 7}`,
-    value: { n: from + at },
+  const records = Array.from({ length: to - from }, (_, index) => ({
+    key: `k${index % 7}`,
+    value: { n: from + index },
   }));
   await kafka.producer().sendMany(clicks, records);
 }
 
-function archive(broker: TestBroker, folder: string, more: object = {}): Promise<RunningConnectors> {
+function archive(broker: TestBroker, directory: string, overrides: object = {}): Promise<RunningConnectors> {
   return runConnectors({
     kafka: { brokers: broker.brokers },
-    connectors: { archive: { 'connector.class': 'files', topics: 'clicks', folder, ...more } },
+    connectors: { archive: { 'connector.class': 'files', topics: 'clicks', directory, ...overrides } },
   });
 }
 
@@ -39,10 +39,10 @@ async function until(done: () => boolean): Promise<void> {
 }
 
 /** Returns the names of the published files and the numbers in them, ordered by file name. */
-function read(folder: string): { readonly names: string[]; readonly numbers: number[] } {
-  const names = globSync('clicks/**/*.jsonl', { cwd: folder }).sort();
+function read(directory: string): { readonly names: string[]; readonly numbers: number[] } {
+  const names = globSync('clicks/**/*.jsonl', { cwd: directory }).sort();
   const numbers = names.flatMap((name) =>
-    readFileSync(join(folder, name), 'utf8')
+    readFileSync(join(directory, name), 'utf8')
       .trim()
       .split('\n')
       .map((line) => (JSON.parse(line) as { n: number }).n),
@@ -52,12 +52,12 @@ function read(folder: string): { readonly names: string[]; readonly numbers: num
 
 void test('stores each record once, in partition order, in files named by offsets', async (t) => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
-  const folder = folderFor(t);
+  const directory = createTempDirectory(t);
   await send(broker, 0, 25);
-  const running = await archive(broker, folder, { 'flush.size': 10 });
+  const running = await archive(broker, directory, { 'flush.size': 10 });
   await until(() => running.status[0]!.records === 25);
   await running.close();
-  const { names, numbers } = read(folder);
+  const { names, numbers } = read(directory);
   assert.deepEqual(
     numbers,
     Array.from({ length: 25 }, (_, n) => n),
@@ -71,16 +71,16 @@ void test('stores each record once, in partition order, in files named by offset
 
 void test('resumes after the archive\'s last record even if the group has no committed offsets', async (t) => {
   await using broker = await startBroker({ topics: { clicks: 3 } });
-  const folder = folderFor(t);
+  const directory = createTempDirectory(t);
   await send(broker, 0, 100);
-  const first = await archive(broker, folder);
+  const first = await archive(broker, directory);
   await until(() => first.status[0]!.records === 100);
   await first.close();
   await send(broker, 100, 150);
-  const second = await archive(broker, folder, { 'group.id': 'another' });
+  const second = await archive(broker, directory, { 'group.id': 'another' });
   await until(() => second.status[0]!.records === 150);
   await second.close();
-  const { numbers } = read(folder);
+  const { numbers } = read(directory);
   assert.deepEqual(
     numbers.toSorted((a, b) => a - b),
     Array.from({ length: 150 }, (_, n) => n),
@@ -89,17 +89,17 @@ void test('resumes after the archive\'s last record even if the group has no com
 
 void test('fails if the topic was deleted and recreated, instead of skipping the new records', async (t) => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
-  const folder = folderFor(t);
+  const directory = createTempDirectory(t);
   await send(broker, 0, 20);
-  const first = await archive(broker, folder);
+  const first = await archive(broker, directory);
   await until(() => first.status[0]!.records === 20);
   await first.close();
   await using another = await startBroker({ topics: { clicks: 1 } });
   await send(another, 0, 5);
-  const second = await archive(another, folder);
+  const second = await archive(another, directory);
   await second.ended();
   assert.match(
-    second.status[0]!.trouble!,
+    second.status[0]!.lastError!,
     /has clicks-0 up to offset 20, but the partition ends at offset 5. The topic was probably deleted and recreated/,
   );
   await second.close();
@@ -108,24 +108,24 @@ void test('fails if the topic was deleted and recreated, instead of skipping the
 void test('a number that Parquet cannot hold rejects one record, not the whole file', async (t) => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
   await using kafka = connect({ brokers: broker.brokers });
-  const folder = folderFor(t);
+  const directory = createTempDirectory(t);
   const amounts = Array.from({ length: 501 }, (_, n) => (n === 250 ? '18446744073709551611' : n));
   await kafka.producer().sendMany(
     'clicks',
     amounts.map((amount) => ({ value: `{"amount":${amount}}` })),
   );
   const config = { 'format.class': 'parquet', columns: 'amount:long' };
-  const strict = await archive(broker, folder, config);
+  const strict = await archive(broker, directory, config);
   await strict.ended();
   await strict.close();
-  assert.match(strict.status[0]!.trouble!, /offset 250.*"amount".*outside the range of int64/);
+  assert.match(strict.status[0]!.lastError!, /offset 250.*"amount".*outside the range of int64/);
   assert.deepEqual(await kafka.admin.groups.committed('connect-archive'), []);
-  assert.deepEqual(globSync('clicks/*', { cwd: folder }), []);
+  assert.deepEqual(globSync('clicks/*', { cwd: directory }), []);
 
-  const tolerant = await archive(broker, folder, { ...config, 'errors.tolerance': 'all' });
+  const tolerant = await archive(broker, directory, { ...config, 'errors.tolerance': 'all' });
   await until(() => tolerant.status[0]!.records === 501);
   await tolerant.close();
-  const file = new Uint8Array(readFileSync(join(folder, 'clicks/clicks+0+0000000000+0000000500.parquet')))
+  const file = new Uint8Array(readFileSync(join(directory, 'clicks/clicks+0+0000000000+0000000500.parquet')))
     .buffer;
-  assert.deepEqual([(await parquetReadObjects({ file })).length, tolerant.status[0]!.passedOver], [500, 1]);
+  assert.deepEqual([(await parquetReadObjects({ file })).length, tolerant.status[0]!.skipped], [500, 1]);
 });

@@ -1,16 +1,16 @@
 // Sends HTTP requests to a destination, and reports failures with the destination's name and config key.
 
 import { ConnectorFailure, RetriableError } from '../connector.ts';
-import { messageOf } from '../sink/patience.ts';
+import { errorMessage } from '../sink/patience.ts';
 import type { Transport } from './http-transport.ts';
 
-export interface HttpTarget {
+export interface HttpEndpoint {
   /** The name in error messages, such as `The search engine`. */
-  readonly called: string;
+  readonly displayName: string;
   /** The config that holds the endpoint's address. */
-  readonly setting: string;
+  readonly configKey: string;
   /** Timeout for receiving a complete response, in ms. */
-  readonly timeout: number;
+  readonly timeoutMs: number;
   readonly headers: Readonly<Record<string, string>>;
   /** Default: the global fetch(). */
   readonly transport?: Transport | undefined;
@@ -22,21 +22,21 @@ export interface HttpTarget {
  * @throws RetriableError if the endpoint does not respond in time
  */
 export async function request(
-  target: HttpTarget,
+  endpoint: HttpEndpoint,
   url: string,
   init: RequestInit = {},
   signal?: AbortSignal,
 ): Promise<Response> {
-  const late = AbortSignal.timeout(target.timeout);
+  const timeoutSignal = AbortSignal.timeout(endpoint.timeoutMs);
   try {
-    return await (target.transport ?? fetch)(url, {
+    return await (endpoint.transport ?? fetch)(url, {
       ...init,
-      headers: { ...target.headers, ...(init.headers as Record<string, string> | undefined) },
-      signal: signal === undefined ? late : AbortSignal.any([late, signal]),
+      headers: { ...endpoint.headers, ...(init.headers as Record<string, string> | undefined) },
+      signal: signal === undefined ? timeoutSignal : AbortSignal.any([timeoutSignal, signal]),
     });
   } catch (error) {
     if (error instanceof ConnectorFailure) throw error;
-    throw unreachable(target, url, late.aborted, error);
+    throw unreachableError(endpoint, url, timeoutSignal.aborted, error);
   }
 }
 
@@ -52,13 +52,13 @@ export interface HttpResponse {
  * @throws RetriableError if there is no complete response in time
  */
 export async function exchange(
-  target: HttpTarget,
+  endpoint: HttpEndpoint,
   url: string,
   init: RequestInit,
   signal?: AbortSignal,
   maxBytes = 2 ** 28,
 ): Promise<HttpResponse> {
-  const response = await request(target, url, init, signal);
+  const response = await request(endpoint, url, init, signal);
   const chunks: Uint8Array[] = [];
   let size = 0;
   try {
@@ -67,7 +67,7 @@ export async function exchange(
       if ((size += chunk.length) >= maxBytes) break;
     }
   } catch (error) {
-    throw unreachable(target, url, (error as Error).name === 'TimeoutError', error);
+    throw unreachableError(endpoint, url, (error as Error).name === 'TimeoutError', error);
   }
   return { status: response.status, text: Buffer.concat(chunks, Math.min(size, maxBytes)).toString() };
 }
@@ -78,28 +78,28 @@ export const TLS_UNSUPPORTED =
 export const PROXY_UNSUPPORTED = 'set NODE_USE_ENV_PROXY=1 and HTTPS_PROXY for the worker instead';
 
 /** Creates the error for an endpoint that does not respond. */
-export function unreachable(target: HttpTarget, url: string, late: boolean, cause: unknown): Error {
+export function unreachableError(endpoint: HttpEndpoint, url: string, timedOut: boolean, cause: unknown): Error {
   const { origin } = new URL(url);
-  const why = late ? `no response within ${target.timeout} ms` : systemReason(cause);
-  return new RetriableError(`${target.called} at ${origin} ("${target.setting}") cannot be reached: ${why}`, {
+  const reason = timedOut ? `no response within ${endpoint.timeoutMs} ms` : systemReason(cause);
+  return new RetriableError(`${endpoint.displayName} at ${origin} ("${endpoint.configKey}") cannot be reached: ${reason}`, {
     cause,
   });
 }
 
 /** Throws a ConnectorFailure for status 401 or 403, because retrying cannot fix rejected credentials. */
-export function refuseLogin(target: HttpTarget, response: Response, settings: string): void {
+export function throwIfUnauthorized(endpoint: HttpEndpoint, response: Response, configKeys: string): void {
   if (response.status !== 401 && response.status !== 403) return;
   throw new ConnectorFailure(
-    `${target.called} denied access (status ${response.status}). Check ${settings}, and the user's ` + 'permissions.',
+    `${endpoint.displayName} denied access (status ${response.status}). Check ${configKeys}, and the user's ` + 'permissions.',
   );
 }
 
-export function basicLogin(user: string | undefined, password: string | undefined): Record<string, string> {
+export function basicAuthHeader(user: string | undefined, password: string | undefined): Record<string, string> {
   if (user === undefined) return {};
   return { authorization: `Basic ${Buffer.from(`${user}:${password ?? ''}`).toString('base64')}` };
 }
 
 /** fetch() reports only "fetch failed". The actual reason is in the error's cause. */
 function systemReason(error: unknown): string {
-  return messageOf(error instanceof Error && error.cause instanceof Error ? error.cause : error);
+  return errorMessage(error instanceof Error && error.cause instanceof Error ? error.cause : error);
 }

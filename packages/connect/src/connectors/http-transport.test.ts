@@ -10,13 +10,13 @@ import { pipeline } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 import type { TLSSocket } from 'node:tls';
-import { testAuthority } from '@moldau/runtime/testing/test-certificates.ts';
+import { createTestCa } from '@moldau/runtime/testing/test-certificates.ts';
 import { ConnectorFailure } from '../connector.ts';
 import { openConverter } from '../testing/open-converter.ts';
-import { bring, openSink, sinkRecord } from '../testing/open-sink.ts';
+import { writeAndFlush, openSink, sinkRecord } from '../testing/open-sink.ts';
 
-const authority = testAuthority();
-const skip = authority === undefined && 'openssl is not installed';
+const ca = createTestCa();
+const skip = ca === undefined && 'openssl is not installed';
 
 async function listen(t: TestContext, server: http.Server): Promise<number> {
   await once(server.listen(0, '127.0.0.1'), 'listening');
@@ -34,7 +34,7 @@ function tempFile(t: TestContext, content: string | Uint8Array): string {
 async function post(config: Readonly<Record<string, unknown>>): Promise<void> {
   const sink = await openSink({ 'connector.class': 'webhook', ...config });
   const writer = await sink.openPartition({ topic: 'clicks', partition: 0 }, new AbortController().signal);
-  assert.deepEqual(await bring(writer, [sinkRecord(0, null, { n: 1 })]), []);
+  assert.deepEqual(await writeAndFlush(writer, [sinkRecord(0, null, { n: 1 })]), []);
 }
 
 /** Avro's "a" with schema id 1. */
@@ -43,7 +43,7 @@ const SCHEMA = JSON.stringify({ schema: '"string"' });
 
 void test('the webhook sink uses its stores and TLS version, also through a proxy', { skip }, async (t) => {
   const seen: unknown[] = [];
-  const options = { ...authority!.sign('/CN=server'), ca: authority!.cert, requestCert: true };
+  const options = { ...ca!.sign('/CN=server'), ca: ca!.cert, requestCert: true };
   const server = https.createServer(options, (request, response) => {
     const socket = request.socket as TLSSocket;
     void text(request).then((body) => {
@@ -60,8 +60,8 @@ void test('the webhook sink uses its stores and TLS version, also through a prox
   });
   const config = {
     'http.url': `https://localhost:${port}/`,
-    'https.ssl.truststore.location': tempFile(t, authority!.cert),
-    'https.ssl.keystore.location': tempFile(t, authority!.store(authority!.sign('/CN=sink'), 'secret')),
+    'https.ssl.truststore.location': tempFile(t, ca!.cert),
+    'https.ssl.keystore.location': tempFile(t, ca!.toPkcs12(ca!.sign('/CN=sink'), 'secret')),
     'https.ssl.keystore.password': 'secret',
     'http.proxy.host': '127.0.0.1',
     'http.proxy.port': await listen(t, proxy),
@@ -79,15 +79,15 @@ void test('the webhook sink uses its stores and TLS version, also through a prox
 });
 
 void test('a registry converter trusts only the CAs of its truststore', { skip }, async (t) => {
-  const server = https.createServer(authority!.sign('/CN=registry'), (_, response) => response.end(SCHEMA));
+  const server = https.createServer(ca!.sign('/CN=registry'), (_, response) => response.end(SCHEMA));
   const url = `https://127.0.0.1:${await listen(t, server)}`;
   const read = async (location: string) =>
     openConverter('avro', {
       'schema.registry.url': url,
       'schema.registry.ssl.truststore.location': location,
     }).read(RECORD, 'clicks');
-  assert.equal((await read(tempFile(t, authority!.cert))).value, 'a');
-  await assert.rejects(read(tempFile(t, testAuthority('other')!.cert)), /certificate/);
+  assert.equal((await read(tempFile(t, ca!.cert))).value, 'a');
+  await assert.rejects(read(tempFile(t, createTestCa('other')!.cert)), /certificate/);
   await assert.rejects(read(tempFile(t, 'no certificate')), ConnectorFailure);
 });
 

@@ -11,40 +11,40 @@ import { Readable } from 'node:stream';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { loadKeystore, loadTruststore } from '@moldau/runtime/node/key-stores.ts';
 import { ConnectorFailure } from '../connector.ts';
-import { choice, optional, readablePath, secret, type SettingsOf, text, whole } from '../settings/setting.ts';
-import { messageOf } from '../sink/patience.ts';
+import { oneOf, optional, readablePath, secret, type ParsedConfig, nonEmptyString, integer } from '../settings/setting.ts';
+import { errorMessage } from '../sink/patience.ts';
 
 const storeType = optional(
-  choice('the format of the store. As in Java, the actual format is detected from the content', ['JKS', 'PKCS12', 'PEM']),
+  oneOf('the format of the store. As in Java, the actual format is detected from the content', ['JKS', 'PKCS12', 'PEM']),
 );
 
-const TLS_SETTINGS = {
-  'truststore.location': optional(readablePath(text("a file with the CAs to trust instead of the system's"))),
-  'truststore.password': optional(secret(text('the password of the truststore'))),
+const TLS_CONFIG_DEF = {
+  'truststore.location': optional(readablePath(nonEmptyString("a file with the CAs to trust instead of the system's"))),
+  'truststore.password': optional(secret(nonEmptyString('the password of the truststore'))),
   'truststore.type': storeType,
-  'keystore.location': optional(readablePath(text('a file with the client certificate and its key'))),
-  'keystore.password': optional(secret(text('the password of the keystore'))),
+  'keystore.location': optional(readablePath(nonEmptyString('a file with the client certificate and its key'))),
+  'keystore.password': optional(secret(nonEmptyString('the password of the keystore'))),
   'keystore.type': storeType,
-  'key.password': optional(secret(text("the password of the key, if it differs from the keystore's"))),
+  'key.password': optional(secret(nonEmptyString("the password of the key, if it differs from the keystore's"))),
   protocol: optional(
-    choice('the highest TLS version', ['TLSv1.2', 'TLSv1.3'], { others: { TLS: 'TLSv1.3' } }),
+    oneOf('the highest TLS version', ['TLSv1.2', 'TLSv1.3'], { aliases: { TLS: 'TLSv1.3' } }),
   ),
 };
 
-const PROXY_SETTINGS = {
+const PROXY_CONFIG_DEF = {
   host: optional<string>({
-    ...text('the host of an HTTP proxy'),
+    ...nonEmptyString('the host of an HTTP proxy'),
     kind: 'a host name or an IP address, without a scheme or a port',
     parse: (value) =>
       /^(?:[\w.-]+|\[[\da-f:]+\])$/i.test(value) && URL.canParse(`http://${value}`) ? value : undefined,
   }),
-  port: optional(whole('the port of the proxy', { min: 1, max: 65_535 })),
-  user: optional(text('the user for the proxy')),
-  password: optional(secret(text('the password for the proxy'))),
+  port: optional(integer('the port of the proxy', { min: 1, max: 65_535 })),
+  user: optional(nonEmptyString('the user for the proxy')),
+  password: optional(secret(nonEmptyString('the password for the proxy'))),
 };
 
-type TlsConfig = SettingsOf<typeof TLS_SETTINGS>;
-type ProxyConfig = SettingsOf<typeof PROXY_SETTINGS>;
+type TlsConfig = ParsedConfig<typeof TLS_CONFIG_DEF>;
+type ProxyConfig = ParsedConfig<typeof PROXY_CONFIG_DEF>;
 
 /** The key prefixes under which a connector or converter has its TLS and proxy configs. */
 export interface TransportPrefixes {
@@ -55,10 +55,10 @@ export interface TransportPrefixes {
 export type Transport = (url: string, init: RequestInit) => Promise<Response>;
 
 /** Returns the configs of a transport under the given prefixes. */
-export function transportSettings({ tls, proxy }: TransportPrefixes): object {
+export function transportConfigDef({ tls, proxy }: TransportPrefixes): object {
   return Object.fromEntries([
-    ...Object.entries(TLS_SETTINGS).map(([name, setting]) => [tls + name, setting]),
-    ...Object.entries(PROXY_SETTINGS).map(([name, setting]) => [proxy + name, setting]),
+    ...Object.entries(TLS_CONFIG_DEF).map(([name, definition]) => [tls + name, definition]),
+    ...Object.entries(PROXY_CONFIG_DEF).map(([name, definition]) => [proxy + name, definition]),
   ]);
 }
 
@@ -66,11 +66,11 @@ function section(prefix: string, names: object, values: Readonly<Record<string, 
   return Object.fromEntries(Object.keys(names).map((name) => [name, values[prefix + name]]));
 }
 
-export function transportProblems(
+export function validateTransportConfig(
   { proxy }: TransportPrefixes,
   values: Readonly<Record<string, unknown>>,
 ): readonly string[] {
-  const { host, port, user, password } = section(proxy, PROXY_SETTINGS, values) as ProxyConfig;
+  const { host, port, user, password } = section(proxy, PROXY_CONFIG_DEF, values) as ProxyConfig;
   if ((host ?? port ?? user ?? password) === undefined) return [];
   if (host === undefined || port === undefined) return [`A proxy needs "${proxy}host" and "${proxy}port".`];
   if (password !== undefined && user === undefined) return [`"${proxy}password" needs "${proxy}user".`];
@@ -86,8 +86,8 @@ export function createTransport(
   prefixes: TransportPrefixes,
   values: Readonly<Record<string, unknown>>,
 ): Transport | undefined {
-  const tls = section(prefixes.tls, TLS_SETTINGS, values) as TlsConfig;
-  const proxy = section(prefixes.proxy, PROXY_SETTINGS, values) as ProxyConfig;
+  const tls = section(prefixes.tls, TLS_CONFIG_DEF, values) as TlsConfig;
+  const proxy = section(prefixes.proxy, PROXY_CONFIG_DEF, values) as ProxyConfig;
   if ((tls['truststore.location'] ?? tls['keystore.location'] ?? tls.protocol ?? proxy.host) === undefined)
     return undefined;
   // Idle sockets do not keep the process alive, and the timeout closes them. The agents need no cleanup.
@@ -106,28 +106,28 @@ export function createTransport(
 
 function proxyEnvironment({ host, port, user, password }: ProxyConfig): http.ProxyEnv | undefined {
   if (host === undefined) return process.env.NODE_USE_ENV_PROXY === '1' ? process.env : undefined;
-  const login =
+  const userInfo =
     user === undefined ? '' : `${encodeURIComponent(user)}:${encodeURIComponent(password ?? '')}@`;
-  const url = `http://${login}${host}:${port}`;
+  const url = `http://${userInfo}${host}:${port}`;
   return { HTTP_PROXY: url, HTTPS_PROXY: url };
 }
 
 const loadJks = () => import('jks-js');
 
 async function loadContext(prefix: string, tls: TlsConfig): Promise<SecureContext> {
-  const trusted = { location: tls['truststore.location'], password: tls['truststore.password'] };
-  const own = {
+  const truststore = { location: tls['truststore.location'], password: tls['truststore.password'] };
+  const keystore = {
     location: tls['keystore.location'],
     password: tls['keystore.password'],
     keyPassword: tls['key.password'],
   };
   try {
     const ca =
-      trusted.location === undefined
+      truststore.location === undefined
         ? undefined
-        : await loadTruststore(trusted, await readFile(trusted.location), loadJks);
+        : await loadTruststore(truststore, await readFile(truststore.location), loadJks);
     const keys =
-      own.location === undefined ? {} : await loadKeystore(own, await readFile(own.location), loadJks);
+      keystore.location === undefined ? {} : await loadKeystore(keystore, await readFile(keystore.location), loadJks);
     return createSecureContext({
       ...keys,
       // Node adds the CA certificates of a `pfx` to the trusted ones. They must not become trust anchors.
@@ -135,7 +135,7 @@ async function loadContext(prefix: string, tls: TlsConfig): Promise<SecureContex
       maxVersion: tls.protocol ?? 'TLSv1.3',
     });
   } catch (error) {
-    throw new ConnectorFailure(`Cannot load the stores of "${prefix}*": ${messageOf(error)}`, {
+    throw new ConnectorFailure(`Cannot load the stores of "${prefix}*": ${errorMessage(error)}`, {
       cause: error,
     });
   }

@@ -6,26 +6,26 @@ import { open } from 'node:fs/promises';
 import { textLine } from '../archive/line-format.ts';
 import { DataError } from '../data/data-error.ts';
 import { ConnectorFailure, defineSink, RetriableError } from '../connector.ts';
-import { text, writablePath } from '../settings/setting.ts';
+import { nonEmptyString, writablePath } from '../settings/setting.ts';
 
 export const lines = defineSink({
   name: 'lines',
   doc: 'appends each value as a line to one file, at least once; use `files` to avoid duplicates after a crash',
-  otherNames: ['org.apache.kafka.connect.file.FileStreamSinkConnector'],
-  settings: { file: writablePath(text('the file, which is created if it is missing')) },
-  open({ settings }) {
+  aliases: ['org.apache.kafka.connect.file.FileStreamSinkConnector'],
+  config: { file: writablePath(nonEmptyString('the file, which is created if it is missing')) },
+  open({ config }) {
     let queue = Promise.resolve();
     return {
-      async write(records, { refuse }) {
+      async write(records, { reject }) {
         let text = '';
         for (const record of records)
           try {
             text += textLine(record);
           } catch (error) {
             if (!(error instanceof DataError)) throw error;
-            refuse(record, error);
+            reject(record, error);
           }
-        const append = () => appendLines(settings.file, Buffer.from(text));
+        const append = () => appendLines(config.file, Buffer.from(text));
         // Partitions write concurrently, and a failed append must not truncate another partition's lines.
         await (queue = queue.then(append, append));
       },

@@ -4,17 +4,17 @@
 // unless a limit is configured.
 
 import type { RetryPolicy } from '../connector.ts';
-import { optional, type SettingsOf, whole } from '../settings/setting.ts';
+import { optional, type ParsedConfig, integer } from '../settings/setting.ts';
 
-export const RETRY_SETTINGS = {
+export const RETRY_CONFIG_DEF = {
   'max.retries': optional(
-    whole('maximum number of retries after a destination failure, before the task fails; unlimited by default'),
+    integer('maximum number of retries after a destination failure, before the task fails; unlimited by default'),
   ),
   'retry.backoff.ms': optional(
-    whole('delay before the first retry, which doubles up to errors.retry.delay.max.ms; 100 by default'),
+    integer('delay before the first retry, which doubles up to errors.retry.delay.max.ms; 100 by default'),
   ),
 };
 
-export function retryPolicy(settings: SettingsOf<typeof RETRY_SETTINGS>): RetryPolicy {
-  return { maxRetries: settings['max.retries'], initialBackoffMs: settings['retry.backoff.ms'] };
+export function retryPolicy(config: ParsedConfig<typeof RETRY_CONFIG_DEF>): RetryPolicy {
+  return { maxRetries: config['max.retries'], initialBackoffMs: config['retry.backoff.ms'] };
 }

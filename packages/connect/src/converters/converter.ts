@@ -9,8 +9,8 @@
 import type { Clock } from '@moldau/runtime';
 import { RetriableError } from '../connector.ts';
 import type { Data } from '../data/schema.ts';
-import type { Section } from '../settings/check-section.ts';
-import type { Settings, SettingsOf } from '../settings/setting.ts';
+import type { ConfigSection } from '../settings/check-section.ts';
+import type { ConfigDef, ParsedConfig } from '../settings/setting.ts';
 
 /**
  * Both methods return a promise only if they must call a schema registry. They throw DataError if the record
@@ -22,23 +22,23 @@ export interface Converter {
   write(data: Data, topic: string): Uint8Array | null | Promise<Uint8Array | null>;
 }
 
-export interface ConverterUse {
+export interface ConverterContext {
   readonly part: 'key' | 'value';
   /** Whether the config names the Java class. If so, that class's defaults apply. */
   readonly byClass: boolean;
   readonly clock: Clock;
 }
 
-export interface ConverterDefinition<S extends Settings = Settings> extends Section<S> {
+export interface ConverterDefinition<S extends ConfigDef = ConfigDef> extends ConfigSection<S> {
   readonly name: string;
   readonly doc: string;
   /** The Java classes that this converter replaces. */
   readonly classes: readonly string[];
-  open(settings: SettingsOf<S>, use: ConverterUse): Converter;
+  open(config: ParsedConfig<S>, context: ConverterContext): Converter;
 }
 
-export function defineConverter<const S extends Settings>(
-  definition: { readonly settings: S } & Omit<ConverterDefinition<NoInfer<S>>, 'settings'>,
+export function defineConverter<const S extends ConfigDef>(
+  definition: { readonly configDef: S } & Omit<ConverterDefinition<NoInfer<S>>, 'configDef'>,
 ): ConverterDefinition<S> {
   return definition;
 }
@@ -50,6 +50,6 @@ export const NO_REGISTRY_CONFIGS = { 'schema.registry.': NO_REGISTRY, 'basic.aut
 export const NO_ENVELOPE_CONFIGS = { 'schemas.enable': 'only the JSON converter has an envelope' };
 
 /** The schema registry is unavailable. The record is not at fault, and the conversion is retried. */
-export class ConverterWaits extends RetriableError {
-  override readonly name = 'ConverterWaits';
+export class RegistryUnavailableError extends RetriableError {
+  override readonly name = 'RegistryUnavailableError';
 }

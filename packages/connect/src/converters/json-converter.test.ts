@@ -12,10 +12,10 @@ function converter(schemas: boolean | undefined, byClass = false, format = 'BASE
   });
 }
 
-const read = (text: string, of = converter(false)): unknown =>
-  (of.read(Buffer.from(text), 't') as Data).value;
-const written = (data: Data, of = converter(false)): string =>
-  Buffer.from(of.write(data, 't') as Uint8Array).toString();
+const read = (text: string, instance = converter(false)): unknown =>
+  (instance.read(Buffer.from(text), 't') as Data).value;
+const written = (data: Data, instance = converter(false)): string =>
+  Buffer.from(instance.write(data, 't') as Uint8Array).toString();
 
 void test('preserves large integers in a round trip', () => {
   const text = '{"id":9007199254740993,"small":-12,"list":[1234567890123456789]}';
@@ -42,8 +42,8 @@ void test('decodes and encodes logical types according to the envelope\'s schema
   ];
   const payload = { at: 1_766_221_200_123, amount: '/2o=', raw: null, counts: [[7, 'x']], note: null };
   const text = JSON.stringify({ schema: { type: 'struct', fields }, payload });
-  const of = converter(true);
-  const data = of.read(Buffer.from(text), 't') as Data;
+  const instance = converter(true);
+  const data = instance.read(Buffer.from(text), 't') as Data;
   assert.deepEqual(data.value, {
     at: new Date(1_766_221_200_123),
     amount: new ExactNumber('-1.50'),
@@ -51,17 +51,17 @@ void test('decodes and encodes logical types according to the envelope\'s schema
     counts: new Map([[7, 'x']]),
     note: 'none',
   });
-  assert.deepEqual(JSON.parse(written(data, of)), {
+  assert.deepEqual(JSON.parse(written(data, instance)), {
     schema: JSON.parse(
-      JSON.stringify({ type: 'struct', fields }, (_, each: object) =>
-        each?.constructor === Object && 'type' in each ? { optional: false, ...each } : each,
+      JSON.stringify({ type: 'struct', fields }, (_, item: object) =>
+        item?.constructor === Object && 'type' in item ? { optional: false, ...item } : item,
       ),
     ),
     payload: { ...payload, note: 'none' },
   });
   assert.match(written(data, converter(false, false, 'NUMERIC')), /"amount":-1.50/);
   // Equal schemas are the same object, so that transforms compute their output schema only once.
-  assert.equal((of.read(Buffer.from(text), 't') as Data).schema, data.schema);
+  assert.equal((instance.read(Buffer.from(text), 't') as Data).schema, data.schema);
 });
 
 void test('names the field that does not fit its schema', () => {

@@ -11,7 +11,7 @@ import { parseJson, parseJsonBytes } from '../data/json.ts';
 import { ValueBudget } from '../data/limits.ts';
 import { stringifyJson } from '../data/payload.ts';
 import { type Data, isPlainObject } from '../data/schema.ts';
-import { choice, flag, optional, text, whole } from '../settings/setting.ts';
+import { oneOf, boolean, optional, nonEmptyString, integer } from '../settings/setting.ts';
 import { defineConverter, NO_REGISTRY_CONFIGS } from './converter.ts';
 import { envelopeSchemaText, numericEnvelopeSchemaText, readEnvelopeSchema } from './json-envelope.ts';
 import { SchemaCache } from './schema-cache.ts';
@@ -20,22 +20,22 @@ export const jsonConverter = defineConverter({
   name: 'json',
   doc: 'JSON, with or without a schema in an envelope',
   classes: ['org.apache.kafka.connect.json.JsonConverter'],
-  settings: {
+  configDef: {
     'schemas.enable': optional(
-      flag(
+      boolean(
         'whether records have an envelope of schema and payload. The default is true for the Java class name, and false for json',
       ),
     ),
     'schema.content': optional(
-      text(
+      nonEmptyString(
         'with schemas.enable: the schema of all records that are read, which then have no envelope (KIP-1054)',
       ),
     ),
-    'schemas.cache.size': whole('the maximum number of cached schemas', { default: 1000, min: 1 }),
-    'decimal.format': choice('whether decimals are written in base64 or as numbers', ['BASE64', 'NUMERIC'], {
+    'schemas.cache.size': integer('the maximum number of cached schemas', { default: 1000, min: 1 }),
+    'decimal.format': oneOf('whether decimals are written in base64 or as numbers', ['BASE64', 'NUMERIC'], {
       default: 'BASE64',
     }),
-    'replace.null.with.default': flag("whether null is replaced by the schema's default", { default: true }),
+    'replace.null.with.default': boolean("whether null is replaced by the schema's default", { default: true }),
   },
   ignoredConfigs: NO_REGISTRY_CONFIGS,
   check({ 'schema.content': content, 'schemas.enable': enabled }) {
@@ -48,21 +48,21 @@ export const jsonConverter = defineConverter({
       return [`"schema.content" is not a valid schema. ${(error as Error).message}`];
     }
   },
-  open(settings, { byClass, part }) {
-    const { 'schema.content': content, 'replace.null.with.default': replaceNull } = settings;
+  open(config, { byClass, part }) {
+    const { 'schema.content': content, 'replace.null.with.default': replaceNull } = config;
     const fixedSchema = content === undefined ? undefined : readEnvelopeSchema(parseJson(content));
-    const envelope = settings['schemas.enable'] ?? (byClass || fixedSchema !== undefined);
+    const envelope = config['schemas.enable'] ?? (byClass || fixedSchema !== undefined);
     const style = {
-      plainDecimals: settings['decimal.format'] === 'NUMERIC',
+      plainDecimals: config['decimal.format'] === 'NUMERIC',
       javaScale: true,
       replaceNull,
       jsonAsText: envelope,
     };
     const schemaText = style.plainDecimals ? numericEnvelopeSchemaText : envelopeSchemaText;
-    const schemas = new SchemaCache(settings['schemas.cache.size']);
+    const schemas = new SchemaCache(config['schemas.cache.size']);
     const unwrap = (json: unknown): Data => {
       if (fixedSchema !== undefined) return { schema: fixedSchema, value: json };
-      const { schema, payload } = envelopeOf(json, part);
+      const { schema, payload } = requireEnvelope(json, part);
       return {
         schema:
           schema === null ? undefined : schemas.get(JSON.stringify(schema), () => readEnvelopeSchema(schema)),
@@ -88,7 +88,7 @@ export const jsonConverter = defineConverter({
   },
 });
 
-function envelopeOf(json: unknown, part: string): Readonly<Record<string, unknown>> {
+function requireEnvelope(json: unknown, part: string): Readonly<Record<string, unknown>> {
   if (isPlainObject(json) && Object.keys(json).sort().join() === 'payload,schema') return json;
   throw new DataError(
     `With schemas.enable, a record must have exactly the fields "schema" and "payload". For plain JSON, set "${part}.converter.schemas.enable" to false.`,

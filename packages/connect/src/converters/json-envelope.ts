@@ -2,15 +2,15 @@
 //
 // Invariants: the schema in an envelope is record data, so it is validated before any other code sees it.
 
-import { defaultOf, hasDefault } from '../data/conform.ts';
+import { getDefault, hasDefault } from '../data/conform.ts';
 import { atField, DataError, mismatch } from '../data/data-error.ts';
-import { JSON_TEXT, logicalTypeOf } from '../data/logical-type.ts';
+import { JSON_TEXT, getLogicalType } from '../data/logical-type.ts';
 import { toPayload } from '../data/payload.ts';
 import {
   type DataSchema,
   type FieldSchema,
   isPlainObject,
-  remembered,
+  memoizeBySchema,
   SCHEMA_TYPES,
 } from '../data/schema.ts';
 
@@ -19,7 +19,7 @@ const ENVELOPE_TYPES = SCHEMA_TYPES.filter((type) => type !== 'json');
 /** Validates a parsed schema. Like Kafka, ignores attributes of the wrong type. @throws DataError */
 export function readEnvelopeSchema(json: unknown): DataSchema {
   if (!isPlainObject(json)) throw mismatch('a schema', json);
-  const type = ENVELOPE_TYPES.find((each) => each === json.type);
+  const type = ENVELOPE_TYPES.find((item) => item === json.type);
   if (type === undefined) throw mismatch(`a schema type (${ENVELOPE_TYPES.join(', ')})`, json.type);
   const { optional, name, version, doc, parameters, default: fallback } = json;
   const schema: DataSchema = {
@@ -37,8 +37,8 @@ export function readEnvelopeSchema(json: unknown): DataSchema {
     ...(fallback === undefined || fallback === null ? {} : { default: fallback }),
   };
   // These throw for a decimal without a valid scale, and for an invalid default.
-  logicalTypeOf(schema);
-  defaultOf(schema);
+  getLogicalType(schema);
+  getDefault(schema);
   return schema;
 }
 
@@ -54,13 +54,13 @@ function readParameters(json: object): Record<string, string> {
 function readFields(json: unknown): FieldSchema[] {
   if (!Array.isArray(json)) throw mismatch('the fields of a struct schema', json);
   const names = new Set<string>();
-  return json.map((each: unknown) => {
-    const field = isPlainObject(each) ? each.field : undefined;
+  return json.map((item: unknown) => {
+    const field = isPlainObject(item) ? item.field : undefined;
     if (typeof field !== 'string') throw mismatch('the name of a field in the schema', field);
     try {
       if (names.has(field)) throw new DataError('The schema defines this field twice.');
       names.add(field);
-      return { ...readEnvelopeSchema(each), field };
+      return { ...readEnvelopeSchema(item), field };
     } catch (error) {
       throw atField(field, error);
     }
@@ -68,12 +68,12 @@ function readFields(json: unknown): FieldSchema[] {
 }
 
 /** Returns the JSON text of a schema, with the attributes in Kafka's order. */
-export const envelopeSchemaText: (schema: DataSchema) => string = remembered((schema) =>
+export const envelopeSchemaText: (schema: DataSchema) => string = memoizeBySchema((schema) =>
   JSON.stringify(schemaJson(schema, false)),
 );
 
 /** Like envelopeSchemaText(), but decimal defaults are numbers (`decimal.format=NUMERIC`). */
-export const numericEnvelopeSchemaText: (schema: DataSchema) => string = remembered((schema) =>
+export const numericEnvelopeSchemaText: (schema: DataSchema) => string = memoizeBySchema((schema) =>
   JSON.stringify(schemaJson(schema, true)),
 );
 
@@ -93,7 +93,7 @@ function schemaJson(schema: DataSchema, plainDecimals: boolean): object {
     doc,
     parameters,
     default: hasDefault(schema)
-      ? toPayload(schema, defaultOf(schema), { jsonAsText: true, plainDecimals, javaScale: true })
+      ? toPayload(schema, getDefault(schema), { jsonAsText: true, plainDecimals, javaScale: true })
       : undefined,
   };
 }

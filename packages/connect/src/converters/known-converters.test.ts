@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { DataError } from '../data/data-error.ts';
 import { parseJson } from '../data/json.ts';
-import { decimalValue, logicalTypeOf, temporalText } from '../data/logical-type.ts';
+import { decimalValue, getLogicalType, temporalText } from '../data/logical-type.ts';
 import { type Data, type DataSchema, getField } from '../data/schema.ts';
 import { BOUNDARY_VALUES, recordArbitrary, sampleRow } from '../testing/data-samples.ts';
 import { openConverter } from '../testing/open-converter.ts';
@@ -12,9 +12,9 @@ import { startTestRegistry } from '../testing/test-registry.ts';
 import type { Converter } from './converter.ts';
 
 /** Normalizes a value, so that the result does not depend on which logical type of its kind carries it. */
-function meaning(schema: DataSchema, value: unknown): unknown {
+function normalize(schema: DataSchema, value: unknown): unknown {
   if (value === null) return null;
-  const kind = logicalTypeOf(schema)?.kind;
+  const kind = getLogicalType(schema)?.kind;
   if (kind === 'decimal') return [kind, decimalValue(schema, value).digits];
   if (kind === 'jsonText' || schema.type === 'json')
     return kind === undefined ? value : parseJson(value as string);
@@ -23,12 +23,12 @@ function meaning(schema: DataSchema, value: unknown): unknown {
   if (schema.type === 'struct')
     return schema.fields!.map((field) => [
       field.field,
-      meaning(field, getField(value as object, field.field)),
+      normalize(field, getField(value as object, field.field)),
     ]);
-  if (schema.type === 'array') return (value as unknown[]).map((item) => meaning(schema.items!, item));
+  if (schema.type === 'array') return (value as unknown[]).map((item) => normalize(schema.items!, item));
   if (schema.type !== 'map') return [schema.type, value];
   const entries: [unknown, unknown][] = value instanceof Map ? [...value] : Object.entries(value as object);
-  return entries.map(([key, each]) => [key, meaning(schema.values!, each)]);
+  return entries.map(([key, item]) => [key, normalize(schema.values!, item)]);
 }
 
 /** Returns false if the converter rejects the record. Fails the test if the converter alters the record. */
@@ -41,7 +41,7 @@ async function roundTrips(converter: Converter, data: Data): Promise<boolean> {
     return false;
   }
   const read = await converter.read(bytes!, 'topic');
-  assert.deepEqual(meaning(read.schema!, read.value), meaning(data.schema!, data.value));
+  assert.deepEqual(normalize(read.schema!, read.value), normalize(data.schema!, data.value));
   return true;
 }
 

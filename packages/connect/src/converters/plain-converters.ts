@@ -8,7 +8,7 @@ import { fromBigInt, shortestFloat32, toBigInt } from '../data/exact-number.ts';
 import type { DataSchema } from '../data/schema.ts';
 import { decodeUtf8, encodeUtf8 } from '../data/utf8.ts';
 import { valueText } from '../data/value-text.ts';
-import { choice } from '../settings/setting.ts';
+import { oneOf } from '../settings/setting.ts';
 import {
   type ConverterDefinition,
   defineConverter,
@@ -49,10 +49,10 @@ const stringConverter = defineConverter({
   name: 'string',
   doc: 'text',
   classes: ['org.apache.kafka.connect.storage.StringConverter'],
-  settings: {
-    'converter.encoding': choice('the character encoding', ['UTF-8', 'ISO-8859-1', 'US-ASCII'], {
+  configDef: {
+    'converter.encoding': oneOf('the character encoding', ['UTF-8', 'ISO-8859-1', 'US-ASCII'], {
       default: 'UTF-8',
-      others: { UTF8: 'UTF-8', utf8: 'UTF-8' },
+      aliases: { UTF8: 'UTF-8', utf8: 'UTF-8' },
     }),
   },
   ignoredConfigs,
@@ -69,7 +69,7 @@ const bytesConverter = defineConverter({
   name: 'bytes',
   doc: 'bytes, unchanged',
   classes: ['org.apache.kafka.connect.converters.ByteArrayConverter'],
-  settings: {},
+  configDef: {},
   ignoredConfigs,
   open: () => ({
     read: (value) => ({ schema: BYTES, value }),
@@ -142,7 +142,7 @@ function fixedSizeConverter({ name, type, size, read, write }: FixedSize): Conve
     name,
     doc: `${type} in ${size} ${size === 1 ? 'byte' : 'bytes'}`,
     classes: [`org.apache.kafka.connect.converters.${name[0]!.toUpperCase()}${name.slice(1)}Converter`],
-    settings: {},
+    configDef: {},
     ignoredConfigs,
     open: () => ({
       read(bytes) {

@@ -21,12 +21,12 @@ import {
   decimalValue,
   isDecimal,
   isTime,
-  scaleOf,
+  getScale,
   temporalCount,
-  temporalTypeOf,
+  getTemporalType,
   temporalValue,
 } from './logical-type.ts';
-import { type DataSchema, getField, hasStringKeys, isPlainObject, remembered, setField } from './schema.ts';
+import { type DataSchema, getField, hasStringKeys, isPlainObject, memoizeBySchema, setField } from './schema.ts';
 
 interface Mode {
   /** Whether bytes and decimals are base64 strings. */
@@ -73,11 +73,11 @@ export function hasDefault(schema: DataSchema): boolean {
 }
 
 /** Returns the schema's default value, or undefined if it has none. The result is shared: do not modify it. */
-export function defaultOf(schema: DataSchema): unknown {
+export function getDefault(schema: DataSchema): unknown {
   return hasDefault(schema) ? decodedDefault(schema).value : undefined;
 }
 
-const decodedDefault = remembered((schema): { readonly value: unknown; readonly size: number } => {
+const decodedDefault = memoizeBySchema((schema): { readonly value: unknown; readonly size: number } => {
   const budget = new ValueBudget();
   budget.reserveText(JSON.stringify(schema.default).length);
   const value = convert(schema, schema.default, { payload: true, replaceNull: false, budget });
@@ -85,7 +85,7 @@ const decodedDefault = remembered((schema): { readonly value: unknown; readonly 
 });
 
 /** Returns an integer in the model's representation. @throws DataError if it is outside the type's range */
-export function integerOf(type: keyof typeof INTEGER_BITS, value: unknown): unknown {
+export function conformInteger(type: keyof typeof INTEGER_BITS, value: unknown): unknown {
   const bits = INTEGER_BITS[type];
   if (Number.isSafeInteger(value) && Math.abs(value as number) < 2 ** (bits - 1))
     return (value as number) + 0;
@@ -146,9 +146,9 @@ export function mapFields(
   return result;
 }
 
-const fieldNames = remembered(({ fields = [] }) => new Set(fields.map(({ field }) => field)));
+const fieldNames = memoizeBySchema(({ fields = [] }) => new Set(fields.map(({ field }) => field)));
 
-const namesLength = remembered(({ fields = [] }) => fields.reduce((sum, { field }) => sum + field.length, 0));
+const namesLength = memoizeBySchema(({ fields = [] }) => fields.reduce((sum, { field }) => sum + field.length, 0));
 
 /** Like isPlainObject(), but also true for instances of classes, which sources may send as structs. */
 export function isFieldHolder(value: unknown): value is object {
@@ -160,7 +160,7 @@ function convert(schema: DataSchema, value: unknown, mode: Mode): unknown {
     const optional = schema.optional === true;
     if (hasDefault(schema) && (mode.replaceNull || value === undefined || !optional)) {
       mode.budget.reserve(decodedDefault(schema).size);
-      return defaultOf(schema);
+      return getDefault(schema);
     }
     if (optional) return null;
     throw new DataError(`A value of type ${schema.type} is required, but it is null or missing.`);
@@ -169,25 +169,25 @@ function convert(schema: DataSchema, value: unknown, mode: Mode): unknown {
     if (isDecimal(schema)) {
       const decimal =
         mode.payload && typeof value === 'string'
-          ? fromUnscaled(bigIntFromBytes(fromBase64(value)), scaleOf(schema))
+          ? fromUnscaled(bigIntFromBytes(fromBase64(value)), getScale(schema))
           : decimalValue(schema, value);
       mode.budget.reserveText(decimal.digits.length);
       return decimal;
     }
     // Text is kept as it is, because Debezium also sends "infinity" and offsets.
-    if (temporalTypeOf(schema) !== undefined && !(schema.type === 'string' && typeof value === 'string'))
-      return temporalOf(schema, value);
+    if (getTemporalType(schema) !== undefined && !(schema.type === 'string' && typeof value === 'string'))
+      return conformTemporal(schema, value);
   }
   switch (schema.type) {
     case 'struct':
       mode.budget.reserve(schema.fields?.length ?? 0);
       mode.budget.reserveText(namesLength(schema));
-      return mapFields(schema, value, (field, each) => convert(field, each, mode));
+      return mapFields(schema, value, (field, item) => convert(field, item, mode));
     case 'array':
       if (Array.isArray(value)) mode.budget.reserve(value.length);
       return mapItems(value, (item) => convert(schema.items!, item, mode));
     case 'map':
-      return mapOf(schema, value, mode);
+      return conformMap(schema, value, mode);
     case 'json':
       return value;
     case 'bytes':
@@ -200,20 +200,20 @@ function convert(schema: DataSchema, value: unknown, mode: Mode): unknown {
       return value;
     case 'float':
     case 'double':
-      return floatOf(schema.type, value, mode);
+      return conformFloat(schema.type, value, mode);
     default:
-      return integerOf(schema.type, value);
+      return conformInteger(schema.type, value);
   }
 }
 
-function temporalOf(schema: DataSchema, value: unknown): unknown {
+function conformTemporal(schema: DataSchema, value: unknown): unknown {
   const count = temporalCount(schema, value);
   if (schema.type === 'string') return temporalValue(schema, count);
-  const integer = integerOf(schema.type as 'int32' | 'int64', count);
+  const integer = conformInteger(schema.type as 'int32' | 'int64', count);
   return isTime(schema) ? temporalValue(schema, count) : integer;
 }
 
-function floatOf(type: 'float' | 'double', value: unknown, { payload }: Mode): number {
+function conformFloat(type: 'float' | 'double', value: unknown, { payload }: Mode): number {
   if (NON_FINITE.has(value)) return Number(value);
   if (!isNumeric(value)) throw mismatch('a number', value);
   const double = payload ? Number(value) : toDouble(value);
@@ -226,10 +226,10 @@ function floatOf(type: 'float' | 'double', value: unknown, { payload }: Mode): n
   return result;
 }
 
-function mapOf(schema: DataSchema, value: unknown, mode: Mode): unknown {
+function conformMap(schema: DataSchema, value: unknown, mode: Mode): unknown {
   const { keys, values } = schema;
   if (hasStringKeys(schema) && isPlainObject(value))
-    return mapValues(value, (each) => convert(values!, each, mode));
+    return mapValues(value, (item) => convert(values!, item, mode));
   if (!(value instanceof Map) && (hasStringKeys(schema) || !Array.isArray(value)))
     throw mismatch('a map', value);
   const entries = mapItems([...(value as Iterable<unknown>)], (entry) => {

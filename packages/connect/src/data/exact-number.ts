@@ -67,7 +67,7 @@ export function isNumeric(value: unknown): value is Numeric {
 }
 
 /** Returns a number in JSON syntax. @throws DataError if the value is not a finite number */
-export function digitsOf(value: unknown): string {
+export function toDigits(value: unknown): string {
   if (value instanceof ExactNumber) return value.digits;
   if (typeof value === 'bigint' || Number.isFinite(value)) return String(value);
   throw mismatch('a finite number', value);
@@ -132,7 +132,7 @@ export function shortestFloat32(value: number): number {
 
 /** Splits a number into `unscaled × 10^-scale`, as Java's BigDecimal does. `1e3` has scale -3. */
 export function decimalParts(value: unknown): { readonly unscaled: bigint; readonly scale: number } {
-  const [, sign, integer, fraction = '', exponent = '0'] = NUMBER.exec(digitsOf(value))!;
+  const [, sign, integer, fraction = '', exponent = '0'] = NUMBER.exec(toDigits(value))!;
   return { unscaled: BigInt(`${sign}${integer}${fraction}`), scale: fraction.length - Number(exponent) };
 }
 

@@ -7,7 +7,7 @@ const QUOTED = /^`((?:\\`|\\(?!`)|[^\\])*?)`(?:\.([^]*)|$)/;
 const PLAIN = /^([^.]*)(?:\.([^]*))?$/;
 
 /** Returns the field names in a path, or undefined if a backtick is not closed. */
-export function fieldPath(text: string, syntax: 'V1' | 'V2'): readonly string[] | undefined {
+export function parseFieldPath(text: string, syntax: 'V1' | 'V2'): readonly string[] | undefined {
   if (syntax === 'V1') return [text];
   const steps: string[] = [];
   let rest: string | undefined = text;

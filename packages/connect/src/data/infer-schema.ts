@@ -20,7 +20,7 @@ import {
   toBigInt,
 } from './exact-number.ts';
 import { checkDepth, MAX_DIGITS } from './limits.ts';
-import { isDecimal, scaleOf } from './logical-type.ts';
+import { isDecimal, getScale } from './logical-type.ts';
 import { type DataSchema, decimalSchema, type FieldSchema, TIMESTAMP } from './schema.ts';
 
 const optional = (schema: DataSchema): DataSchema => ({ ...schema, optional: true });
@@ -57,7 +57,7 @@ function infer(value: unknown, depth: number): DataSchema {
   checkDepth(depth + 1);
   if (Array.isArray(value)) return { type: 'array', optional: true, items: inferAll(value, depth + 1) };
   if (value instanceof Map) return JSON_VALUE;
-  const fields = Object.entries(value).map(([field, each]) => ({ ...infer(each, depth + 1), field }));
+  const fields = Object.entries(value).map(([field, item]) => ({ ...infer(item, depth + 1), field }));
   return { type: 'struct', optional: true, fields };
 }
 
@@ -70,7 +70,7 @@ function inferAll(values: readonly unknown[], depth: number): DataSchema {
   };
   const schema = merge(0, values.length);
   const lossy =
-    schema.type === 'double' && values.some((each) => isNumeric(each) && exactDouble(each) === undefined);
+    schema.type === 'double' && values.some((item) => isNumeric(item) && exactDouble(item) === undefined);
   return lossy ? JSON_VALUE : schema;
 }
 
@@ -106,9 +106,9 @@ function isNumber(schema: DataSchema): boolean {
 function mergeNumbers(a: DataSchema, b: DataSchema): DataSchema {
   if (!isDecimal(a) && !isDecimal(b)) return a.type === 'double' || b.type === 'int64' ? a : b;
   const scaleFor = (schema: DataSchema): number =>
-    isDecimal(schema) ? scaleOf(schema) : schema.type === 'double' ? DOUBLE_SCALE : 0;
+    isDecimal(schema) ? getScale(schema) : schema.type === 'double' ? DOUBLE_SCALE : 0;
   const scale = Math.max(scaleFor(a), scaleFor(b));
-  return isDecimal(a) && scaleOf(a) === scale ? a : optional(decimalSchema(scale));
+  return isDecimal(a) && getScale(a) === scale ? a : optional(decimalSchema(scale));
 }
 
 function mergeStructs(a: DataSchema, b: DataSchema): DataSchema {

@@ -50,14 +50,14 @@ export function formatTimestamp(nanos: bigint): string {
 
 /** Returns days since the Unix epoch. @throws DataError */
 export function parseDate(text: string): bigint {
-  const days = daysOf(ISO_DATE.exec(text)?.slice(1));
+  const days = toEpochDays(ISO_DATE.exec(text)?.slice(1));
   if (days === undefined) throw mismatch('an ISO 8601 date', text);
   return days;
 }
 
 /** Returns nanoseconds since midnight. @throws DataError */
 export function parseTime(text: string): bigint {
-  const nanos = nanosOf(ISO_TIME.exec(text)?.slice(1));
+  const nanos = toNanosOfDay(ISO_TIME.exec(text)?.slice(1));
   if (nanos === undefined) throw mismatch('an ISO 8601 time', text);
   return nanos;
 }
@@ -65,14 +65,14 @@ export function parseTime(text: string): bigint {
 /** Returns nanoseconds since the Unix epoch. Text without an offset is in UTC. @throws DataError */
 export function parseTimestamp(text: string): bigint {
   const match = ISO_TIMESTAMP.exec(text);
-  const days = daysOf(match?.slice(1));
-  const nanos = nanosOf(match?.slice(4));
+  const days = toEpochDays(match?.slice(1));
+  const nanos = toNanosOfDay(match?.slice(4));
   if (days === undefined || nanos === undefined) throw mismatch('an ISO 8601 timestamp', text);
-  const offset = match![8] === undefined ? 0n : nanosOf(match!.slice(9))!;
+  const offset = match![8] === undefined ? 0n : toNanosOfDay(match!.slice(9))!;
   return days * NANOS_PER_DAY + nanos + (match![8] === '-' ? offset : -offset);
 }
 
-function daysOf(parts: readonly string[] | undefined): bigint | undefined {
+function toEpochDays(parts: readonly string[] | undefined): bigint | undefined {
   if (parts === undefined) return undefined;
   const [year = 0, month = 0, day = 0] = parts.slice(0, 3).map(Number);
   const era = Math.floor((year - 2000) / 400);
@@ -81,7 +81,7 @@ function daysOf(parts: readonly string[] | undefined): bigint | undefined {
   return BigInt(date.getTime() / MILLIS_PER_DAY) + BigInt(era) * DAYS_PER_ERA;
 }
 
-function nanosOf(parts: readonly (string | undefined)[] | undefined): bigint | undefined {
+function toNanosOfDay(parts: readonly (string | undefined)[] | undefined): bigint | undefined {
   if (parts === undefined) return undefined;
   const [hours, minutes, seconds = '0', fraction = ''] = parts;
   const total = Number(hours) * 3600 + Number(minutes) * 60 + Number(seconds);

@@ -5,19 +5,19 @@
 
 import { DataError, describeValue, mismatch } from './data-error.ts';
 
-interface Letter {
+interface PatternField {
   /** Formats the field. `count` is the number of times that the letter is repeated in the pattern. */
   readonly write: (time: Date, count: number) => string;
   /**
    * Stores the parsed field in `into`. `pattern` gives the field's regular expression, which defaults to
    * digits.
    */
-  readonly read?: (text: string, into: Parts) => void;
+  readonly read?: (text: string, into: DateFields) => void;
   readonly pattern?: (count: number) => string;
 }
 
 /** The parsed fields, in the units of Date.UTC. `hour` is on the 12-hour clock. */
-interface Parts {
+interface DateFields {
   year: number;
   month: number;
   day: number;
@@ -26,9 +26,9 @@ interface Parts {
   second: number;
   ms: number;
   /** 12 for PM, 0 for AM. */
-  half: number;
+  pmHours: number;
   /** The offset from UTC, in minutes. */
-  ahead: number;
+  offsetMinutes: number;
   /** From H or k. It takes precedence over `hour` and `half`. */
   hourOfDay?: number;
   /** From D, unless d follows it. It takes precedence over `month` and `day`. */
@@ -37,47 +37,47 @@ interface Parts {
   weekBased?: boolean;
 }
 
-const MONTHS = Array.from({ length: 12 }, (_, month) => nameOf('month', Date.UTC(2000, month, 1)));
-const DAYS = Array.from({ length: 7 }, (_, day) => nameOf('weekday', Date.UTC(2023, 0, 1 + day)));
+const MONTHS = Array.from({ length: 12 }, (_, month) => englishName('month', Date.UTC(2000, month, 1)));
+const DAYS = Array.from({ length: 7 }, (_, day) => englishName('weekday', Date.UTC(2023, 0, 1 + day)));
 const DAY_MS = 86_400_000;
 /** A two-digit year below this is in the 2000s. Others are in the 1900s. */
-const CENTURY_TURN = 50;
+const TWO_DIGIT_YEAR_PIVOT = 50;
 
-function nameOf(what: 'month' | 'weekday', time: number): string {
-  return new Intl.DateTimeFormat('en', { [what]: 'long', timeZone: 'UTC' }).format(time);
+function englishName(field: 'month' | 'weekday', time: number): string {
+  return new Intl.DateTimeFormat('en', { [field]: 'long', timeZone: 'UTC' }).format(time);
 }
 
 const padded = (value: number, count: number): string => String(value).padStart(count, '0');
 
-const number = (of: (time: Date) => number, read: (value: number, into: Parts) => void): Letter => ({
-  write: (time, count) => padded(of(time), count),
+const number = (getValue: (time: Date) => number, read: (value: number, into: DateFields) => void): PatternField => ({
+  write: (time, count) => padded(getValue(time), count),
   read: (text, into) => read(Number(text), into),
 });
 
-const zone = (write: Letter['write']): Letter => ({
+const zone = (write: PatternField['write']): PatternField => ({
   write,
   pattern: () => '(Z|(?:UTC|GMT)?(?:[+-]\\d\\d?(?::?\\d\\d)?)?)',
   read(text, into) {
     const [, sign, hours, minutes = '0'] = /([+-])(\d\d?):?(\d\d)?$/.exec(text) ?? [];
-    if (sign !== undefined) into.ahead = (Number(hours) * 60 + Number(minutes)) * (sign === '-' ? -1 : 1);
+    if (sign !== undefined) into.offsetMinutes = (Number(hours) * 60 + Number(minutes)) * (sign === '-' ? -1 : 1);
   },
 });
 
-const year: Letter = {
+const year: PatternField = {
   write: (time, count) => {
     const value = time.getUTCFullYear();
     return count === 2 ? padded(value % 100, 2) : padded(value, count);
   },
   read(text, into) {
     const value = Number(text);
-    into.year = text.length === 2 ? value + (value < CENTURY_TURN ? 2000 : 1900) : value;
+    into.year = text.length === 2 ? value + (value < TWO_DIGIT_YEAR_PIVOT ? 2000 : 1900) : value;
   },
 };
 
-const month: Letter = {
+const month: PatternField = {
   write(time, count) {
-    const at = time.getUTCMonth();
-    return count < 3 ? padded(at + 1, count) : MONTHS[at]!.slice(0, count === 3 ? 3 : undefined);
+    const index = time.getUTCMonth();
+    return count < 3 ? padded(index + 1, count) : MONTHS[index]!.slice(0, count === 3 ? 3 : undefined);
   },
   pattern: (count) => (count < 3 ? '' : '([A-Za-z]+)'),
   read(text, into) {
@@ -96,7 +96,7 @@ function dayOfYear(time: Date): number {
   return Math.round((time.getTime() - new Date(time).setUTCMonth(0, 1)) / DAY_MS) + 1;
 }
 
-const LETTERS: Readonly<Record<string, Letter>> = {
+const LETTERS: Readonly<Record<string, PatternField>> = {
   y: year,
   M: month,
   L: month,
@@ -156,7 +156,7 @@ const LETTERS: Readonly<Record<string, Letter>> = {
   a: {
     write: (time) => (time.getUTCHours() < 12 ? 'AM' : 'PM'),
     pattern: () => '([AaPp][Mm])',
-    read: (text, into) => void (into.half = /^p/i.test(text) ? 12 : 0),
+    read: (text, into) => void (into.pmHours = /^p/i.test(text) ? 12 : 0),
   },
   z: zone(() => 'UTC'),
   Z: zone(() => '+0000'),
@@ -166,10 +166,10 @@ const LETTERS: Readonly<Record<string, Letter>> = {
 /** Matches quoted text. Two consecutive quotes stand for one literal quote. */
 const QUOTED = /'(?:[^']|'')*'/g;
 
-type Token = string | { readonly letter: Letter; readonly count: number };
+type Token = string | { readonly letter: PatternField; readonly count: number };
 
 /** Returns the validation error of a pattern, or undefined if it is valid. */
-export function dateFormatProblem(pattern: string): string | undefined {
+export function validateDateFormat(pattern: string): string | undefined {
   const unknown = pattern
     .replaceAll(QUOTED, '')
     .match(/[A-Za-z]/g)
@@ -182,7 +182,7 @@ export function dateFormatProblem(pattern: string): string | undefined {
 export class JavaDateFormat {
   readonly #pattern: string;
   readonly #tokens: readonly Token[];
-  readonly #shape: RegExp;
+  readonly #regex: RegExp;
 
   /** @param pattern must have passed validateDateFormat() */
   constructor(pattern: string) {
@@ -195,7 +195,7 @@ export class JavaDateFormat {
             : (quoted?.replaceAll("''", "'") ?? all)
           : { letter: LETTERS[letter]!, count: all.length },
     );
-    this.#shape = new RegExp(`^${this.#tokens.map((token, at) => this.#shapeOf(token, at)).join('')}`);
+    this.#regex = new RegExp(`^${this.#tokens.map((token, index) => this.#tokenRegex(token, index)).join('')}`);
   }
 
   format(time: Date): string {
@@ -206,9 +206,9 @@ export class JavaDateFormat {
 
   /** Like Java, ignores text after the match. @throws DataError */
   parse(text: string): Date {
-    const found = this.#shape.exec(text);
+    const found = this.#regex.exec(text);
     if (found === null) throw mismatch(`a time in the format ${this.#pattern}`, text);
-    const parts: Parts = {
+    const parts: DateFields = {
       year: 1970,
       month: 0,
       day: 1,
@@ -216,31 +216,31 @@ export class JavaDateFormat {
       minute: 0,
       second: 0,
       ms: 0,
-      half: 0,
-      ahead: 0,
+      pmHours: 0,
+      offsetMinutes: 0,
     };
     const letters = this.#tokens.filter((token) => typeof token !== 'string');
-    for (const [at, { letter }] of letters.entries()) letter.read?.(found[at + 1]!, parts);
+    for (const [index, { letter }] of letters.entries()) letter.read?.(found[index + 1]!, parts);
     // Java ignores the month and the day in `YYYY-MM-dd`, and returns the start of the year's first week.
     if (parts.weekBased === true)
       throw new DataError(
         `The format ${this.#pattern} has a week year (Y) or a week (w), which cannot be parsed. Use yyyy for the year.`,
       );
-    const { year, month, day, hour, half, minute, second, ms, ahead } = parts;
+    const { year, month, day, hour, pmHours, minute, second, ms, offsetMinutes } = parts;
     const time = new Date(0);
     // Date.UTC would map years below 100 to the 1900s.
     if (parts.dayOfYear === undefined) time.setUTCFullYear(year, month, day);
     else time.setUTCFullYear(year, 0, parts.dayOfYear);
-    time.setUTCHours(parts.hourOfDay ?? hour + half, minute - ahead, second, ms);
+    time.setUTCHours(parts.hourOfDay ?? hour + pmHours, minute - offsetMinutes, second, ms);
     if (Number.isNaN(time.getTime())) throw new DataError(`The time ${describeValue(text)} is out of range.`);
     return time;
   }
 
-  #shapeOf(token: Token, at: number): string {
+  #tokenRegex(token: Token, index: number): string {
     if (typeof token === 'string') return RegExp.escape(token);
-    const own = token.letter.pattern?.(token.count);
-    if (own !== undefined && own !== '') return own;
-    const next = this.#tokens[at + 1];
+    const custom = token.letter.pattern?.(token.count);
+    if (custom !== undefined && custom !== '') return custom;
+    const next = this.#tokens[index + 1];
     // A number that is directly followed by another field has exactly as many digits as its pattern has
     // letters.
     return next === undefined || typeof next === 'string' ? '(\\d+)' : `(\\d{${token.count}})`;

@@ -28,7 +28,7 @@ const CLOSE_BRACE = 0x7d;
 const SAFE_DIGITS = 15;
 
 const LOSSLESS = {
-  parseNumber: numberOf,
+  parseNumber: parseJsonNumber,
   onDuplicateKey: ({ newValue }: { readonly newValue: unknown }) => newValue,
 };
 
@@ -59,7 +59,7 @@ export function parseJsonBytes(bytes: Uint8Array): unknown {
 }
 
 /** Returns the schemaless value of a JSON number. @throws DataError */
-export function numberOf(text: string): number | ExactNumber {
+export function parseJsonNumber(text: string): number | ExactNumber {
   return isPlainNumber(text) ? Number(text) : new ExactNumber(text);
 }
 

@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { ExactNumber } from './exact-number.ts';
 import {
   decimalValue,
-  logicalTypeOf,
+  getLogicalType,
   temporalCount,
   temporalText,
   VARIABLE_SCALE_DECIMAL,
@@ -48,8 +48,8 @@ void test('formats timestamps as Date does, and parses every int64 back', () => 
 });
 
 void test('ignores a logical name on the wrong physical type', () => {
-  assert.equal(logicalTypeOf({ type: 'double', name: 'io.debezium.time.MicroDuration' }), undefined);
-  assert.equal(logicalTypeOf({ type: 'string', name: 'constructor' }), undefined);
+  assert.equal(getLogicalType({ type: 'double', name: 'io.debezium.time.MicroDuration' }), undefined);
+  assert.equal(getLogicalType({ type: 'string', name: 'constructor' }), undefined);
 });
 
 void test("decodes Debezium's VariableScaleDecimal, and bounds its scale", () => {

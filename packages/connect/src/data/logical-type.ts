@@ -113,20 +113,20 @@ const MAX_DATE_MILLIS = 8_640_000_000_000_000n;
  *
  * @throws DataError if a Decimal has no valid scale
  */
-export function logicalTypeOf(schema: DataSchema | undefined): LogicalType | undefined {
+export function getLogicalType(schema: DataSchema | undefined): LogicalType | undefined {
   if (schema?.name === undefined) return undefined;
   if (isDecimal(schema)) {
     const precision = Number(schema.parameters?.[PRECISION]);
     const valid = Number.isSafeInteger(precision) && precision > 0;
-    return { kind: 'decimal', scale: scaleOf(schema), precision: valid ? precision : undefined };
+    return { kind: 'decimal', scale: getScale(schema), precision: valid ? precision : undefined };
   }
   const entry = LOGICAL_TYPES.get(schema.name);
   return entry?.[0] === schema.type ? entry[1] : undefined;
 }
 
-/** Like logicalTypeOf(), for dates, times, timestamps and durations only. */
-export function temporalTypeOf(schema: DataSchema | undefined): TemporalType | undefined {
-  const type = logicalTypeOf(schema);
+/** Like getLogicalType(), for dates, times, timestamps and durations only. */
+export function getTemporalType(schema: DataSchema | undefined): TemporalType | undefined {
+  const type = getLogicalType(schema);
   return type !== undefined && (type.kind === 'date' || 'unit' in type) ? type : undefined;
 }
 
@@ -141,13 +141,13 @@ export function isTime({ name, type }: DataSchema): boolean {
 }
 
 /** Returns the scale of a Decimal. @throws DataError if it is missing or out of range */
-export function scaleOf(schema: DataSchema): number {
+export function getScale(schema: DataSchema): number {
   return checkScale(Number(schema.parameters?.['scale']));
 }
 
 /** Returns a non-null value of a decimal type, without an exponent. @throws DataError */
 export function decimalValue(schema: DataSchema, value: unknown): ExactNumber {
-  if (schema.type !== 'struct') return fromUnscaled(toUnscaled(value, scaleOf(schema)), scaleOf(schema));
+  if (schema.type !== 'struct') return fromUnscaled(toUnscaled(value, getScale(schema)), getScale(schema));
   const bytes = isPlainObject(value) ? getField(value, 'value') : undefined;
   if (!(bytes instanceof Uint8Array)) throw mismatch('a struct with "scale" and "value"', value);
   return fromUnscaled(bigIntFromBytes(bytes), Number(toBigInt(getField(value as object, 'scale'))));
@@ -162,7 +162,7 @@ export function decimalValue(schema: DataSchema, value: unknown): ExactNumber {
  */
 export function temporalCount(schema: DataSchema, value: unknown, unit?: TimeUnit): bigint {
   const type = requireTemporal(schema);
-  return divideExactly(nanosOf(type, value), type, unit);
+  return divideExactly(toNanos(type, value), type, unit);
 }
 
 /**
@@ -175,7 +175,7 @@ export function temporalText(schema: DataSchema, value: unknown): string {
   const type = requireTemporal(schema);
   if (schema.name === TIMESTAMP && value instanceof Date && !Number.isNaN(value.getTime()))
     return value.toISOString();
-  const nanos = nanosOf(type, value);
+  const nanos = toNanos(type, value);
   switch (type.kind) {
     case 'date':
       return formatDate(divideExactly(nanos, type));
@@ -197,7 +197,7 @@ export function temporalValue(schema: DataSchema, count: bigint): unknown {
 }
 
 function requireTemporal(schema: DataSchema): TemporalType {
-  const type = temporalTypeOf(schema);
+  const type = getTemporalType(schema);
   if (type === undefined)
     throw new DataError(`The type ${schema.name ?? schema.type} is not a date or a time.`);
   return type;
@@ -207,7 +207,7 @@ function nanosPerUnit(type: TemporalType): bigint {
   return type.kind === 'date' ? NANOS_PER_DAY : NANOS_PER_UNIT[type.unit];
 }
 
-function nanosOf(type: TemporalType, value: unknown): bigint {
+function toNanos(type: TemporalType, value: unknown): bigint {
   if (value instanceof Date) {
     if (Number.isNaN(value.getTime())) throw mismatch(`a ${type.kind}`, value);
     return BigInt(value.getTime()) * NANOS_PER_UNIT.millis;

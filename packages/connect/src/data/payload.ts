@@ -11,7 +11,7 @@
 // Invariants: JSON.stringify writes the result without losing anything. A value that does not match its
 // schema is a DataError.
 
-import { conform, defaultOf, hasDefault, mapFields, mapItems, mapValues } from './conform.ts';
+import { conform, getDefault, hasDefault, mapFields, mapItems, mapValues } from './conform.ts';
 import { DataError, mismatch } from './data-error.ts';
 import { bigIntToBytes, ExactNumber, fromBigInt, toUnscaled } from './exact-number.ts';
 import { checkDepth, MAX_DEPTH } from './limits.ts';
@@ -19,11 +19,11 @@ import {
   decimalValue,
   isDecimal,
   isTime,
-  logicalTypeOf,
-  scaleOf,
+  getLogicalType,
+  getScale,
   temporalCount,
   temporalText,
-  temporalTypeOf,
+  getTemporalType,
 } from './logical-type.ts';
 import { type DataSchema, hasStringKeys, isPlainObject } from './schema.ts';
 
@@ -55,7 +55,7 @@ export function toPayload(schema: DataSchema | undefined, value: unknown, style:
   if (schema === undefined) return schemalessPayload(value);
   if (value === undefined || value === null) {
     const present =
-      style.replaceNull === true && hasDefault(schema) ? defaultOf(schema) : conform(schema, value);
+      style.replaceNull === true && hasDefault(schema) ? getDefault(schema) : conform(schema, value);
     return present === null ? null : toPayload(schema, present, style);
   }
   if (schema.name !== undefined) {
@@ -64,16 +64,16 @@ export function toPayload(schema: DataSchema | undefined, value: unknown, style:
   }
   switch (schema.type) {
     case 'struct':
-      return mapFields(schema, value, (field, each) => toPayload(field, each, style));
+      return mapFields(schema, value, (field, item) => toPayload(field, item, style));
     case 'array':
       return mapItems(value, (item) => toPayload(schema.items, item, style));
     case 'map': {
       const map = hasStringKeys(schema) && isPlainObject(value) ? value : conform(schema, value);
       if (!(map instanceof Map))
-        return mapValues(map as object, (each) => toPayload(schema.values, each, style));
-      return [...map].map(([key, each]) => [
+        return mapValues(map as object, (item) => toPayload(schema.values, item, style));
+      return [...map].map(([key, item]) => [
         toPayload(schema.keys, key, style),
-        toPayload(schema.values, each, style),
+        toPayload(schema.values, item, style),
       ]);
     }
     case 'json':
@@ -95,15 +95,15 @@ export function toBase64(bytes: Uint8Array): string {
 /** Returns undefined if the value is written as its physical type. */
 function logicalPayload(schema: DataSchema, value: unknown, style: PayloadStyle): unknown {
   if (style.plainDecimals === true && isDecimal(schema)) {
-    const [decimal, scale] = [decimalValue(schema, value), scaleOf(schema)];
+    const [decimal, scale] = [decimalValue(schema, value), getScale(schema)];
     if (style.javaScale !== true || scale >= 0) return decimal;
     return new ExactNumber(`${toUnscaled(decimal, scale)}E+${-scale}`);
   }
-  if (isDecimal(schema)) return toBase64(bigIntToBytes(toUnscaled(value, scaleOf(schema))));
+  if (isDecimal(schema)) return toBase64(bigIntToBytes(toUnscaled(value, getScale(schema))));
   if (style.isoTimes !== true)
     return isTime(schema) ? fromBigInt(temporalCount(schema, conform(schema, value))) : undefined;
-  if (logicalTypeOf(schema)?.kind === 'decimal') return decimalValue(schema, value);
-  return schema.type !== 'string' && temporalTypeOf(schema) !== undefined
+  if (getLogicalType(schema)?.kind === 'decimal') return decimalValue(schema, value);
+  return schema.type !== 'string' && getTemporalType(schema) !== undefined
     ? temporalText(schema, value)
     : undefined;
 }
@@ -147,7 +147,7 @@ function copyAsJson(value: unknown, depth: number): unknown {
   if (value instanceof Uint8Array) return toBase64(value);
   if (value instanceof Date && Number.isNaN(value.getTime())) throw new DataError('The date is invalid.');
   checkDepth(depth + 1);
-  const copy = (each: unknown): unknown => copyAsJson(each, depth + 1);
+  const copy = (item: unknown): unknown => copyAsJson(item, depth + 1);
   if ('toJSON' in value && typeof value.toJSON === 'function') return copy((value.toJSON as () => unknown)());
   if (value instanceof Map && value.keys().every((key) => typeof key === 'string'))
     return mapValues(Object.fromEntries(value as Map<string, unknown>), copy);

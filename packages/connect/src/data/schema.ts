@@ -128,7 +128,7 @@ export function withoutField(field: FieldSchema): DataSchema {
 }
 
 /** Memoizes a function of a schema by the schema's identity. */
-export function remembered<T>(compute: (schema: DataSchema) => T): (schema: DataSchema) => T {
+export function memoizeBySchema<T>(compute: (schema: DataSchema) => T): (schema: DataSchema) => T {
   const cache = new WeakMap<DataSchema, T>();
   return (schema) => {
     const cached = cache.get(schema);

@@ -17,7 +17,7 @@ export function valueKey(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map(valueKey).join()}]`;
   const entries: [unknown, unknown][] = value instanceof Map ? [...value] : Object.entries(value);
   return `{${entries
-    .map(([key, each]) => `${valueKey(key)}:${valueKey(each)}`)
+    .map(([key, item]) => `${valueKey(key)}:${valueKey(item)}`)
     .sort()
     .join()}}`;
 }

@@ -5,7 +5,7 @@
 // Invariants: the text identifies the value. Kafka prints only the time of day for a timestamp before
 // 1970-01-02; this module does not.
 
-import { defaultOf, isFieldHolder } from './conform.ts';
+import { getDefault, isFieldHolder } from './conform.ts';
 import { DataError, describeValue } from './data-error.ts';
 import { ExactNumber, exactDouble, isIntegerLiteral, shortestFloat32 } from './exact-number.ts';
 import { checkDepth } from './limits.ts';
@@ -48,10 +48,10 @@ export function headerText(value: unknown, schema?: DataSchema, depth = 0): stri
   checkDepth(depth);
   if (typeof value === 'string' && !value.isWellFormed())
     throw new DataError(`A header cannot hold the unpaired surrogate in ${describeValue(value)}.`);
-  const nested = (each: unknown, type: DataSchema | undefined): string => {
-    if (each === null || each === undefined) return 'null';
-    const text = headerText(each, type, depth + 1);
-    return typeof each === 'string' || each instanceof Uint8Array
+  const nested = (item: unknown, type: DataSchema | undefined): string => {
+    if (item === null || item === undefined) return 'null';
+    const text = headerText(item, type, depth + 1);
+    return typeof item === 'string' || item instanceof Uint8Array
       ? `"${text.replaceAll(/["\\]/g, '\\$&')}"`
       : text;
   };
@@ -60,10 +60,10 @@ export function headerText(value: unknown, schema?: DataSchema, depth = 0): stri
   const entries =
     schema?.fields?.map(
       (field) =>
-        `${nested(field.field, undefined)}:${nested(getField(value, field.field) ?? defaultOf(field), field)}`,
+        `${nested(field.field, undefined)}:${nested(getField(value, field.field) ?? getDefault(field), field)}`,
     ) ??
     (value instanceof Map ? [...value] : Object.entries(value)).map(
-      ([key, each]) => `${nested(key, schema?.keys)}:${nested(each, schema?.values)}`,
+      ([key, item]) => `${nested(key, schema?.keys)}:${nested(item, schema?.values)}`,
     );
   return `{${entries.join()}}`;
 }

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import type { IncomingHttpHeaders } from 'node:http';
 import { test } from 'node:test';
-import { browserProblem } from './browser-guard.ts';
+import { checkBrowserRequest } from './browser-guard.ts';
 
 const accepts = (method: string, headers: IncomingHttpHeaders): boolean =>
-  browserProblem(method, headers, ['0.0.0.0', 'shop.example:80', 'connect']) === undefined;
+  checkBrowserRequest(method, headers, ['0.0.0.0', 'shop.example:80', 'connect']) === undefined;
 
 void test('rejects a Host header that is not a name of the worker', () => {
   for (const host of ['evil.example:8083', 'localhost.evil.example', '127.evil.example', 'connect.evil'])

@@ -23,7 +23,7 @@ function hostName(address: string): string {
  * @param allowedHosts the worker's names. IP addresses and `localhost` are always accepted, because they cannot
  *   be rebound.
  */
-export function browserProblem(
+export function checkBrowserRequest(
   method: string,
   headers: IncomingHttpHeaders,
   allowedHosts: readonly string[],

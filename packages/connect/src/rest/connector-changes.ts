@@ -5,8 +5,8 @@
 // - An invalid config is rejected, and nothing is stored.
 // - `********` in place of a secret means the stored value.
 
-import { textOf } from '../json-value.ts';
-import { type GivenSettings, HIDDEN, settingText } from '../settings/check-settings.ts';
+import { toDisplayText } from '../json-value.ts';
+import { type RawConfig, SECRET_MASK, toConfigString } from '../settings/check-settings.ts';
 import { changedDestination } from '../settings/stored-secrets.ts';
 import {
   type ConnectorConfig,
@@ -21,7 +21,7 @@ import type { ConnectWorker } from '../worker/worker.ts';
 import type { ConnectorPlugins } from './connector-plugins.ts';
 import type { ConnectorViews } from './connector-views.ts';
 import { RestError } from './rest-error.ts';
-import { shownConfig } from '../shown-config.ts';
+import { maskConnectorConfig } from '../shown-config.ts';
 
 export interface PutOptions {
   /** Whether an existing connector of the same name may be replaced. */
@@ -45,26 +45,26 @@ export class ConnectorChanges {
    *
    * @throws RestError 400 if the config is invalid, or 409 if the connector exists and may not be replaced
    */
-  async put(name: string, given: GivenSettings, { replace, target }: PutOptions): Promise<boolean> {
-    const named = given.name ?? name;
-    if (named !== name)
+  async put(name: string, raw: RawConfig, { replace, target }: PutOptions): Promise<boolean> {
+    const nameInConfig = raw.name ?? name;
+    if (nameInConfig !== name)
       throw new RestError(
         400,
-        `Connector name configuration (${textOf(named)}) doesn't match connector name in the URL (${name})`,
+        `Connector name configuration (${toDisplayText(nameInConfig)}) doesn't match connector name in the URL (${name})`,
       );
-    const before = this.#worker.connectors.get(name);
-    const config = withStoredSecrets({ ...given, name }, before?.config);
-    const problems = await this.#plugins.problems(name, config);
-    if (problems.length > 0)
+    const existing = this.#worker.connectors.get(name);
+    const config = withStoredSecrets({ ...raw, name }, existing?.config);
+    const errors = await this.#plugins.findErrors(name, config);
+    if (errors.length > 0)
       throw new RestError(
         400,
-        `Connector configuration is invalid and contains the following ${problems.length} error(s):\n${problems.join('\n')}\n` +
+        `Connector configuration is invalid and contains the following ${errors.length} error(s):\n${errors.join('\n')}\n` +
           'You can also find the above list of errors at the endpoint `/connector-plugins/{connectorType}/config/validate`',
       );
-    if (before !== undefined && !replace) throw new RestError(409, `Connector ${name} already exists`);
+    if (existing !== undefined && !replace) throw new RestError(409, `Connector ${name} already exists`);
     const targets = target === undefined ? [] : [targetRecord(name, target)];
     await this.#worker.writeConfigs(...targets, configRecord(name, asText(config)));
-    return before === undefined;
+    return existing === undefined;
   }
 
   /**
@@ -72,10 +72,10 @@ export class ConnectorChanges {
    *
    * @throws RestError if the connector does not exist or the result is invalid
    */
-  async patch(name: string, changes: GivenSettings): Promise<void> {
+  async patch(name: string, changes: RawConfig): Promise<void> {
     // Start from the masked config, so that put() recognizes the stored secrets and checks where they would
     // be sent.
-    const config = shownConfig(this.#views.connector(name).config, this.#worker.options.own);
+    const config = maskConnectorConfig(this.#views.connector(name).config, this.#worker.options.plugins);
     const patched = Object.entries({ ...config, ...changes }).filter(([, value]) => value !== null);
     await this.put(name, Object.fromEntries(patched), { replace: true });
   }
@@ -99,7 +99,7 @@ export class ConnectorChanges {
    *
    * @throws RestError 404 if it does not exist
    */
-  async turn(name: string, target: TargetState): Promise<void> {
+  async setTargetState(name: string, target: TargetState): Promise<void> {
     if (this.#worker.connectors.get(name) === undefined)
       throw new RestError(404, `Unknown connector ${name}`);
     const tasks = target === 'STOPPED' ? [tasksRecord(name, [])] : [];
@@ -126,10 +126,10 @@ export class ConnectorChanges {
  *
  * @throws RestError if the secret would be sent to a new destination
  */
-function withStoredSecrets(given: GivenSettings, stored: ConnectorConfig = {}): GivenSettings {
-  const kept = Object.keys(stored).filter((name) => given[name] === HIDDEN);
-  const config = { ...given, ...Object.fromEntries(kept.map((name) => [name, stored[name]])) };
-  for (const secret of kept) {
+function withStoredSecrets(raw: RawConfig, stored: ConnectorConfig = {}): RawConfig {
+  const maskedKeys = Object.keys(stored).filter((name) => raw[name] === SECRET_MASK);
+  const config = { ...raw, ...Object.fromEntries(maskedKeys.map((name) => [name, stored[name]])) };
+  for (const secret of maskedKeys) {
     const changed = changedDestination(secret, stored, config);
     if (changed !== undefined)
       throw new RestError(
@@ -141,6 +141,6 @@ function withStoredSecrets(given: GivenSettings, stored: ConnectorConfig = {}): 
 }
 
 /** Converts the values of a validated config to strings. */
-function asText(config: GivenSettings): ConnectorConfig {
-  return Object.fromEntries(Object.entries(config).map(([name, value]) => [name, settingText(value) ?? '']));
+function asText(config: RawConfig): ConnectorConfig {
+  return Object.fromEntries(Object.entries(config).map(([name, value]) => [name, toConfigString(value) ?? '']));
 }

@@ -4,11 +4,11 @@
 
 import { KafkaError } from '@moldau/client';
 import type { SinkDefinition } from '../connector.ts';
-import { isObject, textOf } from '../json-value.ts';
-import { knownConnector } from '../known-connectors.ts';
-import { settingText } from '../settings/check-settings.ts';
-import { withOwnNames } from '../sink/sink-settings.ts';
-import type { KeptOffset } from '../source/source-offsets.ts';
+import { isObject, toDisplayText } from '../json-value.ts';
+import { findRegisteredConnector } from '../known-connectors.ts';
+import { toConfigString } from '../settings/check-settings.ts';
+import { resolveConfigAliases } from '../sink/sink-settings.ts';
+import type { StoredOffset } from '../source/source-offsets.ts';
 import type { TopicEntry } from '../worker/compacted-topic.ts';
 import type { StoredConnector } from '../worker/stored-connectors.ts';
 import type { ConnectWorker } from '../worker/worker.ts';
@@ -35,10 +35,10 @@ export class ConnectorOffsets {
    *
    * @throws RestError or KafkaError
    */
-  async read(name: string): Promise<{ readonly offsets: readonly KeptOffset[] }> {
+  async read(name: string): Promise<{ readonly offsets: readonly StoredOffset[] }> {
     const connector = this.#views.connector(name);
     if (this.#views.type(connector.config) === 'source') return { offsets: this.#worker.offsets.all(name) };
-    const committed = await this.#groups.committed(groupOf(connector));
+    const committed = await this.#groups.committed(consumerGroupId(connector));
     return {
       offsets: committed.map(({ topic, partition, offset }) => ({
         partition: { kafka_topic: topic, kafka_partition: partition },
@@ -53,22 +53,22 @@ export class ConnectorOffsets {
    * @throws RestError or KafkaError
    */
   async alter(name: string, body: unknown): Promise<object> {
-    const positions = positionsIn(body);
+    const positions = parseOffsets(body);
     if (positions.length === 0)
       throw new RestError(400, 'Partitions / offsets need to be provided for an alter offsets request');
-    const connector = this.#stopped(name);
+    const connector = this.#requireStopped(name);
     if (this.#views.type(connector.config) === 'source') {
       await this.#worker.writeOffsets(...positions.map((position) => this.#sourceEntry(name, position)));
     } else {
-      const moved = positions.map(sinkPosition);
-      const group = groupOf(connector);
-      const set = moved.flatMap(({ offset, ...place }) => (offset === null ? [] : [{ ...place, offset }]));
-      const forgotten = moved.filter(({ offset }) => offset === null);
-      await this.#ofGroup(name, 'alter', async () => {
-        if (set.length > 0) (await this.#groups.alterOffsets(group, set)).orThrow();
-        if (forgotten.length > 0) (await this.#groups.deleteOffsets(group, forgotten)).orThrow();
+      const sinkPositions = positions.map(parseSinkPosition);
+      const group = consumerGroupId(connector);
+      const altered = sinkPositions.flatMap(({ offset, ...topicPartition }) => (offset === null ? [] : [{ ...topicPartition, offset }]));
+      const deleted = sinkPositions.filter(({ offset }) => offset === null);
+      await this.#changeGroupOffsets(name, 'alter', async () => {
+        if (altered.length > 0) (await this.#groups.alterOffsets(group, altered)).orThrow();
+        if (deleted.length > 0) (await this.#groups.deleteOffsets(group, deleted)).orThrow();
       });
-      await this.#forget(connector, moved);
+      await this.#resetDestinationOffsets(connector, sinkPositions);
     }
     return this.#success(connector, 'altered');
   }
@@ -79,20 +79,20 @@ export class ConnectorOffsets {
    * @throws RestError or KafkaError
    */
   async reset(name: string): Promise<object> {
-    const connector = this.#stopped(name);
+    const connector = this.#requireStopped(name);
     if (this.#views.type(connector.config) === 'source') {
-      const kept = this.#worker.offsets.all(name);
+      const stored = this.#worker.offsets.all(name);
       await this.#worker.writeOffsets(
-        ...kept.map(({ partition }) => this.#sourceEntry(name, { partition, offset: null })),
+        ...stored.map(({ partition }) => this.#sourceEntry(name, { partition, offset: null })),
       );
     } else {
-      await this.#ofGroup(name, 'reset', async () => {
-        await this.#groups.delete(groupOf(connector)).catch((error: unknown) => {
+      await this.#changeGroupOffsets(name, 'reset', async () => {
+        await this.#groups.delete(consumerGroupId(connector)).catch((error: unknown) => {
           // The group does not exist if the sink has not consumed anything yet.
           if (!(error instanceof KafkaError) || error.code !== 'GROUP_ID_NOT_FOUND') throw error;
         });
       });
-      await this.#forget(connector);
+      await this.#resetDestinationOffsets(connector);
     }
     return this.#success(connector, 'reset');
   }
@@ -101,17 +101,17 @@ export class ConnectorOffsets {
    * Deletes the offsets that the destination stores for these partitions, or for all. This is the last step,
    * so if it fails, the caller can repeat the entire request.
    */
-  async #forget(connector: StoredConnector, partitions?: readonly SinkPosition[]): Promise<void> {
+  async #resetDestinationOffsets(connector: StoredConnector, partitions?: readonly SinkPosition[]): Promise<void> {
     const { name, config } = connector;
     const sink = this.#sink(connector);
-    if (sink?.forgetOffsets === undefined) return;
-    const { settings } = await this.#worker.plan(name, config);
+    if (sink?.resetOffsets === undefined) return;
+    const { config: configs } = await this.#worker.plan(name, config);
     const { clock, random } = this.#worker.options.kafka.cluster;
-    await sink.forgetOffsets({ name, settings, clock, random, tell: () => {} }, partitions);
+    await sink.resetOffsets({ name, config: configs, clock, random, log: () => {} }, partitions);
   }
 
   #sink({ config }: StoredConnector): SinkDefinition | undefined {
-    const found = knownConnector(config['connector.class'], this.#worker.options.own);
+    const found = findRegisteredConnector(config['connector.class'], this.#worker.options.plugins);
     return typeof found === 'string' || found.kind === 'source' ? undefined : found;
   }
 
@@ -119,9 +119,9 @@ export class ConnectorOffsets {
     return this.#worker.options.kafka.admin.groups;
   }
 
-  #stopped(name: string): StoredConnector {
+  #requireStopped(name: string): StoredConnector {
     const connector = this.#views.connector(name);
-    if (connector.target === 'STOPPED' && connector.slots.length === 0) return connector;
+    if (connector.targetState === 'STOPPED' && connector.slots.length === 0) return connector;
     throw new RestError(
       400,
       'Connectors must be in the STOPPED state before their offsets can be modified. This can be done ' +
@@ -129,24 +129,24 @@ export class ConnectorOffsets {
     );
   }
 
-  async #ofGroup(name: string, what: 'alter' | 'reset', change: () => Promise<void>): Promise<void> {
+  async #changeGroupOffsets(name: string, operation: 'alter' | 'reset', change: () => Promise<void>): Promise<void> {
     try {
       await change();
     } catch (error) {
-      if (!(error instanceof KafkaError) || !HAS_MEMBERS.has(error.code)) throw error;
+      if (!(error instanceof KafkaError) || !GROUP_NOT_EMPTY_CODES.has(error.code)) throw error;
       throw new RestError(
         500,
-        `Failed to ${what} consumer group offsets for connector ${name}: its tasks have not stopped ` + 'yet. Retry in a moment.',
+        `Failed to ${operation} consumer group offsets for connector ${name}: its tasks have not stopped ` + 'yet. Retry in a moment.',
       );
     }
   }
 
-  #success(connector: StoredConnector, how: string): object {
+  #success(connector: StoredConnector, pastTense: string): object {
     const sink = this.#sink(connector);
     const message =
-      sink?.knowsOffsets === true && sink.forgetOffsets === undefined
-        ? `The Connect framework-managed offsets for this connector have been ${how} successfully. However, if this connector manages offsets externally, they will need to be manually ${how} in the system that the connector uses.`
-        : `The offsets for this connector have been ${how} successfully`;
+      sink?.storesOffsets === true && sink.resetOffsets === undefined
+        ? `The Connect framework-managed offsets for this connector have been ${pastTense} successfully. However, if this connector manages offsets externally, they will need to be manually ${pastTense} in the system that the connector uses.`
+        : `The offsets for this connector have been ${pastTense} successfully`;
     return { message };
   }
 
@@ -155,27 +155,27 @@ export class ConnectorOffsets {
    *
    * @throws RestError if the partition is missing
    */
-  #sourceEntry(name: string, { partition, offset }: KeptOffset): TopicEntry {
+  #sourceEntry(name: string, { partition, offset }: StoredOffset): TopicEntry {
     if (!isObject(partition))
       throw new RestError(400, 'The partition for a source connector offset cannot be null or missing');
     return this.#worker.offsets.entry(name, partition, offset);
   }
 }
 
-const HAS_MEMBERS: ReadonlySet<string> = new Set([
+const GROUP_NOT_EMPTY_CODES: ReadonlySet<string> = new Set([
   'UNKNOWN_MEMBER_ID',
   'REBALANCE_IN_PROGRESS',
   'NON_EMPTY_GROUP',
   'GROUP_SUBSCRIBED_TO_TOPIC',
 ]);
 
-const groupOf = ({ name, config }: StoredConnector): string =>
-  settingText(withOwnNames(config)['group.id']) || `connect-${name}`;
+const consumerGroupId = ({ name, config }: StoredConnector): string =>
+  toConfigString(resolveConfigAliases(config)['group.id']) || `connect-${name}`;
 
-function positionsIn(body: unknown): readonly KeptOffset[] {
+function parseOffsets(body: unknown): readonly StoredOffset[] {
   const offsets: readonly unknown[] = isObject(body) && Array.isArray(body.offsets) ? body.offsets : [];
-  return offsets.map((each) => {
-    const { partition, offset } = isObject(each) ? each : {};
+  return offsets.map((item) => {
+    const { partition, offset } = isObject(item) ? item : {};
     return { partition, offset };
   });
 }
@@ -185,29 +185,29 @@ function positionsIn(body: unknown): readonly KeptOffset[] {
  *
  * @throws RestError 400 if it is malformed
  */
-function sinkPosition({ partition: place, offset }: KeptOffset): SinkPosition {
-  const refuse = (message: string): never => {
+function parseSinkPosition({ partition: topicPartition, offset }: StoredOffset): SinkPosition {
+  const fail = (message: string): never => {
     throw new RestError(400, message);
   };
-  if (!isObject(place)) return refuse('The partition for a sink connector offset cannot be null or missing');
-  const { kafka_topic: topic, kafka_partition: partition } = place;
-  if (!('kafka_topic' in place) || !('kafka_partition' in place))
-    return refuse(
+  if (!isObject(topicPartition)) return fail('The partition for a sink connector offset cannot be null or missing');
+  const { kafka_topic: topic, kafka_partition: partition } = topicPartition;
+  if (!('kafka_topic' in topicPartition) || !('kafka_partition' in topicPartition))
+    return fail(
       "The partition for a sink connector offset must contain the keys 'kafka_topic' and 'kafka_partition'",
     );
-  if (topic === null) return refuse('Kafka topic names must be valid strings and may not be null');
-  if (partition === null) return refuse('Kafka partitions must be valid numbers and may not be null');
-  if (!/^\d+$/.test(textOf(partition)))
-    return refuse(
-      `Failed to parse the following Kafka partition value in the provided offsets: '${textOf(partition)}'. Partition values for sink connectors need to be integers.`,
+  if (topic === null) return fail('Kafka topic names must be valid strings and may not be null');
+  if (partition === null) return fail('Kafka partitions must be valid numbers and may not be null');
+  if (!/^\d+$/.test(toDisplayText(partition)))
+    return fail(
+      `Failed to parse the following Kafka partition value in the provided offsets: '${toDisplayText(partition)}'. Partition values for sink connectors need to be integers.`,
     );
-  const found = { topic: textOf(topic), partition: Number(partition) };
+  const found = { topic: toDisplayText(topic), partition: Number(partition) };
   if (offset === null || offset === undefined) return { ...found, offset: null };
   if (!isObject(offset) || !('kafka_offset' in offset))
-    return refuse("The offset for a sink connector should either be null or contain the key 'kafka_offset'");
-  if (!/^\d+$/.test(textOf(offset.kafka_offset)))
-    return refuse(
-      `Failed to parse the following Kafka offset value in the provided offsets: '${textOf(offset.kafka_offset)}'. Offset values for sink connectors need to be integers.`,
+    return fail("The offset for a sink connector should either be null or contain the key 'kafka_offset'");
+  if (!/^\d+$/.test(toDisplayText(offset.kafka_offset)))
+    return fail(
+      `Failed to parse the following Kafka offset value in the provided offsets: '${toDisplayText(offset.kafka_offset)}'. Offset values for sink connectors need to be integers.`,
     );
   return { ...found, offset: Number(offset.kafka_offset) };
 }

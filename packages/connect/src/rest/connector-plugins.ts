@@ -2,22 +2,22 @@
 // config. Kafka Connect UIs build their forms from these responses.
 
 import type { ConnectorDefinition } from '../connector.ts';
-import { textOf } from '../json-value.ts';
-import { CONNECTORS, knownConnector } from '../known-connectors.ts';
-import { settingsOf } from '../planned-connectors.ts';
-import { type GivenSettings, SettingsError, settingText } from '../settings/check-settings.ts';
-import { type Setting, type Settings, text } from '../settings/setting.ts';
+import { toDisplayText } from '../json-value.ts';
+import { CONNECTORS, findRegisteredConnector } from '../known-connectors.ts';
+import { getConfigDef } from '../planned-connectors.ts';
+import { type RawConfig, ConfigError, toConfigString } from '../settings/check-settings.ts';
+import { type ConfigKey, type ConfigDef, nonEmptyString } from '../settings/setting.ts';
 import type { ConnectWorker } from '../worker/worker.ts';
 import { KAFKA_VERSION } from './kafka-version.ts';
-import { OTHER_PLUGINS, otherPlugin } from './other-plugins.ts';
+import { OTHER_PLUGINS, findOtherPlugin } from './other-plugins.ts';
 import { RestError } from './rest-error.ts';
-import { shownConfig } from '../shown-config.ts';
+import { maskConnectorConfig } from '../shown-config.ts';
 
 const GROUP = 'Common';
 
-interface Definition {
+interface ConfigKeyInfo {
   readonly name: string;
-  readonly type: Setting['type'];
+  readonly type: ConfigKey['type'];
   readonly required: boolean;
   readonly default_value: string | null;
   readonly importance: 'HIGH' | 'MEDIUM';
@@ -29,8 +29,8 @@ interface Definition {
   readonly dependents: readonly string[];
 }
 
-interface Validated {
-  readonly definition: Definition | null;
+interface ConfigInfo {
+  readonly definition: ConfigKeyInfo | null;
   readonly value: {
     readonly name: string;
     readonly value: string | null;
@@ -48,7 +48,7 @@ export class ConnectorPlugins {
   }
 
   list(connectorsOnly: boolean): readonly object[] {
-    const connectors = [...this.#worker.options.own, ...CONNECTORS];
+    const connectors = [...this.#worker.options.plugins, ...CONNECTORS];
     const all = connectors.map(({ name, kind }) => ({ class: name, type: kind as string }));
     if (!connectorsOnly) all.push(...OTHER_PLUGINS);
     return all.map(({ class: name, type }) => ({ class: name, type, version: KAFKA_VERSION }));
@@ -59,12 +59,12 @@ export class ConnectorPlugins {
    *
    * @throws RestError 404 if the plugin is unknown
    */
-  definitions(plugin: string): readonly Definition[] {
-    const connector = knownConnector(plugin, this.#worker.options.own);
-    if (typeof connector !== 'string') return definitionsOf(allSettings(connector));
-    const found = otherPlugin(plugin);
+  definitions(plugin: string): readonly ConfigKeyInfo[] {
+    const connector = findRegisteredConnector(plugin, this.#worker.options.plugins);
+    if (typeof connector !== 'string') return toConfigKeyInfos(fullConfigDef(connector));
+    const found = findOtherPlugin(plugin);
     if (found === undefined) throw new RestError(404, `Unknown plugin ${plugin}.`);
-    return definitionsOf(found.settings);
+    return toConfigKeyInfos(found.configDef);
   }
 
   /**
@@ -72,77 +72,77 @@ export class ConnectorPlugins {
    *
    * @throws RestError 400 if `connector.class` is missing, unknown or different from `plugin`
    */
-  async validate(plugin: string, config: GivenSettings): Promise<object> {
-    const named = config['connector.class'];
-    if (named === undefined) throw new RestError(400, `Connector config contains no connector type`);
-    const found = knownConnector(named, this.#worker.options.own);
+  async validate(plugin: string, config: RawConfig): Promise<object> {
+    const connectorClass = config['connector.class'];
+    if (connectorClass === undefined) throw new RestError(400, `Connector config contains no connector type`);
+    const found = findRegisteredConnector(connectorClass, this.#worker.options.plugins);
     if (typeof found === 'string') throw new RestError(400, found);
-    if (found !== knownConnector(plugin, this.#worker.options.own))
+    if (found !== findRegisteredConnector(plugin, this.#worker.options.plugins))
       throw new RestError(
         400,
-        `Included connector type ${textOf(named)} does not match request type ${plugin}`,
+        `Included connector type ${toDisplayText(connectorClass)} does not match request type ${plugin}`,
       );
     const name = typeof config.name === 'string' ? config.name : '';
-    const errors = bySetting(await this.problems(name, config));
-    const shown = shownConfig(config, this.#worker.options.own);
-    const configs = validated(found, shown, errors);
+    const errors = groupByConfig(await this.findErrors(name, config));
+    const masked = maskConnectorConfig(config, this.#worker.options.plugins);
+    const configs = toConfigInfos(found, masked, errors);
     const count = configs.reduce((sum, { value }) => sum + value.errors.length, 0);
-    return { name: named, error_count: count, groups: [GROUP], configs };
+    return { name: connectorClass, error_count: count, groups: [GROUP], configs };
   }
 
   /** Returns one message for each validation error. */
-  async problems(name: string, config: GivenSettings): Promise<readonly string[]> {
-    const problems = Object.entries(config).flatMap(([setting, value]) =>
-      value === null ? [`"${setting}" is null. Omit it or give it a value.`] : [],
+  async findErrors(name: string, config: RawConfig): Promise<readonly string[]> {
+    const errors = Object.entries(config).flatMap(([key, value]) =>
+      value === null ? [`"${key}" is null. Omit it or give it a value.`] : [],
     );
     if (!/^\P{Cc}+$/u.test(name) || !name.isWellFormed())
-      problems.push('"name" is missing or contains control characters.');
+      errors.push('"name" is missing or contains control characters.');
     try {
       await this.#worker.plan(name, config);
     } catch (error) {
-      if (!(error instanceof SettingsError)) throw error;
-      problems.push(...error.problems.map((problem) => problem.slice(`${name}: `.length)));
+      if (!(error instanceof ConfigError)) throw error;
+      errors.push(...error.errors.map((error) => error.slice(`${name}: `.length)));
     }
-    return problems;
+    return errors;
   }
 }
 
-function allSettings(connector: ConnectorDefinition): Settings {
-  return { name: text('the name of the connector'), ...settingsOf(connector) };
+function fullConfigDef(connector: ConnectorDefinition): ConfigDef {
+  return { name: nonEmptyString('the name of the connector'), ...getConfigDef(connector) };
 }
 
-function definitionsOf(settings: Settings): readonly Definition[] {
-  return Object.entries(settings).map(([setting, told], order) => {
-    const given = told.default;
-    const required = given === undefined && !told.optional;
+function toConfigKeyInfos(configDef: ConfigDef): readonly ConfigKeyInfo[] {
+  return Object.entries(configDef).map(([key, definition], order) => {
+    const defaultValue = definition.default;
+    const required = defaultValue === undefined && !definition.optional;
     return {
-      name: setting,
-      type: told.type,
+      name: key,
+      type: definition.type,
       required,
-      default_value: settingText(given) ?? null,
+      default_value: toConfigString(defaultValue) ?? null,
       importance: required ? 'HIGH' : 'MEDIUM',
-      documentation: `${told.doc}: ${told.kind}`,
+      documentation: `${definition.doc}: ${definition.kind}`,
       group: GROUP,
       order_in_group: order + 1,
       width: 'MEDIUM',
-      display_name: setting,
+      display_name: key,
       dependents: [],
     };
   });
 }
 
-function validated(
+function toConfigInfos(
   connector: ConnectorDefinition,
-  shown: Readonly<Record<string, string>>,
+  masked: Readonly<Record<string, string>>,
   errors: ReadonlyMap<string, readonly string[]>,
-): readonly Validated[] {
+): readonly ConfigInfo[] {
   const definitions = new Map(
-    definitionsOf(allSettings(connector)).map((definition) => [definition.name, definition]),
+    toConfigKeyInfos(fullConfigDef(connector)).map((definition) => [definition.name, definition]),
   );
   const names = new Set([...definitions.keys(), ...errors.keys()]);
   return [...names].map((name) => {
     const definition = definitions.get(name) ?? null;
-    const value = shown[name] ?? definition?.default_value ?? null;
+    const value = masked[name] ?? definition?.default_value ?? null;
     return {
       definition,
       value: { name, value, recommended_values: [], errors: errors.get(name) ?? [], visible: true },
@@ -151,6 +151,6 @@ function validated(
 }
 
 /** Attributes each error to the first config that its message names. */
-function bySetting(problems: readonly string[]): ReadonlyMap<string, readonly string[]> {
-  return Map.groupBy(problems, (problem) => /"([^"]+)"/.exec(problem)?.[1] ?? 'connector.class');
+function groupByConfig(errors: readonly string[]): ReadonlyMap<string, readonly string[]> {
+  return Map.groupBy(errors, (error) => /"([^"]+)"/.exec(error)?.[1] ?? 'connector.class');
 }

@@ -1,13 +1,13 @@
 // Builds the REST responses that describe connectors and tasks, in Kafka Connect's format. Secrets are
 // masked.
 
-import { knownConnector } from '../known-connectors.ts';
+import { findRegisteredConnector } from '../known-connectors.ts';
 import type { ConnectorConfig, RestartRequest, StoredConnector } from '../worker/stored-connectors.ts';
 import type { StoredState } from '../worker/stored-states.ts';
 import type { ConnectWorker } from '../worker/worker.ts';
 import { KAFKA_VERSION } from './kafka-version.ts';
 import { RestError } from './rest-error.ts';
-import { shownConfig } from '../shown-config.ts';
+import { maskConnectorConfig } from '../shown-config.ts';
 
 export class ConnectorViews {
   readonly #worker: ConnectWorker;
@@ -28,12 +28,12 @@ export class ConnectorViews {
   }
 
   type(config: ConnectorConfig): 'sink' | 'source' | 'unknown' {
-    const found = knownConnector(config['connector.class'], this.#worker.options.own);
+    const found = findRegisteredConnector(config['connector.class'], this.#worker.options.plugins);
     return typeof found === 'string' ? 'unknown' : found.kind;
   }
 
   config({ config }: StoredConnector): Record<string, string> {
-    return shownConfig(config, this.#worker.options.own);
+    return maskConnectorConfig(config, this.#worker.options.plugins);
   }
 
   info(connector: StoredConnector): object {
@@ -59,15 +59,15 @@ export class ConnectorViews {
     const connector = connectors.get(name);
     if (state === undefined || connector === undefined)
       throw new RestError(404, `No status found for connector ${name}`);
-    const shown = (told: StoredState, restarts: boolean): object => {
-      const meant = restarts && (told.state === 'FAILED' || restart?.onlyFailed !== true);
-      return stateView(meant ? { ...told, state: 'RESTARTING' } : told);
+    const toView = (stored: StoredState, restarts: boolean): object => {
+      const isRestarting = restarts && (stored.state === 'FAILED' || restart?.onlyFailed !== true);
+      return stateView(isRestarting ? { ...stored, state: 'RESTARTING' } : stored);
     };
     const tasks = [...connector.slots.keys()].flatMap((id) => {
       const task = states.task(name, id);
-      return task === undefined ? [] : [{ id, ...shown(task, restart?.includeTasks === true) }];
+      return task === undefined ? [] : [{ id, ...toView(task, restart?.includeTasks === true) }];
     });
-    return { name, connector: shown(state, restart !== undefined), tasks, type: this.type(connector.config) };
+    return { name, connector: toView(state, restart !== undefined), tasks, type: this.type(connector.config) };
   }
 
   /**
@@ -76,9 +76,9 @@ export class ConnectorViews {
    * @throws RestError 404 if there is no status
    */
   task(name: string, task: number): object {
-    const told = this.#worker.states.task(name, task);
-    if (told === undefined) throw new RestError(404, `No status found for task ${name}-${task}`);
-    return { id: task, ...stateView(told) };
+    const stored = this.#worker.states.task(name, task);
+    if (stored === undefined) throw new RestError(404, `No status found for task ${name}-${task}`);
+    return { id: task, ...stateView(stored) };
   }
 
   topics(name: string): object {

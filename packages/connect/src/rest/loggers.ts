@@ -14,7 +14,7 @@ const ROOT = 'root';
 /**
  * The maximum number of explicit levels. Beyond it, the least recently set logger reverts to the root level.
  */
-export const MOST_LOGGERS = 1000;
+export const MAX_LOGGERS = 1000;
 
 export class Loggers {
   readonly #levels = new Map<string, LoggerLevel>([[ROOT, { level: 'INFO', last_modified: null }]]);
@@ -31,19 +31,19 @@ export class Loggers {
   /** Sets a level, and returns the names of the affected loggers. Setting `root` affects all loggers. */
   set(name: string, level: Level, now: number): readonly string[] {
     const names = name.toLowerCase() === ROOT ? [...this.#levels.keys()] : [name];
-    for (const each of names) {
+    for (const item of names) {
       // Reinsert the entry, so that the map stays ordered by modification time. The root logger always stays
       // first.
-      if (each !== ROOT) this.#levels.delete(each);
-      this.#levels.set(each, { level, last_modified: now });
+      if (item !== ROOT) this.#levels.delete(item);
+      this.#levels.set(item, { level, last_modified: now });
     }
     const [, oldest] = this.#levels.keys();
-    if (this.#levels.size > MOST_LOGGERS) this.#levels.delete(oldest!);
+    if (this.#levels.size > MAX_LOGGERS) this.#levels.delete(oldest!);
     return names.toSorted();
   }
 
   allows(name: string, level: 'info' | 'warn' | 'error'): boolean {
-    const least = (this.#levels.get(name) ?? this.#levels.get(ROOT)!).level;
-    return LEVELS.indexOf(level.toUpperCase() as Level) >= LEVELS.indexOf(least);
+    const threshold = (this.#levels.get(name) ?? this.#levels.get(ROOT)!).level;
+    return LEVELS.indexOf(level.toUpperCase() as Level) >= LEVELS.indexOf(threshold);
   }
 }

@@ -2,41 +2,41 @@
 // Java class name.
 
 import { CONVERTERS } from '../converters/known-converters.ts';
-import type { Settings } from '../settings/setting.ts';
+import type { ConfigDef } from '../settings/setting.ts';
 import { TRANSFORMS } from '../transforms/known-transforms.ts';
 import { PREDICATES } from '../transforms/predicates.ts';
 
 export interface OtherPlugin {
   readonly class: string;
   readonly type: 'converter' | 'transformation' | 'predicate';
-  readonly settings: Settings;
+  readonly configDef: ConfigDef;
 }
 
 const PACKAGE = 'org.apache.kafka.connect.transforms';
 
 export const OTHER_PLUGINS: readonly OtherPlugin[] = [
-  ...CONVERTERS.flatMap(({ name, classes, settings }) =>
-    (classes.length === 0 ? [name] : classes).map((each) => ({
-      class: each,
+  ...CONVERTERS.flatMap(({ name, classes, configDef }) =>
+    (classes.length === 0 ? [name] : classes).map((item) => ({
+      class: item,
       type: 'converter' as const,
-      settings,
+      configDef,
     })),
   ),
-  ...TRANSFORMS.flatMap(({ name, className = `${PACKAGE}.${name}`, ofParts, settings }) =>
-    (ofParts ? ['$Key', '$Value'] : ['']).map((part) => ({
+  ...TRANSFORMS.flatMap(({ name, className = `${PACKAGE}.${name}`, hasKeyValueVariants, configDef }) =>
+    (hasKeyValueVariants ? ['$Key', '$Value'] : ['']).map((part) => ({
       class: `${className}${part}`,
       type: 'transformation' as const,
-      settings,
+      configDef,
     })),
   ),
-  ...PREDICATES.map(({ name, settings }) => ({
+  ...PREDICATES.map(({ name, configDef }) => ({
     class: `${PACKAGE}.predicates.${name}`,
     type: 'predicate' as const,
-    settings,
+    configDef,
   })),
 ];
 
 /** Finds a plugin by its full or simple class name. */
-export function otherPlugin(name: string): OtherPlugin | undefined {
-  return OTHER_PLUGINS.find((each) => each.class === name || each.class.endsWith(`.${name}`));
+export function findOtherPlugin(name: string): OtherPlugin | undefined {
+  return OTHER_PLUGINS.find((item) => item.class === name || item.class.endsWith(`.${name}`));
 }

@@ -2,10 +2,10 @@
 
 import { createHash, timingSafeEqual } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
-import { basicLogin } from '../connectors/http-request.ts';
+import { basicAuthHeader } from '../connectors/http-request.ts';
 import { RestError } from './rest-error.ts';
 
-export interface RestLogin {
+export interface RestCredentials {
   readonly user: string;
   readonly password: string;
 }
@@ -15,11 +15,11 @@ export interface RestLogin {
  *
  * @throws RestError 401 if the credentials are missing or wrong
  */
-export function expectLogin(
-  { user, password }: RestLogin,
+export function authenticate(
+  { user, password }: RestCredentials,
   { authorization = '' }: IncomingHttpHeaders,
 ): void {
   const digest = (text: string): Buffer => createHash('sha256').update(text).digest();
-  if (!timingSafeEqual(digest(authorization), digest(basicLogin(user, password)['authorization']!)))
+  if (!timingSafeEqual(digest(authorization), digest(basicAuthHeader(user, password)['authorization']!)))
     throw new RestError(401, 'User cannot access the resource.');
 }

@@ -8,7 +8,7 @@ import { startBroker, type TestBroker } from '@moldau/testing';
 import { defineSink } from '../connector.ts';
 import { checkConnectors } from '../run-connectors.ts';
 import { type ServedConnectors, serveConnectors, type ServeOptions } from '../serve-connectors.ts';
-import { optional, secret, text } from '../settings/setting.ts';
+import { optional, secret, nonEmptyString } from '../settings/setting.ts';
 
 void describe('the REST API of a worker', () => {
   const root = mkdtempSync(join(tmpdir(), 'moldau-rest-'));
@@ -22,10 +22,10 @@ void describe('the REST API of a worker', () => {
   const hook = defineSink({
     name: 'hook',
     doc: 'for the test',
-    settings: {
-      target: text('a URL'),
-      token: optional(secret(text('a secret'))),
-      note: optional(text('text')),
+    config: {
+      target: nonEmptyString('a URL'),
+      token: optional(secret(nonEmptyString('a secret'))),
+      note: optional(nonEmptyString('text')),
     },
     open: () => ({ write: () => Promise.resolve() }),
   });
@@ -41,7 +41,7 @@ void describe('the REST API of a worker', () => {
   before(async () => {
     broker = await startBroker({ topics: { clicks: 1 } });
     worker = await start({
-      own: [hook],
+      plugins: [hook],
       environment: { SHOP_SECRET: 'Hunter2,hunter3', OTHER: 'hunter4' },
       allow: { paths: [data], env: ['SHOP_.*'], secretPaths: [secrets] },
       protectedPaths: [plugin],
@@ -84,10 +84,10 @@ void describe('the REST API of a worker', () => {
         'predicates',
         'value.converter',
         'timezone',
-        'folder',
+        'directory',
         'flush.size',
       ]) {
-        const response = await validate('files', { folder: data, [name]: placeholder });
+        const response = await validate('files', { directory: data, [name]: placeholder });
         assert.match(response, /"error_count":[1-9]/, name);
         assert.doesNotMatch(response, /hunter/i, name);
       }
@@ -106,7 +106,7 @@ void describe('the REST API of a worker', () => {
     assert.match(await validate('tail', { file: join(data, '*.log') }), /"error_count":0/);
     for (const path of [plugin, join(data, 'link'), `${data}/../sink.mjs`, secrets]) {
       assert.match(await validate('lines', { file: path }), /--allow-path/, path);
-      assert.match(await validate('files', { folder: path }), /--allow-path/, path);
+      assert.match(await validate('files', { directory: path }), /--allow-path/, path);
       assert.match(await validate('tail', { file: path }), /--allow-path/, path);
     }
     assert.match(await validate('tail', { file: `${root}/*/token` }), /--allow-path/);
@@ -115,7 +115,7 @@ void describe('the REST API of a worker', () => {
   void it('rejects a path that leaves the allowed paths when `..` is resolved as text', async () => {
     mkdirSync(join(data, 'releases', '1'), { recursive: true });
     symlinkSync(join(data, 'releases', '1'), join(data, 'current'));
-    assert.match(await validate('files', { folder: `${data}/current/../../secrets` }), /--allow-path/);
+    assert.match(await validate('files', { directory: `${data}/current/../../secrets` }), /--allow-path/);
   });
 
   void it('does not send a stored secret to a new destination', async () => {
@@ -160,6 +160,6 @@ void describe('the REST API of a worker', () => {
       mine: { 'connector.class': './sink.mjs', topics: 'clicks' },
       writer: { 'connector.class': 'lines', topics: 'clicks', file: join(data, 'link') },
     };
-    await assert.rejects(checkConnectors({ connectors, folder: root }), /overwrite .*sink.mjs/);
+    await assert.rejects(checkConnectors({ connectors, directory: root }), /overwrite .*sink.mjs/);
   });
 });

@@ -2,8 +2,8 @@
 //
 // Only the leader handles a route marked `leader`. Other workers forward such requests to it.
 
-import { isObject, textOf } from '../json-value.ts';
-import type { GivenSettings } from '../settings/check-settings.ts';
+import { isObject, toDisplayText } from '../json-value.ts';
+import type { RawConfig } from '../settings/check-settings.ts';
 import { loggerRecord, type TargetState } from '../worker/stored-connectors.ts';
 import type { ConnectWorker } from '../worker/worker.ts';
 import { ConnectorChanges } from './connector-changes.ts';
@@ -14,7 +14,7 @@ import { KAFKA_VERSION } from './kafka-version.ts';
 import { type Level, LEVELS, type Loggers } from './loggers.ts';
 import { RestError } from './rest-error.ts';
 
-export interface Call {
+export interface RestRequest {
   /** The values of the path parameters, such as `:name`. */
   readonly path: readonly string[];
   readonly query: URLSearchParams;
@@ -22,7 +22,7 @@ export interface Call {
   readonly body: unknown;
 }
 
-export interface Answer {
+export interface RestResponse {
   readonly status: number;
   readonly body?: unknown;
   readonly location?: string;
@@ -33,14 +33,14 @@ export interface Route {
   readonly path: string;
   readonly leader?: boolean;
   /** Handles the request. Throws RestError for an error response. */
-  readonly answer: (call: Call) => Answer | Promise<Answer>;
+  readonly handle: (request: RestRequest) => RestResponse | Promise<RestResponse>;
 }
 
-const ok = (body: unknown): Answer => ({ status: 200, body });
-const NO_CONTENT: Answer = { status: 204 };
-const ACCEPTED: Answer = { status: 202 };
+const ok = (body: unknown): RestResponse => ({ status: 200, body });
+const NO_CONTENT: RestResponse = { status: 204 };
+const ACCEPTED: RestResponse = { status: 202 };
 
-export function routesOf(
+export function createRoutes(
   worker: ConnectWorker,
   loggers: Loggers,
   clusterId: string | null,
@@ -52,28 +52,28 @@ export function routesOf(
     {
       method: 'GET',
       path: '/',
-      answer: () => ok({ version: KAFKA_VERSION, commit: 'moldau', kafka_cluster_id: clusterId }),
+      handle: () => ok({ version: KAFKA_VERSION, commit: 'moldau', kafka_cluster_id: clusterId }),
     },
     {
       method: 'GET',
       path: '/health',
-      answer: () =>
+      handle: () =>
         ok({ status: 'healthy', message: 'Worker has completed startup and is ready to handle requests.' }),
     },
-    ...readingRoutes(worker, views),
-    ...changingRoutes(views, changes),
-    ...turningRoutes(views, changes),
+    ...readRoutes(worker, views),
+    ...configRoutes(views, changes),
+    ...lifecycleRoutes(views, changes),
     ...offsetRoutes(new ConnectorOffsets(worker, views)),
     ...pluginRoutes(plugins),
     ...loggerRoutes(worker, loggers),
   ];
 }
 
-function readingRoutes(worker: ConnectWorker, views: ConnectorViews): readonly Route[] {
-  const of = (path: string, answer: (name: string, task: string) => unknown): Route => ({
+function readRoutes(worker: ConnectWorker, views: ConnectorViews): readonly Route[] {
+  const getRoute = (path: string, read: (name: string, task: string) => unknown): Route => ({
     method: 'GET',
     path: `/connectors/:name${path}`,
-    answer: ({ path: [name = '', task = ''] }) => ok(answer(name, task)),
+    handle: ({ path: [name = '', task = ''] }) => ok(read(name, task)),
   });
   const expansions: Readonly<Record<string, (name: string) => unknown>> = {
     status: (name) => views.status(name),
@@ -83,17 +83,17 @@ function readingRoutes(worker: ConnectWorker, views: ConnectorViews): readonly R
     {
       method: 'GET',
       path: '/connectors',
-      answer: ({ query }) => {
+      handle: ({ query }) => {
         const { names } = worker.connectors;
         if (!query.has('expand')) return ok(names);
-        const wanted = query.getAll('expand').filter((each) => Object.hasOwn(expansions, each));
+        const wanted = query.getAll('expand').filter((item) => Object.hasOwn(expansions, item));
         // A connector without a status is being created or deleted.
-        const told = names.filter((name) => worker.states.connector(name) !== undefined);
+        const withStatus = names.filter((name) => worker.states.connector(name) !== undefined);
         return ok(
           Object.fromEntries(
-            told.map((name) => [
+            withStatus.map((name) => [
               name,
-              Object.fromEntries(wanted.map((each) => [each, expansions[each]!(name)])),
+              Object.fromEntries(wanted.map((item) => [item, expansions[item]!(name)])),
             ]),
           ),
         );
@@ -102,32 +102,32 @@ function readingRoutes(worker: ConnectWorker, views: ConnectorViews): readonly R
     {
       method: 'PUT',
       path: '/connectors/:name/topics/reset',
-      answer: async ({ path: [name = ''] }) => {
+      handle: async ({ path: [name = ''] }) => {
         const known = worker.states.topics(name);
         await worker.writeStates(...[...known.values()].map((key) => [key, null] as const));
         return ACCEPTED;
       },
     },
-    of('', (name) => views.info(views.connector(name))),
-    of('/config', (name) => views.config(views.connector(name))),
-    of('/status', (name) => views.status(name)),
-    of('/topics', (name) => views.topics(name)),
-    of('/tasks', (name) => views.tasks(views.connector(name))),
-    of('/tasks/:task/status', (name, task) => views.task(name, taskNumber(task))),
+    getRoute('', (name) => views.info(views.connector(name))),
+    getRoute('/config', (name) => views.config(views.connector(name))),
+    getRoute('/status', (name) => views.status(name)),
+    getRoute('/topics', (name) => views.topics(name)),
+    getRoute('/tasks', (name) => views.tasks(views.connector(name))),
+    getRoute('/tasks/:task/status', (name, task) => views.task(name, parseTaskId(task))),
   ];
 }
 
-function changingRoutes(views: ConnectorViews, changes: ConnectorChanges): readonly Route[] {
+function configRoutes(views: ConnectorViews, changes: ConnectorChanges): readonly Route[] {
   const info = (name: string): unknown => views.info(views.connector(name));
   return [
     {
       method: 'POST',
       path: '/connectors',
       leader: true,
-      answer: async ({ body }) => {
-        const { name: told, config, initial_state: state } = isObject(body) ? body : {};
-        const name = typeof told === 'string' ? told.trim() : '';
-        await changes.put(name, settingsIn(config), { replace: false, target: targetIn(state) });
+      handle: async ({ body }) => {
+        const { name: requested, config, initial_state: state } = isObject(body) ? body : {};
+        const name = typeof requested === 'string' ? requested.trim() : '';
+        await changes.put(name, parseConfigBody(config), { replace: false, target: parseInitialState(state) });
         return { status: 201, body: info(name), location: `/connectors/${encodeURIComponent(name)}` };
       },
     },
@@ -135,8 +135,8 @@ function changingRoutes(views: ConnectorViews, changes: ConnectorChanges): reado
       method: 'PUT',
       path: '/connectors/:name/config',
       leader: true,
-      answer: async ({ path: [name = ''], body }) => {
-        const created = await changes.put(name, settingsIn(body), { replace: true });
+      handle: async ({ path: [name = ''], body }) => {
+        const created = await changes.put(name, parseConfigBody(body), { replace: true });
         return created
           ? { status: 201, body: info(name), location: `/connectors/${encodeURIComponent(name)}` }
           : ok(info(name));
@@ -146,8 +146,8 @@ function changingRoutes(views: ConnectorViews, changes: ConnectorChanges): reado
       method: 'PATCH',
       path: '/connectors/:name/config',
       leader: true,
-      answer: async ({ path: [name = ''], body }) => {
-        await changes.patch(name, settingsIn(body));
+      handle: async ({ path: [name = ''], body }) => {
+        await changes.patch(name, parseConfigBody(body));
         return ok(info(name));
       },
     },
@@ -155,7 +155,7 @@ function changingRoutes(views: ConnectorViews, changes: ConnectorChanges): reado
       method: 'DELETE',
       path: '/connectors/:name',
       leader: true,
-      answer: async ({ path: [name = ''] }) => {
+      handle: async ({ path: [name = ''] }) => {
         await changes.remove(name);
         return NO_CONTENT;
       },
@@ -163,25 +163,25 @@ function changingRoutes(views: ConnectorViews, changes: ConnectorChanges): reado
   ];
 }
 
-function turningRoutes(views: ConnectorViews, changes: ConnectorChanges): readonly Route[] {
-  const turn = (path: string, target: TargetState, answer: Answer): Route => ({
+function lifecycleRoutes(views: ConnectorViews, changes: ConnectorChanges): readonly Route[] {
+  const stateRoute = (path: string, target: TargetState, response: RestResponse): Route => ({
     method: 'PUT',
     path: `/connectors/:name/${path}`,
     leader: true,
-    answer: async ({ path: [name = ''] }) => {
-      await changes.turn(name, target);
-      return answer;
+    handle: async ({ path: [name = ''] }) => {
+      await changes.setTargetState(name, target);
+      return response;
     },
   });
   return [
-    turn('pause', 'PAUSED', ACCEPTED),
-    turn('resume', 'STARTED', ACCEPTED),
-    turn('stop', 'STOPPED', NO_CONTENT),
+    stateRoute('pause', 'PAUSED', ACCEPTED),
+    stateRoute('resume', 'STARTED', ACCEPTED),
+    stateRoute('stop', 'STOPPED', NO_CONTENT),
     {
       method: 'POST',
       path: '/connectors/:name/restart',
       leader: true,
-      answer: async ({ path: [connector = ''], query }) => {
+      handle: async ({ path: [connector = ''], query }) => {
         const includeTasks = query.get('includeTasks') === 'true';
         const onlyFailed = query.get('onlyFailed') === 'true';
         const request = { connector, includeTasks, onlyFailed };
@@ -195,8 +195,8 @@ function turningRoutes(views: ConnectorViews, changes: ConnectorChanges): readon
       method: 'POST',
       path: '/connectors/:name/tasks/:task/restart',
       leader: true,
-      answer: async ({ path: [connector = '', task = ''] }) => {
-        await changes.restart({ connector, task: taskNumber(task), includeTasks: true, onlyFailed: false });
+      handle: async ({ path: [connector = '', task = ''] }) => {
+        await changes.restart({ connector, task: parseTaskId(task), includeTasks: true, onlyFailed: false });
         return NO_CONTENT;
       },
     },
@@ -206,18 +206,18 @@ function turningRoutes(views: ConnectorViews, changes: ConnectorChanges): readon
 function offsetRoutes(offsets: ConnectorOffsets): readonly Route[] {
   const path = '/connectors/:name/offsets';
   return [
-    { method: 'GET', path, answer: async ({ path: [name = ''] }) => ok(await offsets.read(name)) },
+    { method: 'GET', path, handle: async ({ path: [name = ''] }) => ok(await offsets.read(name)) },
     {
       method: 'PATCH',
       path,
       leader: true,
-      answer: async ({ path: [name = ''], body }) => ok(await offsets.alter(name, body)),
+      handle: async ({ path: [name = ''], body }) => ok(await offsets.alter(name, body)),
     },
     {
       method: 'DELETE',
       path,
       leader: true,
-      answer: async ({ path: [name = ''] }) => ok(await offsets.reset(name)),
+      handle: async ({ path: [name = ''] }) => ok(await offsets.reset(name)),
     },
   ];
 }
@@ -227,28 +227,28 @@ function pluginRoutes(plugins: ConnectorPlugins): readonly Route[] {
     {
       method: 'GET',
       path: '/connector-plugins',
-      answer: ({ query }) => ok(plugins.list(query.get('connectorsOnly')?.toLowerCase() !== 'false')),
+      handle: ({ query }) => ok(plugins.list(query.get('connectorsOnly')?.toLowerCase() !== 'false')),
     },
     {
       method: 'GET',
       path: '/connector-plugins/:plugin/config',
-      answer: ({ path: [plugin = ''] }) => ok(plugins.definitions(plugin)),
+      handle: ({ path: [plugin = ''] }) => ok(plugins.definitions(plugin)),
     },
     {
       method: 'PUT',
       path: '/connector-plugins/:plugin/config/validate',
-      answer: async ({ path: [plugin = ''], body }) => ok(await plugins.validate(plugin, settingsIn(body))),
+      handle: async ({ path: [plugin = ''], body }) => ok(await plugins.validate(plugin, parseConfigBody(body))),
     },
   ];
 }
 
 function loggerRoutes(worker: ConnectWorker, loggers: Loggers): readonly Route[] {
   return [
-    { method: 'GET', path: '/admin/loggers', answer: () => ok(loggers.all) },
+    { method: 'GET', path: '/admin/loggers', handle: () => ok(loggers.all) },
     {
       method: 'GET',
       path: '/admin/loggers/:logger',
-      answer: ({ path: [logger = ''] }) => {
+      handle: ({ path: [logger = ''] }) => {
         const level = loggers.get(logger);
         if (level === undefined) throw new RestError(404, `Logger ${logger} not found.`);
         return ok(level);
@@ -257,12 +257,12 @@ function loggerRoutes(worker: ConnectWorker, loggers: Loggers): readonly Route[]
     {
       method: 'PUT',
       path: '/admin/loggers/:logger',
-      answer: async ({ path: [logger = ''], query, body }) => {
-        const told = isObject(body) ? body.level : undefined;
-        if (typeof told !== 'string')
+      handle: async ({ path: [logger = ''], query, body }) => {
+        const requested = isObject(body) ? body.level : undefined;
+        if (typeof requested !== 'string')
           throw new RestError(400, "Desired 'level' parameter was not specified in request.");
-        const level = told.toUpperCase() as Level;
-        if (!LEVELS.includes(level)) throw new RestError(404, `invalid log level '${told}'.`);
+        const level = requested.toUpperCase() as Level;
+        if (!LEVELS.includes(level)) throw new RestError(404, `invalid log level '${requested}'.`);
         if (query.get('scope')?.toLowerCase() !== 'cluster')
           return ok(loggers.set(logger, level, worker.clock.now()));
         await worker.writeConfigs(loggerRecord(logger, level));
@@ -273,18 +273,18 @@ function loggerRoutes(worker: ConnectWorker, loggers: Loggers): readonly Route[]
 }
 
 /** Limits the cost of validation, which searches for a similar known name for each unknown config. */
-const MOST_SETTINGS = 500;
+const MAX_CONFIGS = 500;
 
 /**
  * Returns a request body as a connector config.
  *
  * @throws RestError 400 if it is not an object or has too many entries
  */
-function settingsIn(value: unknown): GivenSettings {
+function parseConfigBody(value: unknown): RawConfig {
   if (!isObject(value))
     throw new RestError(400, 'The config must be a JSON object of names and values.');
-  if (Object.keys(value).length > MOST_SETTINGS)
-    throw new RestError(400, `A connector can have at most ${MOST_SETTINGS} configs.`);
+  if (Object.keys(value).length > MAX_CONFIGS)
+    throw new RestError(400, `A connector can have at most ${MAX_CONFIGS} configs.`);
   return value;
 }
 
@@ -293,7 +293,7 @@ function settingsIn(value: unknown): GivenSettings {
  *
  * @throws RestError 404 if it is not a number
  */
-function taskNumber(text: string): number {
+function parseTaskId(text: string): number {
   if (!/^\d+$/.test(text)) throw new RestError(404, 'HTTP 404 Not Found');
   return Number(text);
 }
@@ -303,12 +303,12 @@ function taskNumber(text: string): number {
  *
  * @throws RestError 400 if it is not a valid state
  */
-function targetIn(state: unknown): TargetState | undefined {
+function parseInitialState(state: unknown): TargetState | undefined {
   if (state === undefined || state === null) return undefined;
   const target = ({ RUNNING: 'STARTED', PAUSED: 'PAUSED', STOPPED: 'STOPPED' } as const)[
-    textOf(state).toUpperCase() as 'RUNNING'
+    toDisplayText(state).toUpperCase() as 'RUNNING'
   ];
   if (target === undefined)
-    throw new RestError(400, `"initial_state" must be one of RUNNING, PAUSED, STOPPED, but is ${textOf(state)}`);
+    throw new RestError(400, `"initial_state" must be one of RUNNING, PAUSED, STOPPED, but is ${toDisplayText(state)}`);
   return target;
 }

@@ -6,12 +6,12 @@
 //   looks like a typo.
 // - Messages use the full config names.
 
-import { checkSettings, type CheckOptions, type GivenSettings } from './check-settings.ts';
+import { parseConfig, type ValidationOptions, type RawConfig } from './check-settings.ts';
 import { closestName } from './closest-name.ts';
-import type { Settings, SettingsOf } from './setting.ts';
+import type { ConfigDef, ParsedConfig } from './setting.ts';
 
-export interface Section<S extends Settings = Settings> {
-  readonly settings: S;
+export interface ConfigSection<S extends ConfigDef = ConfigDef> {
+  readonly configDef: S;
   /** Maps alternative config names, such as deprecated ones, to the current names. */
   readonly aliases?: Readonly<Record<string, string>>;
   /** Configs that cannot change the result, with the reason. A name that ends in a dot is a prefix. */
@@ -19,67 +19,67 @@ export interface Section<S extends Settings = Settings> {
   /** True if `configDef` has every config of the Java class, which means that Kafka ignores any other. */
   readonly complete?: boolean;
   /** Validates combinations of configs. Runs only if each config is valid by itself. */
-  check?(settings: SettingsOf<S>): readonly string[];
+  check?(configDef: ParsedConfig<S>): readonly string[];
   /** Returns warnings about valid values that are not fully applied. */
-  warnings?(settings: SettingsOf<S>): readonly string[];
+  warnings?(configDef: ParsedConfig<S>): readonly string[];
 }
 
 /** Returns the values of the configs that start with `prefix`, and appends validation errors to `errors`. */
-export function checkSection<S extends Settings>(
+export function parseConfigSection<S extends ConfigDef>(
   prefix: string,
-  section: Section<S>,
-  given: GivenSettings,
-  options: CheckOptions,
-  problems: string[],
-): SettingsOf<S> {
-  const { settings, aliases = {}, ignoredConfigs = {} } = section;
+  section: ConfigSection<S>,
+  raw: RawConfig,
+  options: ValidationOptions,
+  errors: string[],
+): ParsedConfig<S> {
+  const { configDef, aliases = {}, ignoredConfigs = {} } = section;
   const fullName = (name: string): string => `${prefix}${name}`;
-  const known = [...Object.keys(settings), ...Object.keys(aliases)];
+  const known = [...Object.keys(configDef), ...Object.keys(aliases)];
   const isUnknownToKafka = (name: string): boolean =>
-    section.complete === true && options.passOver !== undefined && !resemblesAny(name, known);
-  const before = problems.length;
-  const own = new Map<string, unknown>();
-  for (const [full, value] of Object.entries(given)) {
+    section.complete === true && options.warnUnknown !== undefined && !resemblesAny(name, known);
+  const initialErrorCount = errors.length;
+  const sectionValues = new Map<string, unknown>();
+  for (const [full, value] of Object.entries(raw)) {
     if (!full.startsWith(prefix)) continue;
     const name = full.slice(prefix.length);
     const ignored = Object.entries(ignoredConfigs).find(([key]) =>
       key.endsWith('.') ? name.startsWith(key) : name === key,
     );
     const target = fullName(Object.hasOwn(aliases, name) ? aliases[name]! : name);
-    if (ignored !== undefined && !Object.hasOwn(settings, name))
-      reportIgnored(full, ignored[1], options, problems);
+    if (ignored !== undefined && !Object.hasOwn(configDef, name))
+      reportIgnored(full, ignored[1], options, errors);
     else if (isUnknownToKafka(name))
-      options.passOver?.(`"${full}" has no effect: Kafka Connect ignores it too.`);
-    else if (own.has(target) && own.get(target) !== value)
-      problems.push(
-        `${options.of}: "${target}" is also set under another name, with a different value. Remove one.`,
+      options.warnUnknown?.(`"${full}" has no effect: Kafka Connect ignores it too.`);
+    else if (sectionValues.has(target) && sectionValues.get(target) !== value)
+      errors.push(
+        `${options.connector}: "${target}" is also set under another name, with a different value. Remove one.`,
       );
-    else own.set(target, value);
+    else sectionValues.set(target, value);
   }
   const prefixed = Object.fromEntries(
-    Object.entries(settings).map(([name, setting]) => [fullName(name), setting]),
+    Object.entries(configDef).map(([name, definition]) => [fullName(name), definition]),
   );
-  const values = checkSettings(
+  const values = parseConfig(
     prefixed,
-    Object.fromEntries(own),
-    { ...options, passOver: undefined },
-    problems,
+    Object.fromEntries(sectionValues),
+    { ...options, warnUnknown: undefined },
+    errors,
   );
-  problems.push(
-    ...(options.checkPaths?.(prefixed, values) ?? []).map((problem) => `${options.of}: ${problem}`),
+  errors.push(
+    ...(options.checkPaths?.(prefixed, values) ?? []).map((message) => `${options.connector}: ${message}`),
   );
   const result = Object.fromEntries(
-    Object.keys(settings).map((name) => [name, values[fullName(name)]]),
-  ) as SettingsOf<S>;
-  const withFullNames = (problem: string): string =>
-    problem.replaceAll(/"([^"]+)"/g, (all, name: string) =>
-      Object.hasOwn(settings, name) ? `"${fullName(name)}"` : all,
+    Object.keys(configDef).map((name) => [name, values[fullName(name)]]),
+  ) as ParsedConfig<S>;
+  const withFullNames = (message: string): string =>
+    message.replaceAll(/"([^"]+)"/g, (all, name: string) =>
+      Object.hasOwn(configDef, name) ? `"${fullName(name)}"` : all,
     );
-  if (problems.length === before)
-    problems.push(
-      ...(section.check?.(result) ?? []).map((problem) => `${options.of}: ${withFullNames(problem)}`),
+  if (errors.length === initialErrorCount)
+    errors.push(
+      ...(section.check?.(result) ?? []).map((message) => `${options.connector}: ${withFullNames(message)}`),
     );
-  if (problems.length === before)
+  if (errors.length === initialErrorCount)
     for (const warning of section.warnings?.(result) ?? []) options.warn?.(withFullNames(warning));
   return result;
 }
@@ -91,8 +91,8 @@ function resemblesAny(name: string, known: readonly string[]): boolean {
 }
 
 /** Reports a config that has no effect: as a warning if the connector allows that, else as an error. */
-export function reportIgnored(name: string, reason: string, options: CheckOptions, problems: string[]): void {
+export function reportIgnored(name: string, reason: string, options: ValidationOptions, errors: string[]): void {
   const message = `"${name}" has no effect: ${reason}.`;
-  if (options.passOver === undefined) problems.push(`${options.of}: ${message} Remove it.`);
-  else options.passOver(message);
+  if (options.warnUnknown === undefined) errors.push(`${options.connector}: ${message} Remove it.`);
+  else options.warnUnknown(message);
 }

@@ -2,44 +2,44 @@
 // Invariants: such a config is rejected, or it is reported as having no effect. It is never dropped silently.
 
 import type { SinkDefinition } from '../connector.ts';
-import { type GivenSettings, settingText } from './check-settings.ts';
+import { type RawConfig, toConfigString } from './check-settings.ts';
 
-export interface ForeignConfigs {
+export interface VendorConfigs {
   /** The remaining configs, with the defaults that depend on them. */
-  readonly remaining: GivenSettings;
-  readonly problems: readonly string[];
+  readonly remaining: RawConfig;
+  readonly errors: readonly string[];
   readonly warnings: readonly string[];
 }
 
-const ONE_CLIENT = 'a connector uses the worker\'s brokers and credentials. Run it on a worker that is configured with them';
+const CLIENT_OVERRIDE_REASON = 'a connector uses the worker\'s brokers and credentials. Run it on a worker that is configured with them';
 
 /** Ignoring one of these would read another cluster, or read as another principal. */
 const CLIENT_OVERRIDES = Object.fromEntries(
   ['bootstrap.servers', 'security.protocol', 'sasl.', 'ssl.'].map((name) => [
     `consumer.override.${name}`,
-    ONE_CLIENT,
+    CLIENT_OVERRIDE_REASON,
   ]),
 );
 
-export function separateForeignConfigs(sink: SinkDefinition, written: GivenSettings): ForeignConfigs {
-  const problems: string[] = [];
+export function separateVendorConfigs(sink: SinkDefinition, original: RawConfig): VendorConfigs {
+  const errors: string[] = [];
   const warnings: string[] = [];
-  const given = sink.translate?.(written, problems) ?? written;
-  const remaining = Object.entries(given).filter(([name, value]) => {
-    if (Object.hasOwn(sink.settings, name)) return true;
+  const raw = sink.translate?.(original, errors) ?? original;
+  const remaining = Object.entries(raw).filter(([name, value]) => {
+    if (Object.hasOwn(sink.config, name)) return true;
     const feature = findReason(sink.mustBeOff, name);
-    if (feature !== undefined && /^(?:false|none)$/i.test(settingText(value) ?? '')) return false;
+    if (feature !== undefined && /^(?:false|none)$/i.test(toConfigString(value) ?? '')) return false;
     const unsupported = feature ?? findReason({ ...CLIENT_OVERRIDES, ...sink.unsupported }, name);
-    const ignored = findReason(sink.withoutEffect, name);
+    const ignored = findReason(sink.ignoredConfigs, name);
     if (unsupported === undefined && ignored === undefined) return true;
     // Web forms send every config, and leave the unused ones empty.
-    const text = settingText(value ?? '');
+    const text = toConfigString(value ?? '');
     if (text === '') return false;
     if (unsupported === undefined) warnings.push(`"${name}" has no effect: ${ignored}.`);
-    else problems.push(`"${name}" is not supported: ${unsupported}.`);
+    else errors.push(`"${name}" is not supported: ${unsupported}.`);
     return false;
   });
-  return { remaining: { ...sink.defaults?.(given), ...Object.fromEntries(remaining) }, problems, warnings };
+  return { remaining: { ...sink.defaults?.(raw), ...Object.fromEntries(remaining) }, errors, warnings };
 }
 
 function findReason(reasons: Readonly<Record<string, string>> = {}, name: string): string | undefined {

@@ -3,29 +3,29 @@
 // Invariants: an invalid value is an error. A value that requests different behaviour causes a warning. None
 // of these configs can change which records are delivered, or their content.
 
-import { type CheckOptions, checkSettings, type GivenSettings } from './check-settings.ts';
-import { choice, flag, optional, type Setting, text, whole } from './setting.ts';
+import { type ValidationOptions, parseConfig, type RawConfig } from './check-settings.ts';
+import { oneOf, boolean, optional, type ConfigKey, nonEmptyString, integer } from './setting.ts';
 
 /**
  * Each entry has a definition, whose `doc` describes the fixed behaviour, and the value that selects that
  * behaviour.
  */
-type FixedConfigs = Readonly<Record<string, readonly [setting: Setting, fixed: unknown]>>;
+type FixedConfigs = Readonly<Record<string, readonly [definition: ConfigKey, fixed: unknown]>>;
 
 function fixedConfigs(kind: 'sink' | 'source', connector?: string): FixedConfigs {
   const common: FixedConfigs = {
-    name: [text(`the connector is named "${connector}"`), connector],
+    name: [nonEmptyString(`the connector is named "${connector}"`), connector],
     'config.action.reload': [
-      choice('placeholders are resolved only when the connector starts', ['none', 'restart']),
+      oneOf('placeholders are resolved only when the connector starts', ['none', 'restart']),
       'none',
     ],
   };
-  if (kind === 'source') return { ...common, 'tasks.max': [whole('a source has one task', { min: 1 }), 1] };
+  if (kind === 'source') return { ...common, 'tasks.max': [integer('a source has one task', { min: 1 }), 1] };
   return {
     ...common,
-    'errors.log.enable': [flag('skipped records are always logged'), true],
+    'errors.log.enable': [boolean('skipped records are always logged'), true],
     'errors.log.include.messages': [
-      flag("the log has a record's topic, partition and offset, but not its content"),
+      boolean("the log has a record's topic, partition and offset, but not its content"),
       false,
     ],
   };
@@ -39,14 +39,14 @@ export function runtimeConfigNames(kind: 'sink' | 'source'): Readonly<Record<str
 /** Returns warnings, and appends validation errors to `errors`. */
 export function checkRuntimeConfigs(
   kind: 'sink' | 'source',
-  given: GivenSettings,
-  options: CheckOptions,
-  problems: string[],
+  raw: RawConfig,
+  options: ValidationOptions,
+  errors: string[],
 ): readonly string[] {
-  return Object.entries(fixedConfigs(kind, options.of)).flatMap(([name, [setting, fixed]]) => {
-    const value = checkSettings({ [name]: optional(setting) }, { [name]: given[name] }, options, problems)[
+  return Object.entries(fixedConfigs(kind, options.connector)).flatMap(([name, [definition, fixed]]) => {
+    const value = parseConfig({ [name]: optional(definition) }, { [name]: raw[name] }, options, errors)[
       name
     ];
-    return value === undefined || value === fixed ? [] : [`"${name}" has no effect: ${setting.doc}.`];
+    return value === undefined || value === fixed ? [] : [`"${name}" has no effect: ${definition.doc}.`];
   });
 }

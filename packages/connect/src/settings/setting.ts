@@ -12,10 +12,10 @@
 // value of a secret.
 
 /** The type names that Kafka Connect's REST API reports. */
-export type SettingType = 'STRING' | 'LIST' | 'LONG' | 'BOOLEAN' | 'PASSWORD';
+export type ConfigType = 'STRING' | 'LIST' | 'LONG' | 'BOOLEAN' | 'PASSWORD';
 
-export interface Setting<T = unknown> {
-  readonly type: SettingType;
+export interface ConfigKey<T = unknown> {
+  readonly type: ConfigType;
   /** Describes the valid values. It completes the sentence "It must be ...". */
   readonly kind: string;
   /** The description for users, without a final full stop. */
@@ -26,53 +26,53 @@ export interface Setting<T = unknown> {
   /** True for a password or a key. Its value is masked in the REST API and in messages. */
   readonly secret: boolean;
   /** Present if the value names files on this machine. See `readablePath` and `writablePath`. */
-  readonly localPaths?: { readonly writes: boolean; of(value: unknown): readonly string[] };
+  readonly localPaths?: { readonly writes: boolean; extract(value: unknown): readonly string[] };
   /** Parses a value. Returns undefined if it is invalid. */
-  readonly parse: (text: string) => T | undefined;
+  readonly parse: (value: string) => T | undefined;
 }
 
 /** The definitions of a set of configs, by config name. */
-export type Settings = Readonly<Record<string, Setting>>;
+export type ConfigDef = Readonly<Record<string, ConfigKey>>;
 
 /** The parsed, typed values of a ConfigDef, by config name. */
-export type SettingsOf<S extends Settings> = {
-  readonly [Name in keyof S]: S[Name] extends Setting<infer T> ? T : never;
+export type ParsedConfig<S extends ConfigDef> = {
+  readonly [Name in keyof S]: S[Name] extends ConfigKey<infer T> ? T : never;
 };
 
-interface Given<T> {
+interface DefaultOption<T> {
   readonly default?: T;
 }
 
-interface Range extends Given<number> {
+interface RangeOptions extends DefaultOption<number> {
   readonly min?: number;
   readonly max?: number;
 }
 
-function setting<T>(
-  type: SettingType,
+function defineKey<T>(
+  type: ConfigType,
   kind: string,
   doc: string,
-  given: Given<T>,
-  parse: (text: string) => T | undefined,
-): Setting<T> {
-  return { type, kind, doc, default: given.default, optional: false, secret: false, parse };
+  options: DefaultOption<T>,
+  parse: (value: string) => T | undefined,
+): ConfigKey<T> {
+  return { type, kind, doc, default: options.default, optional: false, secret: false, parse };
 }
 
 /** Defines a config that is a non-empty string. */
-export function text(doc: string, given: Given<string> = {}): Setting<string> {
-  return setting('STRING', 'a non-empty string', doc, given, (value) =>
+export function nonEmptyString(doc: string, options: DefaultOption<string> = {}): ConfigKey<string> {
+  return defineKey('STRING', 'a non-empty string', doc, options, (value) =>
     value === '' ? undefined : value,
   );
 }
 
 /** Defines a config that accepts any string, including the empty string. */
-export function anyText(doc: string, given: Given<string> = {}): Setting<string> {
-  return setting('STRING', 'a string', doc, given, (value) => value);
+export function string(doc: string, options: DefaultOption<string> = {}): ConfigKey<string> {
+  return defineKey('STRING', 'a string', doc, options, (value) => value);
 }
 
 /** Defines a config that is a comma-separated list of non-empty strings. */
-export function list(doc: string, given: Given<readonly string[]> = {}): Setting<readonly string[]> {
-  return setting('LIST', 'one or more values, separated by commas', doc, given, (value) => {
+export function list(doc: string, options: DefaultOption<readonly string[]> = {}): ConfigKey<readonly string[]> {
+  return defineKey('LIST', 'one or more values, separated by commas', doc, options, (value) => {
     const parts = value.split(',').map((part) => part.trim());
     return parts.includes('') ? undefined : parts;
   });
@@ -81,18 +81,18 @@ export function list(doc: string, given: Given<readonly string[]> = {}): Setting
 /**
  * Defines a config that is an integer from `min` (default: 0) to `max` (default: Number.MAX_SAFE_INTEGER).
  */
-export function whole(doc: string, given: Range = {}): Setting<number> {
-  const { min = 0, max = Number.MAX_SAFE_INTEGER } = given;
+export function integer(doc: string, options: RangeOptions = {}): ConfigKey<number> {
+  const { min = 0, max = Number.MAX_SAFE_INTEGER } = options;
   const range = max === Number.MAX_SAFE_INTEGER ? `of ${min} or more` : `from ${min} to ${max}`;
-  return setting('LONG', `an integer ${range}`, doc, given, (value) => {
+  return defineKey('LONG', `an integer ${range}`, doc, options, (value) => {
     const number = /^-?\d+$/.test(value.trim()) ? Number(value) : Number.NaN;
     return number >= min && number <= max ? number : undefined;
   });
 }
 
 /** Defines a config that is `true` or `false`, ignoring case. */
-export function flag(doc: string, given: Given<boolean> = {}): Setting<boolean> {
-  return setting('BOOLEAN', 'true or false', doc, given, (value) => {
+export function boolean(doc: string, options: DefaultOption<boolean> = {}): ConfigKey<boolean> {
+  return defineKey('BOOLEAN', 'true or false', doc, options, (value) => {
     const lower = value.trim().toLowerCase();
     return lower === 'true' ? true : lower === 'false' ? false : undefined;
   });
@@ -102,37 +102,37 @@ export function flag(doc: string, given: Given<boolean> = {}): Setting<boolean> 
  * Defines a config that is one of `values`, ignoring case. `aliases` maps other spellings, such as Java class
  * names, to those values.
  */
-export function choice<const T extends string>(
+export function oneOf<const T extends string>(
   doc: string,
-  words: readonly T[],
-  given: Given<NoInfer<T>> & { readonly others?: Readonly<Record<string, NoInfer<T>>> } = {},
-): Setting<T> {
-  return setting<T>(
+  values: readonly T[],
+  options: DefaultOption<NoInfer<T>> & { readonly aliases?: Readonly<Record<string, NoInfer<T>>> } = {},
+): ConfigKey<T> {
+  return defineKey<T>(
     'STRING',
-    `one of ${words.join(', ')}`,
+    `one of ${values.join(', ')}`,
     doc,
-    given,
-    (value) => words.find((word) => word.toLowerCase() === value.toLowerCase()) ?? given.others?.[value],
+    options,
+    (value) => values.find((candidate) => candidate.toLowerCase() === value.toLowerCase()) ?? options.aliases?.[value],
   );
 }
 
 /**
  * Defines a config that is an `http://` or `https://` URL without credentials. Trailing slashes are removed.
  */
-export function url(doc: string, given: Given<string> = {}): Setting<string> {
-  return setting('STRING', 'a URL such as http://host:port', doc, given, parseUrl);
+export function url(doc: string, options: DefaultOption<string> = {}): ConfigKey<string> {
+  return defineKey('STRING', 'a URL such as http://host:port', doc, options, parseUrl);
 }
 
 /** Like `url`, for a comma-separated list of URLs. */
-export function urls(doc: string, given: Given<readonly string[]> = {}): Setting<readonly string[]> {
-  return setting(
+export function urls(doc: string, options: DefaultOption<readonly string[]> = {}): ConfigKey<readonly string[]> {
+  return defineKey(
     'LIST',
     'one or more URLs such as http://host:port, separated by commas',
     doc,
-    given,
+    options,
     (value) => {
       const parsed = value.split(',').map((part) => parseUrl(part.trim()));
-      return parsed.every((each) => each !== undefined) ? parsed : undefined;
+      return parsed.every((item) => item !== undefined) ? parsed : undefined;
     },
   );
 }
@@ -145,8 +145,8 @@ function parseUrl(value: string): string | undefined {
 }
 
 /** Makes a config optional. Its value is undefined if it is not set and has no default. */
-export function optional<T>(of: Setting<T>): Setting<T | undefined> {
-  return { ...of, optional: true };
+export function optional<T>(key: ConfigKey<T>): ConfigKey<T | undefined> {
+  return { ...key, optional: true };
 }
 
 /**
@@ -154,20 +154,20 @@ export function optional<T>(of: Setting<T>): Setting<T | undefined> {
  * @param paths extracts the paths from the value. Default: the value is a path or a list of paths.
  */
 export function readablePath<T>(
-  of: Setting<T>,
+  key: ConfigKey<T>,
   paths: (value: T) => readonly string[] = asPaths,
-): Setting<T> {
-  return { ...of, localPaths: { writes: false, of: paths } };
+): ConfigKey<T> {
+  return { ...key, localPaths: { writes: false, extract: paths } };
 }
 
 /** Like `readablePath`, for a file or directory that the connector writes. It must not contain a plugin. */
-export function writablePath(of: Setting<string>): Setting<string> {
-  return { ...of, localPaths: { writes: true, of: asPaths } };
+export function writablePath(key: ConfigKey<string>): ConfigKey<string> {
+  return { ...key, localPaths: { writes: true, extract: asPaths } };
 }
 
 const asPaths = (value: unknown): readonly string[] => [value].flat().map(String);
 
 /** Marks a config as a secret, so that its value is masked in the REST API and in messages. */
-export function secret<T>(of: Setting<T>): Setting<T> {
-  return { ...of, type: 'PASSWORD', secret: true };
+export function secret<T>(key: ConfigKey<T>): ConfigKey<T> {
+  return { ...key, type: 'PASSWORD', secret: true };
 }

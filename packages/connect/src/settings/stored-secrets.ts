@@ -7,7 +7,7 @@
 // Invariants: the test for a destination config is deliberately broad, because it must cover plugins too.
 // After a false match, the caller only has to send the secret again.
 
-import { type GivenSettings, settingText } from './check-settings.ts';
+import { type RawConfig, toConfigString } from './check-settings.ts';
 
 /** Names of configs that choose where a connector connects, or how it authenticates the server. */
 const DESTINATION =
@@ -20,13 +20,13 @@ const CONVERTER = /^(?:key|value)\.converter(?=$|\.)/;
  */
 export function changedDestination(
   secret: string,
-  before: GivenSettings,
-  after: GivenSettings,
+  before: RawConfig,
+  after: RawConfig,
 ): string | undefined {
   const scope = CONVERTER.exec(secret)?.[0];
   return [...Object.keys(before), ...Object.keys(after)].find((name) => {
     if (CONVERTER.exec(name)?.[0] !== scope || /^(?:transforms|predicates)\./.test(name)) return false;
-    const values = [settingText(before[name]), settingText(after[name])];
+    const values = [toConfigString(before[name]), toConfigString(after[name])];
     if (values[0] === values[1]) return false;
     const choosesClass = name === (scope ?? 'connector.class');
     return choosesClass || DESTINATION.test(name) || values.some((value) => value?.includes('://'));

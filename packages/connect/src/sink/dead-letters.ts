@@ -10,15 +10,15 @@
 import { type Kafka, KafkaError, type Producer } from '@moldau/client';
 import type { RawRecord } from '@moldau/client/consumer/record-source.ts';
 import { ConnectorFailure, RetriableError } from '../connector.ts';
-import { isRetriableKafkaError, messageOf, type Patience, sentence, tryUntilDone } from './patience.ts';
-import type { SinkSettings } from './sink-settings.ts';
+import { isRetriableKafkaError, errorMessage, type RetryOptions, asSentence, retry } from './patience.ts';
+import type { SinkConfig } from './sink-settings.ts';
 
 /** The stage that rejected a record, with Kafka Connect's names. */
 export type Stage = 'KEY_CONVERTER' | 'VALUE_CONVERTER' | 'TRANSFORMATION' | 'TASK_PUT';
 
-export interface Refused {
+export interface RejectedRecord {
   readonly record: RawRecord;
-  readonly why: unknown;
+  readonly reason: unknown;
   readonly stage: Stage;
 }
 
@@ -26,7 +26,7 @@ export interface DeadLettersOptions {
   /** Name of the connector. */
   readonly name: string;
   readonly task: number;
-  readonly settings: SinkSettings;
+  readonly config: SinkConfig;
   readonly kafka: Kafka;
   readonly warn: (message: string) => void;
 }
@@ -70,8 +70,8 @@ export class DeadLetters {
   }
 
   /** True if rejected records may be skipped. */
-  get allowed(): boolean {
-    return this.#options.settings['errors.tolerance'] === 'all';
+  get canSkip(): boolean {
+    return this.#options.config['errors.tolerance'] === 'all';
   }
 
   /**
@@ -79,38 +79,38 @@ export class DeadLetters {
    *
    * @throws ConnectorFailure if errors.tolerance is `none`, or if the topic permanently rejects dead letters
    */
-  async take(rejected: readonly Refused[], patience: Patience, signal: AbortSignal): Promise<void> {
+  async handle(rejected: readonly RejectedRecord[], retryOptions: RetryOptions, signal: AbortSignal): Promise<void> {
     const [first] = rejected;
     if (first === undefined) return;
-    const why = messageOf(first.why).slice(0, MAX_MESSAGE_LENGTH);
-    if (!this.allowed)
+    const message = errorMessage(first.reason).slice(0, MAX_MESSAGE_LENGTH);
+    if (!this.canSkip)
       throw new ConnectorFailure(
-        `The record of ${location(first.record)} was rejected: ${sentence(why)} To skip such records, ` + 'set errors.tolerance=all. To store them, also set "errors.deadletterqueue.topic.name".',
-        { cause: first.why },
+        `The record of ${location(first.record)} was rejected: ${asSentence(message)} To skip such records, ` + 'set errors.tolerance=all. To store them, also set "errors.deadletterqueue.topic.name".',
+        { cause: first.reason },
       );
-    const topic = this.#options.settings['errors.deadletterqueue.topic.name'];
+    const topic = this.#options.config['errors.deadletterqueue.topic.name'];
     if (topic !== undefined) {
       const unsent = new Set(rejected);
-      await tryUntilDone(patience, signal, async () => {
+      await retry(retryOptions, signal, async () => {
         if (!this.#topicChecked)
           await this.#createTopic(topic).catch((error: unknown) => {
             throw sendFailure(topic, first, error);
           });
         const results = await Promise.allSettled(
-          [...unsent].map((each) => this.#send(topic, each).then(() => unsent.delete(each))),
+          [...unsent].map((item) => this.#send(topic, item).then(() => unsent.delete(item))),
         );
         for (const result of results) if (result.status === 'rejected') throw result.reason;
       });
     }
     this.#count += rejected.length;
     const others = rejected.length === 1 ? '' : ` and ${rejected.length - 1} more`;
-    this.#options.warn(`skipped the record of ${location(first.record)}${others}: ${why}`);
+    this.#options.warn(`skipped the record of ${location(first.record)}${others}: ${message}`);
   }
 
   /** Creates the topic with one partition, as Kafka Connect does, so that it works without automatic creation. */
   async #createTopic(topic: string): Promise<void> {
-    const { kafka, settings } = this.#options;
-    const factor = settings['errors.deadletterqueue.topic.replication.factor'];
+    const { kafka, config } = this.#options;
+    const factor = config['errors.deadletterqueue.topic.replication.factor'];
     try {
       await kafka.admin.topics.create({
         topic,
@@ -125,10 +125,10 @@ export class DeadLetters {
     this.#topicChecked = true;
   }
 
-  async #send(topic: string, rejected: Refused): Promise<void> {
+  async #send(topic: string, rejected: RejectedRecord): Promise<void> {
     for (let reduction = UNCHANGED; ;) {
       try {
-        await this.#producer.send(topic, this.#letter(rejected, reduction));
+        await this.#producer.send(topic, this.#buildDeadLetter(rejected, reduction));
         return;
       } catch (error) {
         const next = reduce(reduction, rejected.record, error);
@@ -138,8 +138,8 @@ export class DeadLetters {
     }
   }
 
-  #letter({ record, why, stage }: Refused, { maxBytes, dropTimestamp, addKey }: Reduction) {
-    const { name, task, settings } = this.#options;
+  #buildDeadLetter({ record, reason, stage }: RejectedRecord, { maxBytes, dropTimestamp, addKey }: Reduction) {
+    const { name, task, config } = this.#options;
     const changes: string[] = [];
     const truncate = (part: 'key' | 'value'): Uint8Array | null => {
       const bytes = record[part];
@@ -158,8 +158,8 @@ export class DeadLetters {
     const headers = original.filter((header) => (headerBytes += headerSize(header)) <= maxBytes);
     if (headers.length < record.headers.size)
       changes.push(`headers: kept ${headers.length} of ${record.headers.size}`);
-    if (settings['errors.deadletterqueue.context.headers.enable']) {
-      const stack = why instanceof Error ? (why.stack ?? '') : '';
+    if (config['errors.deadletterqueue.context.headers.enable']) {
+      const stack = reason instanceof Error ? (reason.stack ?? '') : '';
       const context = {
         topic: record.topic,
         partition: String(record.partition),
@@ -167,9 +167,9 @@ export class DeadLetters {
         'connector.name': name,
         'task.id': String(task),
         stage,
-        'class.name': settings['connector.class'],
-        'exception.class.name': why instanceof Error ? why.name : typeof why,
-        'exception.message': messageOf(why).slice(0, Math.min(maxBytes, MAX_MESSAGE_LENGTH)),
+        'class.name': config['connector.class'],
+        'exception.class.name': reason instanceof Error ? reason.name : typeof reason,
+        'exception.message': errorMessage(reason).slice(0, Math.min(maxBytes, MAX_MESSAGE_LENGTH)),
         'exception.stacktrace': stack.slice(0, Math.min(maxBytes, MAX_STACK_LENGTH)),
       };
       for (const [header, text] of Object.entries(context))
@@ -203,8 +203,8 @@ function headerSize([name, value]: Header): number {
   return 2 + name.length + (value?.length ?? 0);
 }
 
-function sendFailure(topic: string, { record, why }: Refused, error: unknown): Error {
-  const message = `The record of ${location(record)} cannot be written to the dead-letter topic ${topic} ` + `("errors.deadletterqueue.topic.name"): ${sentence(messageOf(error))} The record was ` + `originally rejected with: ${sentence(messageOf(why).slice(0, MAX_MESSAGE_LENGTH))}`;
+function sendFailure(topic: string, { record, reason }: RejectedRecord, error: unknown): Error {
+  const message = `The record of ${location(record)} cannot be written to the dead-letter topic ${topic} ` + `("errors.deadletterqueue.topic.name"): ${asSentence(errorMessage(error))} The record was ` + `originally rejected with: ${asSentence(errorMessage(reason).slice(0, MAX_MESSAGE_LENGTH))}`;
   // The producer has already waited for a missing topic to appear.
   const missing = error instanceof KafkaError && error.code === 'UNKNOWN_TOPIC_OR_PARTITION';
   return isRetriableKafkaError(error) && !missing

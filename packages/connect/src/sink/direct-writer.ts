@@ -1,50 +1,50 @@
 // Adapts a SinkWriter to the PartitionWriter interface, so that the runtime has one code path for all sinks.
 
 import type { TopicPartition } from '@moldau/client';
-import type { GatheringTarget, PartitionWriter, RecordTarget, Refuse, SinkRecord } from '../connector.ts';
-import { inHalves } from './in-halves.ts';
+import type { BufferingSinkWriter, PartitionWriter, SinkWriter, RejectRecord, SinkRecord } from '../connector.ts';
+import { bisectBatch } from './in-halves.ts';
 
-export function gathering(target: RecordTarget | GatheringTarget): GatheringTarget {
-  if ('openPartition' in target) return target;
+export function toBufferingWriter(writer: SinkWriter | BufferingSinkWriter): BufferingSinkWriter {
+  if ('openPartition' in writer) return writer;
   return {
     openPartition: (_partition: TopicPartition, signal: AbortSignal) =>
-      Promise.resolve(new DirectWriter(target, signal)),
-    close: () => target.close?.(),
+      Promise.resolve(new DirectWriter(writer, signal)),
+    close: () => writer.close?.(),
   };
 }
 
 class DirectWriter implements PartitionWriter {
   readonly position = 0;
-  readonly #target: RecordTarget;
+  readonly #writer: SinkWriter;
   readonly #signal: AbortSignal;
   #records: readonly SinkRecord[] = [];
   #next = 0;
-  #refuse: Refuse = () => {};
+  #reject: RejectRecord = () => {};
 
-  constructor(target: RecordTarget, signal: AbortSignal) {
-    this.#target = target;
+  constructor(writer: SinkWriter, signal: AbortSignal) {
+    this.#writer = writer;
     this.#signal = signal;
   }
 
-  take(records: readonly SinkRecord[], next: number, refuse: Refuse): Promise<void> {
+  put(records: readonly SinkRecord[], next: number, reject: RejectRecord): Promise<void> {
     this.#records = records;
     this.#next = next;
-    this.#refuse = refuse;
+    this.#reject = reject;
     return Promise.resolve();
   }
 
-  async settle(): Promise<number> {
+  async flush(): Promise<number> {
     if (this.#records.length > 0) {
       // Rejections are reported only after a successful attempt, because a retry reports them again.
       const rejected = new Map<SinkRecord, unknown>();
       const attempt = async (records: readonly SinkRecord[]): Promise<void> => {
         const found = new Map<SinkRecord, unknown>();
-        const refuse: Refuse = (record, why) => void found.set(record, why);
-        await this.#target.write(records, { refuse, signal: this.#signal });
-        for (const [record, why] of found) rejected.set(record, why);
+        const reject: RejectRecord = (record, reason) => void found.set(record, reason);
+        await this.#writer.write(records, { reject, signal: this.#signal });
+        for (const [record, reason] of found) rejected.set(record, reason);
       };
-      await inHalves(this.#records, attempt, (record, why) => rejected.set(record, why));
-      for (const [record, why] of rejected) this.#refuse(record, why);
+      await bisectBatch(this.#records, attempt, (record, reason) => rejected.set(record, reason));
+      for (const [record, reason] of rejected) this.#reject(record, reason);
       this.#records = [];
     }
     return this.#next;

@@ -1,11 +1,11 @@
 import { RetriableError } from '../connector.ts';
-import { messageOf, sentence } from './patience.ts';
+import { errorMessage, asSentence } from './patience.ts';
 
 /**
  * Probes a destination when a sink starts, so that a wrong address or wrong credentials are reported
  * immediately. A RetriableError is only logged, because the first write retries. Other errors are thrown.
  */
-export async function firstLook(
+export async function probeDestination(
   probe: () => Promise<unknown>,
   log: (message: string) => void,
 ): Promise<void> {
@@ -13,6 +13,6 @@ export async function firstLook(
     await probe();
   } catch (error) {
     if (!(error instanceof RetriableError)) throw error;
-    log(`${sentence(messageOf(error))} Waiting for it to become available.`);
+    log(`${asSentence(errorMessage(error))} Waiting for it to become available.`);
   }
 }

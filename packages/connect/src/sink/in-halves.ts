@@ -5,27 +5,27 @@
 import { RecordError } from '../connector.ts';
 
 /** Thrown by an attempt when the destination permanently rejects at least one of its records. */
-export class SomeRefused extends RecordError {
-  override readonly name = 'SomeRefused';
+export class BatchRejectedError extends RecordError {
+  override readonly name = 'BatchRejectedError';
 }
 
 /**
  * Calls `attempt` with all records. If it throws a RecordError, repeats with each half, in order. A record
  * that fails alone is passed to `reject`.
  */
-export async function inHalves<T>(
-  all: readonly T[],
+export async function bisectBatch<T>(
+  records: readonly T[],
   attempt: (part: readonly T[]) => Promise<void>,
-  refuse: (one: T, why: unknown) => void,
+  reject: (record: T, reason: unknown) => void,
 ): Promise<void> {
-  if (all.length === 0) return;
+  if (records.length === 0) return;
   try {
-    await attempt(all);
+    await attempt(records);
   } catch (error) {
     if (!(error instanceof RecordError)) throw error;
-    if (all.length === 1) return refuse(all[0]!, error);
-    const middle = all.length >> 1;
-    await inHalves(all.slice(0, middle), attempt, refuse);
-    await inHalves(all.slice(middle), attempt, refuse);
+    if (records.length === 1) return reject(records[0]!, error);
+    const middle = records.length >> 1;
+    await bisectBatch(records.slice(0, middle), attempt, reject);
+    await bisectBatch(records.slice(middle), attempt, reject);
   }
 }

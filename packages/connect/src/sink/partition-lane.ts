@@ -12,36 +12,36 @@
 import type { OwnedPartition } from '@moldau/client';
 import {
   type PartitionWriter,
-  ReadAgain,
-  type Refuse,
+  RewindError,
+  type RejectRecord,
   RetriableError,
   type SinkRecord,
 } from '../connector.ts';
-import type { DeadLetters, Refused } from './dead-letters.ts';
-import { type Patience, tryUntilDone } from './patience.ts';
+import type { DeadLetters, RejectedRecord } from './dead-letters.ts';
+import { type RetryOptions, retry } from './patience.ts';
 
-export interface LaneOptions {
+export interface PartitionPipelineOptions {
   readonly partition: OwnedPartition;
   /** Offset of the first record that was read from the partition. */
-  readonly begin: number;
+  readonly startOffset: number;
   readonly open: (signal: AbortSignal) => Promise<PartitionWriter>;
-  readonly patience: Patience;
+  readonly retryOptions: RetryOptions;
   readonly deadLetters: DeadLetters;
 }
 
-export interface Converted {
+export interface ConvertedBatch {
   readonly records: readonly SinkRecord[];
-  readonly refused: readonly Refused[];
+  readonly rejected: readonly RejectedRecord[];
 }
 
-export class PartitionLane {
+export class PartitionPipeline {
   readonly partition: OwnedPartition;
   /** Offsets before this one may be committed. */
   durable: number;
   committed: number;
-  readonly #options: LaneOptions;
-  readonly #patience: Patience;
-  readonly #ended = new AbortController();
+  readonly #options: PartitionPipelineOptions;
+  readonly #retryOptions: RetryOptions;
+  readonly #abortController = new AbortController();
   readonly #signal: AbortSignal;
   #writer: PartitionWriter | undefined;
   #queue: Promise<unknown> = Promise.resolve();
@@ -50,29 +50,29 @@ export class PartitionLane {
   #retrying = false;
   #failure: { readonly error: unknown } | undefined;
   /** Rejected records whose dead letters are not stored yet. */
-  #rejected: Refused[] = [];
+  #rejected: RejectedRecord[] = [];
 
-  constructor(options: LaneOptions) {
+  constructor(options: PartitionPipelineOptions) {
     this.partition = options.partition;
-    this.durable = options.begin;
-    this.committed = options.begin;
+    this.durable = options.startOffset;
+    this.committed = options.startOffset;
     this.#options = options;
-    this.#signal = AbortSignal.any([this.#ended.signal, options.partition.signal]);
-    this.#patience = {
-      ...options.patience,
-      failed: (error, backoffMs) => {
+    this.#signal = AbortSignal.any([this.#abortController.signal, options.partition.signal]);
+    this.#retryOptions = {
+      ...options.retryOptions,
+      onFailure: (error, backoffMs) => {
         this.#retrying = true;
-        options.patience.failed(error, backoffMs);
+        options.retryOptions.onFailure(error, backoffMs);
       },
-      recovered: () => {
+      onRecovery: () => {
         this.#retrying = false;
-        options.patience.recovered();
+        options.retryOptions.onRecovery();
       },
     };
   }
 
   /** True after the pipeline was discarded or its partition was revoked. */
-  get over(): boolean {
+  get isClosed(): boolean {
     return this.#signal.aborted;
   }
 
@@ -85,31 +85,31 @@ export class PartitionLane {
    */
   async write(
     next: number,
-    convert: (from: number) => Promise<Converted>,
-    raw: (record: SinkRecord) => Refused['record'],
+    convert: (from: number) => Promise<ConvertedBatch>,
+    raw: (record: SinkRecord) => RejectedRecord['record'],
   ): Promise<void> {
-    const fatal = await this.#use(async () => {
+    const fatal = await this.#withWriter(async () => {
       const writer = (this.#writer ??= await this.#retry(() => this.#options.open(this.#signal)));
-      const { records, refused } = await this.#retry(() => convert(writer.position));
+      const { records, rejected } = await this.#retry(() => convert(writer.position));
       // The records before a fatal one are still delivered and committed, so that an operator can skip exactly one.
-      const first = this.#options.deadLetters.allowed ? undefined : refused[0];
+      const first = this.#options.deadLetters.canSkip ? undefined : rejected[0];
       const end = first?.record.offset ?? next;
-      if (first === undefined) this.#rejected = this.#rejected.concat(refused);
+      if (first === undefined) this.#rejected = this.#rejected.concat(rejected);
       await this.#flushDeadLetters();
-      const reject: Refuse = (record, why) =>
-        void this.#rejected.push({ record: raw(record), why, stage: 'TASK_PUT' });
+      const reject: RejectRecord = (record, reason) =>
+        void this.#rejected.push({ record: raw(record), reason, stage: 'TASK_PUT' });
       const accepted = first === undefined ? records : records.filter(({ offset }) => offset < end);
       try {
-        await writer.take(accepted, end, reject, () => this.#flushDeadLetters());
+        await writer.put(accepted, end, reject, () => this.#flushDeadLetters());
       } catch (error) {
         // The writer may hold a part of the batch, so the retry needs a new writer.
-        throw error instanceof RetriableError ? new ReadAgain(error.message, { cause: error }) : error;
+        throw error instanceof RetriableError ? new RewindError(error.message, { cause: error }) : error;
       }
       await this.#flushDeadLetters();
-      await this.#reach(await this.#retry(() => writer.settle(false)));
+      await this.#advanceDurable(await this.#retry(() => writer.flush(false)));
       return first;
     });
-    if (fatal !== undefined) await this.#options.deadLetters.take([fatal], this.#patience, this.#signal);
+    if (fatal !== undefined) await this.#options.deadLetters.handle([fatal], this.#retryOptions, this.#signal);
   }
 
   /**
@@ -118,8 +118,8 @@ export class PartitionLane {
    */
   async tick(): Promise<void> {
     const writer = this.#writer;
-    if (this.#pending > 0 || writer === undefined || this.over) return;
-    await this.#use(async () => this.#reach(await this.#retry(() => writer.settle(false))));
+    if (this.#pending > 0 || writer === undefined || this.isClosed) return;
+    await this.#withWriter(async () => this.#advanceDurable(await this.#retry(() => writer.flush(false))));
   }
 
   /**
@@ -128,17 +128,17 @@ export class PartitionLane {
    * @throws any error from the writer
    */
   async end(deadline: AbortSignal): Promise<void> {
-    if (this.#retrying) this.#ended.abort(new Error('the partition is being revoked'));
+    if (this.#retrying) this.#abortController.abort(new Error('the partition is being revoked'));
     if (this.#failure !== undefined) return;
-    const flush = this.#use(async () => {
-      if (this.#writer !== undefined) await this.#reach(await this.#writer.settle(true));
+    const flush = this.#withWriter(async () => {
+      if (this.#writer !== undefined) await this.#advanceDurable(await this.#writer.flush(true));
     });
     await Promise.race([flush, aborted(deadline)]);
   }
 
   /** Drops all buffered records that have not been flushed. */
   async discard(): Promise<void> {
-    if (!this.#ended.signal.aborted) this.#ended.abort(new Error('the partition was revoked'));
+    if (!this.#abortController.signal.aborted) this.#abortController.abort(new Error('the partition was revoked'));
     await this.#enqueue(async () => {
       const writer = this.#writer;
       this.#writer = undefined;
@@ -146,23 +146,23 @@ export class PartitionLane {
     }).catch(() => {});
   }
 
-  async #reach(durable: number): Promise<void> {
+  async #advanceDurable(durable: number): Promise<void> {
     await this.#flushDeadLetters();
     if (durable > this.durable) this.durable = durable;
   }
 
   async #flushDeadLetters(): Promise<void> {
     if (this.#rejected.length === 0) return;
-    await this.#options.deadLetters.take(this.#rejected, this.#patience, this.#signal);
+    await this.#options.deadLetters.handle(this.#rejected, this.#retryOptions, this.#signal);
     this.#rejected = [];
   }
 
   #retry<T>(attempt: () => Promise<T>): Promise<T> {
-    return tryUntilDone(this.#patience, this.#signal, attempt);
+    return retry(this.#retryOptions, this.#signal, attempt);
   }
 
   /** Runs an operation on the writer, unless an earlier one has failed. */
-  #use<T>(operation: () => Promise<T>): Promise<T> {
+  #withWriter<T>(operation: () => Promise<T>): Promise<T> {
     return this.#enqueue(async () => {
       if (this.#failure !== undefined) throw this.#failure.error;
       this.#signal.throwIfAborted();

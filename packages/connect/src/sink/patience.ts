@@ -7,28 +7,28 @@ import { KafkaError } from '@moldau/client';
 import type { Clock, Random } from '@moldau/runtime';
 import { ConnectorFailure, RetriableError, type RetryPolicy } from '../connector.ts';
 
-export interface Patience extends RetryPolicy {
+export interface RetryOptions extends RetryPolicy {
   readonly clock: Clock;
   readonly random: Random;
   /** How long to retry, in ms. -1 means indefinitely. */
-  readonly lasts: number;
+  readonly timeoutMs: number;
   /** Maximum backoff, in ms. */
-  readonly longest: number;
+  readonly maxBackoffMs: number;
   /** Called before each backoff. */
-  readonly failed: (error: unknown, backoffMs: number) => void;
+  readonly onFailure: (error: unknown, backoffMs: number) => void;
   /** Called when an attempt succeeds after a failure. */
-  readonly recovered: () => void;
+  readonly onRecovery: () => void;
 }
 
 const INITIAL_BACKOFF_MS = 100;
 
 /** The retry state of one operation. The retry timeout starts when it is created. */
 export class Backoff {
-  readonly #policy: Patience;
+  readonly #policy: RetryOptions;
   readonly #start: number;
   #failures = 0;
 
-  constructor(policy: Patience) {
+  constructor(policy: RetryOptions) {
     this.#policy = policy;
     this.#start = policy.clock.monotonic();
   }
@@ -39,23 +39,23 @@ export class Backoff {
    * @throws ConnectorFailure when errors.retry.timeout has expired, or after `maxRetries` retries
    */
   async wait(error: unknown, signal: AbortSignal): Promise<void> {
-    const { clock, random, lasts, longest, failed } = this.#policy;
+    const { clock, random, timeoutMs, maxBackoffMs, onFailure } = this.#policy;
     const { maxRetries = Infinity, initialBackoffMs = INITIAL_BACKOFF_MS } = this.#policy;
     if (this.#failures >= maxRetries)
       throw new ConnectorFailure(
-        `${sentence(messageOf(error))} The configured limit of ${maxRetries} retries was reached.`,
+        `${asSentence(errorMessage(error))} The configured limit of ${maxRetries} retries was reached.`,
         { cause: error },
       );
     const jitter = 0.8 + random.integer(401) / 1000;
     const doubled = initialBackoffMs * 2 ** Math.min(this.#failures++, 30);
-    const ms = Math.max(this.#policy.initialBackoffMs ?? 0, Math.min(longest, doubled)) * jitter;
-    if (lasts >= 0 && clock.monotonic() - this.#start + ms > lasts)
+    const ms = Math.max(this.#policy.initialBackoffMs ?? 0, Math.min(maxBackoffMs, doubled)) * jitter;
+    if (timeoutMs >= 0 && clock.monotonic() - this.#start + ms > timeoutMs)
       throw new ConnectorFailure(
-        `${sentence(messageOf(error))} Retrying timed out after ${lasts} ms (errors.retry.timeout).`,
+        `${asSentence(errorMessage(error))} Retrying timed out after ${timeoutMs} ms (errors.retry.timeout).`,
         { cause: error },
       );
-    failed(error, ms);
-    await pauseFor(clock, ms, signal);
+    onFailure(error, ms);
+    await sleep(clock, ms, signal);
   }
 }
 
@@ -65,17 +65,17 @@ export class Backoff {
  * @throws any error other than a RetriableError immediately; ConnectorFailure when errors.retry.timeout has
  *   expired; the signal's reason when it is aborted
  */
-export async function tryUntilDone<T>(
-  patience: Patience,
+export async function retry<T>(
+  options: RetryOptions,
   signal: AbortSignal,
   attempt: () => Promise<T>,
 ): Promise<T> {
-  const backoff = new Backoff(patience);
+  const backoff = new Backoff(options);
   for (let retried = false; ; retried = true) {
     signal.throwIfAborted();
     try {
       const result = await attempt();
-      if (retried) patience.recovered();
+      if (retried) options.onRecovery();
       return result;
     } catch (error) {
       if (!(error instanceof RetriableError)) throw error;
@@ -93,7 +93,7 @@ export function isRetriableKafkaError(error: unknown): boolean {
 }
 
 /** Resolves after `ms`, or when the signal is aborted. */
-export function pauseFor(clock: Clock, ms: number, signal: AbortSignal): Promise<void> {
+export function sleep(clock: Clock, ms: number, signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     const end = (): void => {
       timer.cancel();
@@ -107,18 +107,18 @@ export function pauseFor(clock: Clock, ms: number, signal: AbortSignal): Promise
 }
 
 /** Returns the error's message, followed by that of its root cause unless it already contains it. */
-export function messageOf(error: unknown): string {
+export function errorMessage(error: unknown): string {
   // Node reports a failed connection to a host with several addresses this way.
   if (error instanceof AggregateError && error.message === '' && error.errors.length > 0)
-    return messageOf(error.errors[0]);
+    return errorMessage(error.errors[0]);
   if (!(error instanceof Error)) return String(error);
   let { cause } = error;
   while (cause instanceof Error && cause.cause instanceof Error) cause = cause.cause;
-  const why = cause instanceof Error ? cause.message : '';
-  return error.message.includes(why) ? error.message : `${error.message}: ${why}`;
+  const causeMessage = cause instanceof Error ? cause.message : '';
+  return error.message.includes(causeMessage) ? error.message : `${error.message}: ${causeMessage}`;
 }
 
 /** Appends a full stop if the text has none. */
-export function sentence(text: string): string {
+export function asSentence(text: string): string {
   return /[.!?]$/.test(text) ? text : `${text}.`;
 }

@@ -11,12 +11,12 @@ import { HeaderList } from '../data/header-list.ts';
 import type { Data } from '../data/schema.ts';
 import type { Conversion } from '../plan-conversion.ts';
 import type { Transform } from '../transforms/transform.ts';
-import type { Refused } from './dead-letters.ts';
-import type { Converted } from './partition-lane.ts';
+import type { RejectedRecord } from './dead-letters.ts';
+import type { ConvertedBatch } from './partition-lane.ts';
 
 export type RawConsumerRecord = ConsumerRecord<string, Uint8Array | null, Uint8Array | null>;
 
-const NOTHING: Data = { schema: undefined, value: null };
+const NULL_DATA: Data = { schema: undefined, value: null };
 
 /**
  * Converts the records from offset `from` on. As in Kafka Connect, any other error of a converter or
@@ -24,34 +24,34 @@ const NOTHING: Data = { schema: undefined, value: null };
  *
  * @throws RetriableError or ConnectorFailure, for example from a schema registry
  */
-export async function readRecords(
+export async function convertRecords(
   records: readonly RawConsumerRecord[],
   from: number,
-  { key: keys, value: values, transform }: Conversion,
+  { key: keyConverter, value: valueConverter, transform }: Conversion,
   raw: (record: RawConsumerRecord) => RawRecord,
-): Promise<Converted> {
+): Promise<ConvertedBatch> {
   const converted: SinkRecord[] = [];
-  const refused: Refused[] = [];
+  const rejected: RejectedRecord[] = [];
   for (const record of records) {
     if (record.offset < from) continue;
-    let stage: Refused['stage'] = 'KEY_CONVERTER';
+    let stage: RejectedRecord['stage'] = 'KEY_CONVERTER';
     try {
       // Most converters are synchronous, so await only if one returns a promise.
-      const readKey = read(keys, record.key, record.topic);
+      const readKey = read(keyConverter, record.key, record.topic);
       const key = readKey instanceof Promise ? await readKey : readKey;
       stage = 'VALUE_CONVERTER';
-      const readValue = read(values, record.value, record.topic);
+      const readValue = read(valueConverter, record.value, record.topic);
       const value = readValue instanceof Promise ? await readValue : readValue;
       stage = 'TRANSFORMATION';
-      const made =
-        transform === undefined ? sinkRecord(record, key, value) : transformed(record, key, value, transform);
-      if (made !== undefined) converted.push(made);
-    } catch (why) {
-      if (why instanceof RetriableError || why instanceof ConnectorFailure) throw why;
-      refused.push({ record: raw(record), why, stage });
+      const output =
+        transform === undefined ? sinkRecord(record, key, value) : applyTransform(record, key, value, transform);
+      if (output !== undefined) converted.push(output);
+    } catch (error) {
+      if (error instanceof RetriableError || error instanceof ConnectorFailure) throw error;
+      rejected.push({ record: raw(record), reason: error, stage });
     }
   }
-  return { records: converted, refused };
+  return { records: converted, rejected };
 }
 
 function read(
@@ -59,7 +59,7 @@ function read(
   bytes: Uint8Array | null,
   topic: string,
 ): Data | Promise<Data> {
-  if (bytes === null) return NOTHING;
+  if (bytes === null) return NULL_DATA;
   return converter === undefined ? { schema: undefined, value: bytes } : converter.read(bytes, topic);
 }
 
@@ -87,7 +87,7 @@ function sinkRecord(
   };
 }
 
-function transformed(
+function applyTransform(
   record: RawConsumerRecord,
   key: Data,
   value: Data,
@@ -95,7 +95,7 @@ function transformed(
 ): SinkRecord | undefined {
   const { topic, partition, offset, timestamp } = record;
   const headers = [...record.headers];
-  const made = transform({
+  const output = transform({
     topic,
     partition,
     offset,
@@ -104,12 +104,12 @@ function transformed(
     value,
     headers,
   });
-  if (made === undefined) return undefined;
-  const same = made.headers === headers;
+  if (output === undefined) return undefined;
+  const headersUnchanged = output.headers === headers;
   const result = sinkRecord(
-    { ...record, topic: made.topic, headers: same ? record.headers : new HeaderList(made.headers) },
-    made.key,
-    made.value,
+    { ...record, topic: output.topic, headers: headersUnchanged ? record.headers : new HeaderList(output.headers) },
+    output.key,
+    output.value,
   );
-  return made.topic === topic ? result : { ...result, originalTopic: topic };
+  return output.topic === topic ? result : { ...result, originalTopic: topic };
 }

@@ -5,21 +5,21 @@ import { connect, type Kafka } from '@moldau/client';
 import { startBroker } from '@moldau/testing';
 import {
   defineSink,
-  type GatheringTarget,
+  type BufferingSinkWriter,
   type PartitionWriter,
-  ReadAgain,
+  RewindError,
   RecordError,
-  type RecordTarget,
+  type SinkWriter,
   RetriableError,
 } from '../connector.ts';
 import { runConnectors, type RunningConnectors } from '../run-connectors.ts';
 
 const TOLERANT = { 'errors.tolerance': 'all', 'errors.deadletterqueue.topic.name': 'letters' };
 
-function run(kafka: Kafka, target: RecordTarget | GatheringTarget, config = {}): Promise<RunningConnectors> {
+function run(kafka: Kafka, writer: SinkWriter | BufferingSinkWriter, config = {}): Promise<RunningConnectors> {
   return runConnectors({
     kafka,
-    own: [defineSink({ name: 'own', doc: 'for the test', settings: {}, open: () => target })],
+    plugins: [defineSink({ name: 'own', doc: 'for the test', config: {}, open: () => writer })],
     connectors: {
       shop: { 'connector.class': 'own', topics: 'clicks', 'value.converter': 'string', ...config },
     },
@@ -35,9 +35,9 @@ async function until(done: () => boolean): Promise<void> {
   while (!done()) await new Promise((resolve) => setTimeout(resolve, 5));
 }
 
-async function firstLetter(kafka: Kafka) {
+async function firstDeadLetter(kafka: Kafka) {
   const assign = [{ topic: 'letters', partition: 0 }];
-  for await (const letter of kafka.consumer({ assign, from: 'earliest' })) return letter;
+  for await (const deadLetter of kafka.consumer({ assign, from: 'earliest' })) return deadLetter;
   throw new Error('the consumer was closed');
 }
 
@@ -45,21 +45,21 @@ const committed = async (kafka: Kafka): Promise<number | undefined> =>
   (await kafka.admin.groups.committed('connect-shop'))[0]?.offset;
 
 /** A buffering sink whose writers call `hook` at each step and publish into `stored`. */
-function buffering(stored: unknown[], hook: (step: 'take' | 'settle') => void): GatheringTarget {
+function buffering(stored: unknown[], hook: (step: 'put' | 'flush') => void): BufferingSinkWriter {
   const openWriter = (): PartitionWriter => {
     let buffer: unknown[] = [];
     let next = 0;
     return {
       position: 0,
-      take: async (records, end) => {
+      put: async (records, end) => {
         buffer.push(...records.map(({ value }) => value));
         next = end;
-        hook('take');
+        hook('put');
       },
-      settle: async () => {
+      flush: async () => {
         const consumed = buffer;
         buffer = [];
-        hook('settle');
+        hook('flush');
         stored.push(...consumed);
         return next;
       },
@@ -74,20 +74,20 @@ void test('an unclassified error fails the task, and the failed writer is not fl
   await using kafka = connect({ brokers: broker.brokers });
   await send(kafka, 'a', 'b');
   let flushes = 0;
-  const target = buffering([], (step) => {
-    if (step === 'settle' && flushes++ === 0) throw new RangeError('out of range');
+  const writer = buffering([], (step) => {
+    if (step === 'flush' && flushes++ === 0) throw new RangeError('out of range');
   });
-  await using running = await run(kafka, target, TOLERANT);
+  await using running = await run(kafka, writer, TOLERANT);
   await running.ended();
   assert.equal(running.status[0]!.state, 'failed');
-  assert.match(running.status[0]!.trouble!, /^Unexpected error.*out of range[^]*sink-task\.test\.ts/);
+  assert.match(running.status[0]!.lastError!, /^Unexpected error.*out of range[^]*sink-task\.test\.ts/);
   assert.equal(flushes, 1);
   assert.equal(await committed(kafka), undefined);
 });
 
 for (const [failing, error] of [
-  ['take', new RetriableError('disk full')],
-  ['settle', new ReadAgain('disk full', { cause: new RetriableError('disk full') })],
+  ['put', new RetriableError('disk full')],
+  ['flush', new RewindError('disk full', { cause: new RetriableError('disk full') })],
 ] as const)
   void test(`a retry after a failure in ${failing} starts from the records, and shows in the status`, async () => {
     await using broker = await startBroker({ topics: { clicks: 1 } });
@@ -95,11 +95,11 @@ for (const [failing, error] of [
     await send(kafka, 'a', 'b');
     const stored: unknown[] = [];
     let full = true;
-    const target = buffering(stored, (step) => {
+    const writer = buffering(stored, (step) => {
       if (step === failing && full) throw error;
     });
-    await using running = await run(kafka, target);
-    await until(() => running.status[0]!.trouble === 'disk full');
+    await using running = await run(kafka, writer);
+    await until(() => running.status[0]!.lastError === 'disk full');
     full = false;
     await until(() => running.status[0]!.state === 'running');
     await running.close();
@@ -110,10 +110,10 @@ void test('repeated rewinds without progress are limited by errors.retry.timeout
   await using broker = await startBroker({ topics: { clicks: 1 } });
   await using kafka = connect({ brokers: broker.brokers });
   await send(kafka, 'a');
-  const target = buffering([], () => assert.fail(new ReadAgain('conflict')));
-  await using running = await run(kafka, target, { 'errors.retry.timeout': 0 });
+  const writer = buffering([], () => assert.fail(new RewindError('conflict')));
+  await using running = await run(kafka, writer, { 'errors.retry.timeout': 0 });
   await running.ended();
-  assert.match(running.status[0]!.trouble!, /conflict.*errors\.retry\.timeout/);
+  assert.match(running.status[0]!.lastError!, /conflict.*errors\.retry\.timeout/);
 });
 
 void test('a RecordError from write rejects only the records that cause it', async () => {
@@ -121,7 +121,7 @@ void test('a RecordError from write rejects only the records that cause it', asy
   await using kafka = connect({ brokers: broker.brokers });
   await send(kafka, 'a', 'b', 'poison', 'c');
   const stored: unknown[] = [];
-  const write: RecordTarget['write'] = async (records) => {
+  const write: SinkWriter['write'] = async (records) => {
     const values = records.map(({ value }) => value);
     if (values.includes('poison')) throw new RecordError('bad value');
     stored.push(...values);
@@ -129,7 +129,7 @@ void test('a RecordError from write rejects only the records that cause it', asy
   await using running = await run(kafka, { write }, TOLERANT);
   await until(() => running.status[0]!.records === 4);
   assert.deepEqual(stored, ['a', 'b', 'c']);
-  assert.equal((await firstLetter(kafka)).headers.text('__connect.errors.offset'), '2');
+  assert.equal((await firstDeadLetter(kafka)).headers.text('__connect.errors.offset'), '2');
 });
 
 void test('a record is not committed if it is rejected too late for a dead letter', async () => {
@@ -139,8 +139,8 @@ void test('a record is not committed if it is rejected too late for a dead lette
   let reject: () => void;
   const writer: PartitionWriter = {
     position: 0,
-    take: async ([record], _next, refuse) => void (reject = () => refuse(record!, new RecordError('late'))),
-    settle: async (all) => (all ? (reject(), 1) : 0),
+    put: async ([record], _next, rejectWith) => void (reject = () => rejectWith(record!, new RecordError('late'))),
+    flush: async (force) => (force ? (reject(), 1) : 0),
     discard: async () => {},
   };
   await using running = await run(kafka, { openPartition: async () => writer }, TOLERANT);
@@ -159,23 +159,23 @@ for (const [config, change] of [
     await using kafka = connect({ brokers: broker.brokers });
     await kafka.admin.topics.create([{ topic: 'letters', partitions: 1, configs: config }]);
     await kafka.producer().send('clicks', { key: null, value: Buffer.alloc(100_000, 'x'), timestamp: 1000 });
-    const write: RecordTarget['write'] = ([record]) => Promise.reject(new RecordError(String(record!.value)));
+    const write: SinkWriter['write'] = ([record]) => Promise.reject(new RecordError(String(record!.value)));
     await using running = await run(kafka, { write }, TOLERANT);
-    await until(() => running.status[0]!.passedOver === 1 || running.status[0]!.state === 'failed');
-    assert.equal(running.status[0]!.trouble, undefined);
-    assert.match((await firstLetter(kafka)).headers.text('__connect.errors.truncated')!, change);
+    await until(() => running.status[0]!.skipped === 1 || running.status[0]!.state === 'failed');
+    assert.equal(running.status[0]!.lastError, undefined);
+    assert.match((await firstDeadLetter(kafka)).headers.text('__connect.errors.truncated')!, change);
   });
 
 void test('the dead-letter topic is created although automatic creation is off', async () => {
   await using broker = await startBroker({
     topics: { clicks: 1 },
-    settings: { 'auto.create.topics.enable': false },
+    config: { 'auto.create.topics.enable': false },
   });
   await using kafka = connect({ brokers: broker.brokers });
   await send(kafka, 'a');
   const write = (): Promise<void> => Promise.reject(new RecordError('bad value'));
   const config = { ...TOLERANT, 'errors.deadletterqueue.topic.replication.factor': 1 };
   await using running = await run(kafka, { write }, config);
-  await until(() => running.status[0]!.passedOver === 1 || running.status[0]!.state === 'failed');
+  await until(() => running.status[0]!.skipped === 1 || running.status[0]!.state === 'failed');
   assert.equal(running.status[0]!.state, 'running');
 });

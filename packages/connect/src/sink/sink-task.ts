@@ -12,39 +12,39 @@
 // - A slow partition does not block the others.
 // - A failure is retried with a visible status, or fails the task. It is never retried silently.
 
-import type { Consumer, Kafka, OwnedPartition, TakenRecords, TopicPartition } from '@moldau/client';
+import type { Consumer, Kafka, OwnedPartition, FetchedRecords, TopicPartition } from '@moldau/client';
 import type { Timer } from '@moldau/runtime';
 import {
   ConnectorFailure,
-  type GatheringTarget,
+  type BufferingSinkWriter,
   type PartitionWriter,
-  ReadAgain,
+  RewindError,
   RetriableError,
   type SinkRecord,
   type RetryPolicy,
 } from '../connector.ts';
 import type { Conversion } from '../plan-conversion.ts';
-import { DeadLetters, type Refused } from './dead-letters.ts';
-import { PartitionLane } from './partition-lane.ts';
-import { Backoff, isRetriableKafkaError, messageOf, type Patience, sentence } from './patience.ts';
-import { type RawConsumerRecord, readRecords } from './read-records.ts';
-import type { SinkSettings } from './sink-settings.ts';
+import { DeadLetters, type RejectedRecord } from './dead-letters.ts';
+import { PartitionPipeline } from './partition-lane.ts';
+import { Backoff, isRetriableKafkaError, errorMessage, type RetryOptions, asSentence } from './patience.ts';
+import { type RawConsumerRecord, convertRecords } from './read-records.ts';
+import type { SinkConfig } from './sink-settings.ts';
 
 type RawConsumer = Consumer<RawConsumerRecord>;
-type Taken = TakenRecords<RawConsumerRecord>;
+type FetchedBatch = FetchedRecords<RawConsumerRecord>;
 
 export interface SinkTaskOptions {
   readonly name: string;
   readonly task: number;
   readonly kafka: Kafka;
-  readonly settings: SinkSettings;
+  readonly config: SinkConfig;
   readonly conversion: Conversion;
   readonly batchSize: number;
   readonly retryPolicy?: RetryPolicy | undefined;
-  readonly target: GatheringTarget;
+  readonly writer: BufferingSinkWriter;
   /** Time after which the partitions of a killed process are reassigned, in ms. Default: 10,000. */
   readonly sessionTimeout?: number | undefined;
-  readonly tell: (level: 'info' | 'warn', message: string) => void;
+  readonly log: (level: 'info' | 'warn', message: string) => void;
 }
 
 interface Rewind {
@@ -62,10 +62,10 @@ const FLUSH_FRACTION = 0.6;
 export class SinkTask {
   readonly #options: SinkTaskOptions;
   readonly #consumer: RawConsumer;
-  readonly #lanes = new Map<string, PartitionLane>();
+  readonly #pipelines = new Map<string, PartitionPipeline>();
   readonly #deadLetters: DeadLetters;
-  readonly #ending = new AbortController();
-  readonly #working = new Set<Promise<void>>();
+  readonly #abortController = new AbortController();
+  readonly #inFlight = new Set<Promise<void>>();
   #failure: unknown;
   /** The last error of each partition that is being retried. */
   readonly #errors = new Map<string, string>();
@@ -83,17 +83,17 @@ export class SinkTask {
   #timer: Timer | undefined;
 
   constructor(options: SinkTaskOptions) {
-    const { kafka, settings, name, task, tell, sessionTimeout = 10_000 } = options;
+    const { kafka, config, name, task, log, sessionTimeout = 10_000 } = options;
     this.#options = options;
-    const pattern = settings['topics.regex'];
+    const pattern = config['topics.regex'];
     const topics: readonly (string | RegExp)[] =
-      pattern === undefined ? settings.topics! : [new RegExp(`^(?:${pattern})$`, 'u')];
+      pattern === undefined ? config.topics! : [new RegExp(`^(?:${pattern})$`, 'u')];
     this.#consumer = kafka.consumer({
-      group: settings['group.id'] ?? `connect-${name}`,
+      group: config['group.id'] ?? `connect-${name}`,
       topics,
-      from: settings['auto.offset.reset'],
+      from: config['auto.offset.reset'],
       autoCommit: false,
-      bufferBytes: settings['buffer.memory'],
+      bufferBytes: config['buffer.memory'],
       sessionTimeout,
       heartbeatInterval: sessionTimeout / 4,
       // With KIP-848 only the broker can set the session timeout.
@@ -102,35 +102,35 @@ export class SinkTask {
     this.#deadLetters = new DeadLetters({
       name,
       task,
-      settings,
+      config,
       kafka,
-      warn: (message) => tell('warn', message),
+      warn: (message) => log('warn', message),
     });
   }
 
   /** Numbers of consumed and of skipped records. */
-  get counts(): { readonly records: number; readonly passedOver: number } {
-    return { records: this.#records, passedOver: this.#deadLetters.count };
+  get counts(): { readonly records: number; readonly skipped: number } {
+    return { records: this.#records, skipped: this.#deadLetters.count };
   }
 
   /** The error that currently blocks progress, if any. */
-  get trouble(): string | undefined {
+  get lastError(): string | undefined {
     const rewind = this.#rewinds.values().find(({ error }) => error !== undefined);
     return this.#errors.values().next().value ?? rewind?.error ?? this.#stalled;
   }
 
   /** Returns the topics that were consumed since the previous call. */
-  takeTopics(): readonly string[] {
-    const taken = [...this.#topics];
+  drainActiveTopics(): readonly string[] {
+    const topics = [...this.#topics];
     this.#topics.clear();
-    return taken;
+    return topics;
   }
 
   /** Number of records that are not durable in the destination yet, as of the last fetch. */
   get lag(): number {
     return this.#consumer.lag.reduce((sum, { topic, partition, endOffset }) => {
-      const lane = this.#lanes.get(`${topic}:${partition}`);
-      return sum + Math.max(0, endOffset - (lane?.durable ?? endOffset));
+      const pipeline = this.#pipelines.get(`${topic}:${partition}`);
+      return sum + Math.max(0, endOffset - (pipeline?.durable ?? endOffset));
     }, 0);
   }
 
@@ -142,15 +142,15 @@ export class SinkTask {
   async run(): Promise<void> {
     const { source } = this.#consumer;
     const stop = source.onRevoke((partitions, deadline) => this.#revoke(partitions, deadline));
-    this.#ending.signal.addEventListener('abort', () => this.#wake?.(), { once: true });
-    this.#tickLater();
+    this.#abortController.signal.addEventListener('abort', () => this.#wake?.(), { once: true });
+    this.#scheduleTick();
     try {
-      await this.#take();
-      const left = this.#options.kafka.cluster.closeTimeout * FLUSH_FRACTION;
+      await this.#consumeLoop();
+      const flushTimeoutMs = this.#options.kafka.cluster.closeTimeout * FLUSH_FRACTION;
       const deadline = new AbortController();
-      const timer = this.#options.kafka.cluster.clock.setTimer(left, () => deadline.abort());
+      const timer = this.#options.kafka.cluster.clock.setTimer(flushTimeoutMs, () => deadline.abort());
       await this.#revoke(
-        [...this.#lanes.values()].map((lane) => lane.partition),
+        [...this.#pipelines.values()].map((pipeline) => pipeline.partition),
         deadline.signal,
       );
       timer.cancel();
@@ -164,53 +164,53 @@ export class SinkTask {
 
   /** Makes `run` flush, commit and return. */
   close(): void {
-    this.#ending.abort(new Error('the connector is closed'));
+    this.#abortController.abort(new Error('the connector is closed'));
   }
 
-  async #take(): Promise<void> {
-    const { signal } = this.#ending;
+  async #consumeLoop(): Promise<void> {
+    const { signal } = this.#abortController;
     const { source } = this.#consumer;
-    const { batchSize, settings } = this.#options;
+    const { batchSize, config } = this.#options;
     while (!signal.aborted) {
-      let taken: Taken | undefined;
+      let batch: FetchedBatch | undefined;
       try {
-        taken = await source.take(batchSize, signal);
+        batch = await source.poll(batchSize, signal);
       } catch (error) {
         if (signal.aborted) return;
         throw error;
       }
-      if (taken === undefined) return;
-      source.hold(taken.partition);
-      const work = this.#deliver(taken)
+      if (batch === undefined) return;
+      source.hold(batch.partition);
+      const work = this.#deliver(batch)
         .catch((error: unknown) => this.#fail(error))
         .finally(() => {
-          this.#working.delete(work);
+          this.#inFlight.delete(work);
           this.#wake?.();
         });
-      this.#working.add(work);
+      this.#inFlight.add(work);
       // Closing also wakes the loop, so an unavailable destination cannot block the shutdown.
-      if (this.#working.size >= settings['max.in.flight.requests'] && !signal.aborted)
+      if (this.#inFlight.size >= config['max.in.flight.requests'] && !signal.aborted)
         await new Promise<void>((resolve) => (this.#wake = resolve));
     }
   }
 
-  async #deliver(taken: Taken): Promise<void> {
-    const { partition, nextOffset, records } = taken;
+  async #deliver(batch: FetchedBatch): Promise<void> {
+    const { partition, nextOffset, records } = batch;
     const { source } = this.#consumer;
-    const lane = this.#laneOf(partition, records[0]?.offset ?? nextOffset);
+    const pipeline = this.#getOrCreatePipeline(partition, records[0]?.offset ?? nextOffset);
     let byOffset: Map<number, RawConsumerRecord> | undefined;
-    const raw = ({ offset }: SinkRecord): Refused['record'] => {
+    const raw = ({ offset }: SinkRecord): RejectedRecord['record'] => {
       byOffset ??= new Map(records.map((record) => [record.offset, record]));
       return source.raw(byOffset.get(offset)!);
     };
-    const convert = (from: number): ReturnType<typeof readRecords> =>
-      readRecords(records, from, this.#options.conversion, (record) => source.raw(record));
+    const convert = (from: number): ReturnType<typeof convertRecords> =>
+      convertRecords(records, from, this.#options.conversion, (record) => source.raw(record));
     try {
-      await lane.write(nextOffset, convert, raw);
+      await pipeline.write(nextOffset, convert, raw);
     } catch (error) {
-      return this.#onError(lane, error);
+      return this.#onError(pipeline, error);
     }
-    this.#checkProgress(lane);
+    this.#checkProgress(pipeline);
     this.#records += records.length;
     this.#topics.add(partition.topic);
     // This frees the fetch buffer. It does not commit.
@@ -218,70 +218,70 @@ export class SinkTask {
     source.release(partition);
   }
 
-  #onError(lane: PartitionLane, error: unknown): void {
+  #onError(pipeline: PartitionPipeline, error: unknown): void {
     // The errors of a revoked partition are irrelevant, because its next owner starts from the committed offset.
-    if (lane.over) return;
-    if (error instanceof ReadAgain) this.#rewind(lane, error).catch((fatal: unknown) => this.#fail(fatal));
+    if (pipeline.isClosed) return;
+    if (error instanceof RewindError) this.#rewind(pipeline, error).catch((fatal: unknown) => this.#fail(fatal));
     else this.#fail(error);
   }
 
   /** Discards the pipeline's writer and reads the partition again from its last durable offset. */
-  async #rewind(lane: PartitionLane, error: ReadAgain): Promise<void> {
+  async #rewind(pipeline: PartitionPipeline, error: RewindError): Promise<void> {
     const { source } = this.#consumer;
-    const { partition } = lane;
-    const name = nameOf(partition);
+    const { partition } = pipeline;
+    const name = partitionKey(partition);
     source.hold(partition);
-    await lane.discard();
-    this.#checkProgress(lane);
+    await pipeline.discard();
+    this.#checkProgress(pipeline);
     const previous = this.#rewinds.get(name);
-    const failed = (cause: unknown): void => {
+    const onFailure = (cause: unknown): void => {
       this.#warnRetry(cause);
-      rewind.error = messageOf(cause);
+      rewind.error = errorMessage(cause);
     };
     const rewind: Rewind = previous ?? {
-      offset: lane.durable,
-      backoff: new Backoff({ ...this.#retryPolicy(name), failed }),
+      offset: pipeline.durable,
+      backoff: new Backoff({ ...this.#retryOptions(name), onFailure }),
       error: undefined,
     };
     if (partition.signal.aborted) return;
     this.#rewinds.set(name, rewind);
     if (previous !== undefined || error.cause instanceof RetriableError)
-      await rewind.backoff.wait(error, AbortSignal.any([partition.signal, this.#ending.signal]));
-    if (!this.#ending.signal.aborted) source.rewind(partition, lane.durable);
+      await rewind.backoff.wait(error, AbortSignal.any([partition.signal, this.#abortController.signal]));
+    if (!this.#abortController.signal.aborted) source.rewind(partition, pipeline.durable);
   }
 
-  #checkProgress({ partition, durable }: PartitionLane): void {
+  #checkProgress({ partition, durable }: PartitionPipeline): void {
     if (this.#rewinds.size === 0) return;
-    const rewind = this.#rewinds.get(nameOf(partition));
+    const rewind = this.#rewinds.get(partitionKey(partition));
     if (rewind === undefined || durable <= rewind.offset) return;
-    this.#rewinds.delete(nameOf(partition));
+    this.#rewinds.delete(partitionKey(partition));
     if (rewind.error !== undefined) this.#recovered();
   }
 
-  #laneOf(partition: OwnedPartition, begin: number): PartitionLane {
-    const name = nameOf(partition);
-    const there = this.#lanes.get(name);
-    if (there?.partition === partition) return there;
+  #getOrCreatePipeline(partition: OwnedPartition, startOffset: number): PartitionPipeline {
+    const name = partitionKey(partition);
+    const existing = this.#pipelines.get(name);
+    if (existing?.partition === partition) return existing;
     // The partition was rewound, or revoked and assigned again.
-    void there?.discard();
+    void existing?.discard();
     this.#errors.delete(name);
     const { topic, partition: number } = partition;
-    const lane = new PartitionLane({
+    const pipeline = new PartitionPipeline({
       partition,
-      begin,
+      startOffset,
       open: (signal) => this.#open({ topic, partition: number }, signal),
-      patience: this.#retryPolicy(name),
+      retryOptions: this.#retryOptions(name),
       deadLetters: this.#deadLetters,
     });
-    this.#lanes.set(name, lane);
-    return lane;
+    this.#pipelines.set(name, pipeline);
+    return pipeline;
   }
 
   async #open(partition: TopicPartition, signal: AbortSignal): Promise<PartitionWriter> {
-    const writer = await this.#options.target.openPartition(partition, signal);
+    const writer = await this.#options.writer.openPartition(partition, signal);
     if (writer.position === 0) return writer;
     const [end] = await this.#consumer.endOffsets([partition], { signal }).catch((error: unknown) => {
-      throw isRetriableKafkaError(error) ? new RetriableError(messageOf(error), { cause: error }) : error;
+      throw isRetriableKafkaError(error) ? new RetriableError(errorMessage(error), { cause: error }) : error;
     });
     // New records would be skipped as duplicates.
     if (end !== undefined && end.offset < writer.position)
@@ -291,106 +291,106 @@ export class SinkTask {
     return writer;
   }
 
-  #retryPolicy(partition: string): Patience {
-    const { settings, kafka } = this.#options;
+  #retryOptions(partition: string): RetryOptions {
+    const { config, kafka } = this.#options;
     return {
       clock: kafka.cluster.clock,
       random: kafka.cluster.random,
       ...this.#options.retryPolicy,
-      lasts: settings['errors.retry.timeout'],
-      longest: settings['errors.retry.delay.max.ms'],
-      failed: (error) => {
+      timeoutMs: config['errors.retry.timeout'],
+      maxBackoffMs: config['errors.retry.delay.max.ms'],
+      onFailure: (error) => {
         this.#warnRetry(error);
-        this.#errors.set(partition, messageOf(error));
+        this.#errors.set(partition, errorMessage(error));
       },
-      recovered: () => {
+      onRecovery: () => {
         if (this.#errors.delete(partition)) this.#recovered();
       },
     };
   }
 
   #warnRetry(error: unknown): void {
-    this.#warn(this.trouble === undefined, `${sentence(messageOf(error))} Retrying until it succeeds.`);
+    this.#warn(this.lastError === undefined, `${asSentence(errorMessage(error))} Retrying until it succeeds.`);
   }
 
   #recovered(): void {
-    if (this.trouble === undefined) this.#options.tell('info', 'the destination has recovered');
+    if (this.lastError === undefined) this.#options.log('info', 'the destination has recovered');
   }
 
   /** Logs a warning, rate-limited across retries and partitions. */
   #warn(isNew: boolean, message: string): void {
     const now = this.#options.kafka.cluster.clock.monotonic();
     if (!isNew && now - this.#loggedAt < LOG_INTERVAL_MS) return;
-    this.#options.tell('warn', message);
+    this.#options.log('warn', message);
     this.#loggedAt = now;
   }
 
   #checkConsumer(): void {
     const { status } = this.#consumer;
-    const why = status.state === 'stalled' ? status.why : undefined;
-    if (why !== undefined) this.#warn(this.#stalled === undefined, `${sentence(why)} Waiting for it to become available.`);
-    this.#stalled = why;
+    const reason = status.state === 'stalled' ? status.reason : undefined;
+    if (reason !== undefined) this.#warn(this.#stalled === undefined, `${asSentence(reason)} Waiting for it to become available.`);
+    this.#stalled = reason;
   }
 
-  #tickLater(): void {
+  #scheduleTick(): void {
     this.#timer = this.#options.kafka.cluster.clock.setTimer(TICK_MS, () => {
       this.#checkConsumer();
-      for (const lane of this.#lanes.values())
-        lane.tick().then(
-          () => this.#checkProgress(lane),
-          (error: unknown) => this.#onError(lane, error),
+      for (const pipeline of this.#pipelines.values())
+        pipeline.tick().then(
+          () => this.#checkProgress(pipeline),
+          (error: unknown) => this.#onError(pipeline, error),
         );
       const now = this.#options.kafka.cluster.clock.monotonic();
-      if (now - this.#committedAt >= this.#options.settings['offset.flush.interval.ms']) {
+      if (now - this.#committedAt >= this.#options.config['offset.flush.interval.ms']) {
         this.#committedAt = now;
         // The coordinator may have moved. The next interval commits again.
-        void this.#commit([...this.#lanes.values()]).catch(() => {});
+        void this.#commit([...this.#pipelines.values()]).catch(() => {});
       }
-      if (!this.#ending.signal.aborted) this.#tickLater();
+      if (!this.#abortController.signal.aborted) this.#scheduleTick();
     });
   }
 
   async #revoke(partitions: readonly TopicPartition[], deadline: AbortSignal): Promise<void> {
-    const lanes = partitions.flatMap((partition) => this.#lanes.get(nameOf(partition)) ?? []);
-    const flush = (lane: PartitionLane): Promise<void> =>
-      lane.end(deadline).catch((error: unknown) => {
+    const pipelines = partitions.flatMap((partition) => this.#pipelines.get(partitionKey(partition)) ?? []);
+    const flush = (pipeline: PartitionPipeline): Promise<void> =>
+      pipeline.end(deadline).catch((error: unknown) => {
         // After a retriable failure, the next owner of the partition delivers the records.
-        if (!(lane.over || error instanceof RetriableError || error instanceof ReadAgain)) this.#fail(error);
+        if (!(pipeline.isClosed || error instanceof RetriableError || error instanceof RewindError)) this.#fail(error);
       });
-    await Promise.all(lanes.map(flush));
-    await this.#commit(lanes, deadline).catch((error: unknown) =>
-      this.#options.tell(
+    await Promise.all(pipelines.map(flush));
+    await this.#commit(pipelines, deadline).catch((error: unknown) =>
+      this.#options.log(
         'warn',
-        `offset commit failed, so records will be redelivered: ${messageOf(error)}`,
+        `offset commit failed, so records will be redelivered: ${errorMessage(error)}`,
       ),
     );
-    for (const lane of lanes) {
-      for (const state of [this.#lanes, this.#errors, this.#rewinds]) state.delete(nameOf(lane.partition));
-      void lane.discard();
+    for (const pipeline of pipelines) {
+      for (const state of [this.#pipelines, this.#errors, this.#rewinds]) state.delete(partitionKey(pipeline.partition));
+      void pipeline.discard();
     }
   }
 
-  async #commit(lanes: readonly PartitionLane[], signal?: AbortSignal): Promise<void> {
+  async #commit(pipelines: readonly PartitionPipeline[], signal?: AbortSignal): Promise<void> {
     // One revoked partition would fail the entire commit.
-    const moved = lanes.filter(
+    const advanced = pipelines.filter(
       ({ partition, durable, committed }) => !partition.signal.aborted && durable > committed,
     );
-    if (moved.length === 0) return;
-    const offsets = moved.map(({ partition: { topic, partition }, durable }) => ({
+    if (advanced.length === 0) return;
+    const offsets = advanced.map(({ partition: { topic, partition }, durable }) => ({
       topic,
       partition,
       offset: durable,
     }));
     await this.#consumer.commit(offsets, signal === undefined ? {} : { signal });
-    moved.forEach((lane, at) => (lane.committed = offsets[at]!.offset));
+    advanced.forEach((pipeline, index) => (pipeline.committed = offsets[index]!.offset));
   }
 
   #fail(error: unknown): void {
     this.#failure ??= error;
-    this.#ending.abort(error);
+    this.#abortController.abort(error);
   }
 }
 
-function nameOf({ topic, partition }: TopicPartition): string {
+function partitionKey({ topic, partition }: TopicPartition): string {
   return `${topic}:${partition}`;
 }

@@ -12,7 +12,7 @@ const INVALID = new Set([
 ]);
 
 /** Returns undefined if the record did not cause the failure. */
-export function recordFault(error: unknown): 'too-large' | 'invalid' | undefined {
+export function classifyRecordError(error: unknown): 'too-large' | 'invalid' | undefined {
   if (error instanceof DataError) return 'invalid';
   if (!(error instanceof KafkaError)) return undefined;
   return TOO_LARGE.has(error.code) ? 'too-large' : INVALID.has(error.code) ? 'invalid' : undefined;

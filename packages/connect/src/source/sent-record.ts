@@ -13,7 +13,7 @@ import type { Data, DataSchema } from '../data/schema.ts';
 import { encodeUtf8 } from '../data/utf8.ts';
 import type { Conversion } from '../plan-conversion.ts';
 
-export interface SentRecord {
+export interface SerializedRecord {
   readonly topic: string;
   readonly record: {
     readonly key: Uint8Array | null;
@@ -24,16 +24,16 @@ export interface SentRecord {
 }
 
 /** Returns undefined if a transform drops the record. A transform can also change `topic`. */
-export async function sentRecord(
-  given: SourceRecord,
+export async function serializeRecord(
+  record: SourceRecord,
   topic: string,
   conversion: Conversion,
-): Promise<SentRecord | undefined> {
-  const { headers, timestamp } = given;
-  const key = dataOf(given.keySchema, given.key);
-  const value = dataOf(given.valueSchema, given.value);
+): Promise<SerializedRecord | undefined> {
+  const { headers, timestamp } = record;
+  const key = toData(record.keySchema, record.key);
+  const value = toData(record.valueSchema, record.value);
   const { transform } = conversion;
-  const made =
+  const output =
     transform === undefined
       ? { topic, key, value, headers }
       : transform({
@@ -43,28 +43,28 @@ export async function sentRecord(
           timestamp,
           key,
           value,
-          headers: headers === undefined ? [] : pairsOf(headers),
+          headers: headers === undefined ? [] : toHeaderPairs(headers),
         });
-  if (made === undefined) return undefined;
+  if (output === undefined) return undefined;
   return {
-    topic: made.topic,
+    topic: output.topic,
     record: {
-      key: await written(conversion.key, made.key, made.topic),
-      value: await written(conversion.value, made.value, made.topic),
-      ...(made.headers === undefined ? {} : { headers: made.headers }),
+      key: await serialize(conversion.key, output.key, output.topic),
+      value: await serialize(conversion.value, output.value, output.topic),
+      ...(output.headers === undefined ? {} : { headers: output.headers }),
       ...(timestamp === undefined ? {} : { timestamp }),
     },
   };
 }
 
 /** A null is a tombstone even if the schema is not optional. */
-function dataOf(schema: DataSchema | undefined, value: unknown): Data {
+function toData(schema: DataSchema | undefined, value: unknown): Data {
   if (value !== null && value !== undefined)
     return { schema: schema?.type === 'json' ? undefined : schema, value: conform(schema, value) };
   return { schema: schema?.optional === true ? schema : undefined, value: null };
 }
 
-function written(
+function serialize(
   converter: Converter | undefined,
   data: Data,
   topic: string,
@@ -75,11 +75,11 @@ function written(
   return encodeUtf8(typeof value === 'string' ? value : stringifyJson(value, schema));
 }
 
-function pairsOf(headers: HeadersToSend): readonly (readonly [string, HeaderValue])[] {
+function toHeaderPairs(headers: HeadersToSend): readonly (readonly [string, HeaderValue])[] {
   if (Symbol.iterator in headers) return [...headers];
   return Object.entries(headers).flatMap(([name, value]) =>
     (Array.isArray(value) ? (value as readonly HeaderValue[]) : [value as HeaderValue]).map(
-      (each) => [name, each] as const,
+      (item) => [name, item] as const,
     ),
   );
 }

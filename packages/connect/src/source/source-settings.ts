@@ -1,14 +1,14 @@
 // The configs that every source has.
 
-import { optional, text } from '../settings/setting.ts';
-import { TRANSFORM_SETTINGS } from '../transforms/plan-transforms.ts';
+import { optional, nonEmptyString } from '../settings/setting.ts';
+import { TRANSFORM_CONFIG_DEF } from '../transforms/plan-transforms.ts';
 
-export const SOURCE_SETTINGS = {
-  'connector.class': text('the name of the connector, or the path of a plugin module'),
-  topic: optional(text('the topic to produce to')),
+export const SOURCE_CONFIG_DEF = {
+  'connector.class': nonEmptyString('the name of the connector, or the path of a plugin module'),
+  topic: optional(nonEmptyString('the topic to produce to')),
   'key.converter': optional(
-    text('the converter for record keys. Default: strings as UTF-8, bytes unchanged, and other values as JSON'),
+    nonEmptyString('the converter for record keys. Default: strings as UTF-8, bytes unchanged, and other values as JSON'),
   ),
-  'value.converter': optional(text('the converter for record values. Default: as for keys')),
-  ...TRANSFORM_SETTINGS,
+  'value.converter': optional(nonEmptyString('the converter for record values. Default: as for keys')),
+  ...TRANSFORM_CONFIG_DEF,
 };

@@ -3,7 +3,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 
-export interface CuttingProxy {
+export interface DisconnectingProxy {
   readonly port: number;
   /**
    * Runs a scenario twice for each request that it sends after calling `arm`. One run loses the request, and
@@ -17,7 +17,7 @@ export interface CuttingProxy {
 }
 
 /** Starts the proxy. All bytes that the client sends before the server responds count as one request. */
-export async function startCuttingProxy(targetPort: number): Promise<CuttingProxy> {
+export async function startDisconnectingProxy(targetPort: number): Promise<DisconnectingProxy> {
   let fault: { remaining: number; loses: 'request' | 'response' } | undefined;
   const sockets = new Set<Socket>();
   const server = createServer({ noDelay: true }, (client) => {

@@ -12,10 +12,10 @@ import {
   shortestFloat32,
 } from '../data/exact-number.ts';
 import { NANOS_PER_DAY } from '../data/iso-time.ts';
-import { numberOf, parseJson } from '../data/json.ts';
+import { parseJsonNumber, parseJson } from '../data/json.ts';
 import {
   LOGICAL_TYPES,
-  logicalTypeOf,
+  getLogicalType,
   type TemporalType,
   temporalValue,
   VARIABLE_SCALE_DECIMAL,
@@ -74,7 +74,7 @@ const VARIABLE_DECIMAL: DataSchema = {
   ],
 };
 
-function rangeOf(bits: number): { readonly min: bigint; readonly max: bigint } {
+function signedRange(bits: number): { readonly min: bigint; readonly max: bigint } {
   return { min: -(2n ** BigInt(bits - 1)), max: 2n ** BigInt(bits - 1) - 1n };
 }
 
@@ -86,7 +86,7 @@ function nanosPerCount(type: TemporalType): bigint {
 function countRange(schema: DataSchema, type: TemporalType): { readonly min: bigint; readonly max: bigint } {
   const unit = nanosPerCount(type);
   if (type.kind === 'time') return { min: 0n, max: NANOS_PER_DAY / unit - 1n };
-  if (type.kind === 'duration' || (schema.type === 'int64' && unit === 1n)) return rangeOf(64);
+  if (type.kind === 'duration' || (schema.type === 'int64' && unit === 1n)) return signedRange(64);
   return { min: nanosAt('0001-01-01') / unit, max: nanosAt('+010000-01-01') / unit - 1n };
 }
 
@@ -148,7 +148,7 @@ const JSON_DOCUMENTS = [
 /** Every type with its boundary values. */
 export const BOUNDARY_VALUES: readonly TypeSamples[] = [
   ...(['int8', 'int16', 'int32', 'int64'] as const).map((type) => {
-    const { min, max } = rangeOf(BITS[type]);
+    const { min, max } = signedRange(BITS[type]);
     const unsafe = type === 'int64' ? [2n ** 53n - 1n, 2n ** 53n, 2n ** 53n + 1n, -(2n ** 53n) - 1n] : [];
     return { name: type, schema: { type }, values: [42n, 0n, -1n, min, max, ...unsafe].map(fromBigInt) };
   }),
@@ -263,20 +263,20 @@ export const BOUNDARY_VALUES: readonly TypeSamples[] = [
   {
     name: 'schemaless integer',
     schema: undefined,
-    values: ['42', '0', '9007199254740993', '9223372036854775807', '-9223372036854775808'].map(numberOf),
+    values: ['42', '0', '9007199254740993', '9223372036854775807', '-9223372036854775808'].map(parseJsonNumber),
   },
   {
     name: 'schemaless float',
     schema: undefined,
     values: ['0.99', '10.0', '19.90', '1e3', '-0.0', '0.30000000000000004', '1.7976931348623157e308'].map(
-      numberOf,
+      parseJsonNumber,
     ),
   },
   {
     name: 'schemaless decimal',
     schema: undefined,
     values: ['1.123456789012345678', '18446744073709551611', '12345678901234567890.12', '1e400'].map(
-      numberOf,
+      parseJsonNumber,
     ),
   },
   { name: 'schemaless string', schema: undefined, values: ['text', '', '42', '책😀', 'a\0b'] },
@@ -314,7 +314,7 @@ const text = fc.oneof(fc.string(), fc.string({ unit: 'binary', maxLength: 8 }));
 /** The text of any JSON number, including those that a double cannot hold. */
 export const numberTextArbitrary: fc.Arbitrary<string> = fc.oneof(
   fc.integer().map(String),
-  fc.bigInt(rangeOf(70)).map(String),
+  fc.bigInt(signedRange(70)).map(String),
   fc.double({ noNaN: true, noDefaultInfinity: true }).map(String),
   fc.stringMatching(/^-?(0|[1-9]\d{0,20})(\.\d{1,20})?([eE][+-]?\d{1,2})?$/),
 );
@@ -323,7 +323,7 @@ export const numberTextArbitrary: fc.Arbitrary<string> = fc.oneof(
 export const jsonArbitrary: fc.Arbitrary<unknown> = fc.letrec((tie) => ({
   value: fc.oneof(
     { maxDepth: 3 },
-    fc.oneof(numberTextArbitrary.map(numberOf), text, fc.boolean(), fc.constant(null)),
+    fc.oneof(numberTextArbitrary.map(parseJsonNumber), text, fc.boolean(), fc.constant(null)),
     fc.array(tie('value'), { maxLength: 4 }),
     fc.array(fc.tuple(fieldNameArbitrary, tie('value')), { maxLength: 4 }).map(Object.fromEntries),
   ),
@@ -391,15 +391,15 @@ export function recordArbitrary(options: SchemaOptions = {}): fc.Arbitrary<Data>
 }
 
 function logicalArbitrary(schema: DataSchema): fc.Arbitrary<unknown> | undefined {
-  const type = logicalTypeOf(schema);
+  const type = getLogicalType(schema);
   if (type === undefined) return undefined;
   switch (type.kind) {
     case 'decimal': {
       const max = 10n ** BigInt(type.precision ?? 30) - 1n;
       const unscaled = fc.bigInt({ min: -max, max });
       const { scale } = type;
-      if (scale !== undefined) return unscaled.map((each) => fromUnscaled(each, scale));
-      return fc.tuple(unscaled, fc.nat(20)).map(([each, own]) => variableDecimal(each, own));
+      if (scale !== undefined) return unscaled.map((item) => fromUnscaled(item, scale));
+      return fc.tuple(unscaled, fc.nat(20)).map(([item, valueScale]) => variableDecimal(item, valueScale));
     }
     case 'zonedTime':
       return fc.stringMatching(/^[01]\d:[0-5]\d:[0-5]\d(Z|\+0[1-9]:00)$/);
@@ -436,7 +436,7 @@ function physicalArbitrary(schema: DataSchema): fc.Arbitrary<unknown> {
       return fc
         .uniqueArray(fc.tuple(key, valueArbitrary(schema.values)), {
           maxLength: 4,
-          selector: ([each]) => valueKey(each),
+          selector: ([item]) => valueKey(item),
         })
         .map((entries) =>
           hasStringKeys(schema) ? Object.fromEntries(entries as [string, unknown][]) : new Map(entries),
@@ -447,6 +447,6 @@ function physicalArbitrary(schema: DataSchema): fc.Arbitrary<unknown> {
         .tuple(...schema.fields!.map((field) => fc.tuple(fc.constant(field.field), valueArbitrary(field))))
         .map(Object.fromEntries);
     default:
-      return fc.oneof(fc.bigInt(rangeOf(8)), fc.bigInt(rangeOf(BITS[schema.type]))).map(fromBigInt);
+      return fc.oneof(fc.bigInt(signedRange(8)), fc.bigInt(signedRange(BITS[schema.type]))).map(fromBigInt);
   }
 }

@@ -12,13 +12,13 @@ import { planConversion } from '../plan-conversion.ts';
  * @param config the converter's configs without the `value.converter.` prefix
  */
 export function openConverter(name: string, config: Readonly<Record<string, unknown>> = {}): Converter {
-  const problems: string[] = [];
+  const errors: string[] = [];
   const planned = planConversion(
     { 'key.converter': undefined, 'value.converter': name, transforms: [], predicates: [] },
     Object.fromEntries(Object.entries(config).map(([key, value]) => [`value.converter.${key}`, value])),
-    { of: 'test', providers: new Map() },
-    problems,
+    { connector: 'test', providers: new Map() },
+    errors,
   );
-  assert.deepEqual(problems, []);
+  assert.deepEqual(errors, []);
   return planned(new SimulatedClock()).value!;
 }

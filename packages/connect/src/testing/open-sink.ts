@@ -4,19 +4,19 @@
 import type { TopicPartition } from '@moldau/client';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
-import type { GatheringTarget, PartitionWriter, Refuse, SinkRecord } from '../connector.ts';
+import type { BufferingSinkWriter, PartitionWriter, RejectRecord, SinkRecord } from '../connector.ts';
 import { trustedAccess } from '../connector-access.ts';
 import { planConnectors } from '../planned-connectors.ts';
-import { gathering } from '../sink/direct-writer.ts';
-import type { GivenSettings } from '../settings/check-settings.ts';
+import { toBufferingWriter } from '../sink/direct-writer.ts';
+import type { RawConfig } from '../settings/check-settings.ts';
 
-export interface OpenSink extends GatheringTarget {
+export interface TestSink extends BufferingSinkWriter {
   /** The messages that the sink has logged. */
-  readonly told: readonly string[];
+  readonly logged: readonly string[];
   /** The records that it has produced, with their values as text. */
   readonly produced: readonly { topic: string; value: string; headers: unknown }[];
   /** Resets the destination's offsets, as the REST API does. */
-  readonly forgetOffsets: (partitions?: readonly TopicPartition[]) => Promise<void>;
+  readonly resetOffsets: (partitions?: readonly TopicPartition[]) => Promise<void>;
 }
 
 /**
@@ -24,27 +24,27 @@ export interface OpenSink extends GatheringTarget {
  *
  * @throws ConfigError, or the error that the connector throws
  */
-export async function openSink(settings: GivenSettings): Promise<OpenSink> {
-  const given = { sink: { topics: 'clicks', ...settings } };
-  const [planned] = await planConnectors(given, { folder: '.', access: trustedAccess({}) });
+export async function openSink(config: RawConfig): Promise<TestSink> {
+  const connectors = { sink: { topics: 'clicks', ...config } };
+  const [planned] = await planConnectors(connectors, { directory: '.', access: trustedAccess({}) });
   if (planned?.kind !== 'sink') throw new TypeError('The connector is not a sink.');
-  const told: string[] = [];
-  const { definition, settings: checked } = planned;
-  const produced: OpenSink['produced'][number][] = [];
-  const opened = {
+  const logged: string[] = [];
+  const { definition, config: parsed } = planned;
+  const produced: TestSink['produced'][number][] = [];
+  const context = {
     name: 'sink',
-    settings: checked,
+    config: parsed,
     clock: new NodeClock(),
     random: new NodeRandom(),
-    tell: (message: string) => void told.push(message),
+    log: (message: string) => void logged.push(message),
     produce: async (topic: string, { value, headers }: { value: Uint8Array; headers: unknown }) =>
       void produced.push({ topic, value: Buffer.from(value).toString(), headers }),
   };
-  const sink = gathering(await definition.open(opened));
+  const sink = toBufferingWriter(await definition.open(context));
   return {
-    told,
+    logged,
     produced,
-    forgetOffsets: async (partitions) => definition.forgetOffsets?.(opened, partitions),
+    resetOffsets: async (partitions) => definition.resetOffsets?.(context, partitions),
     openPartition: (partition, signal) => sink.openPartition(partition, signal),
     close: async () => sink.close?.(),
   };
@@ -65,13 +65,13 @@ export function sinkRecord(offset: number, key: unknown, value: unknown): SinkRe
 }
 
 /** Writes and flushes records. Resolves to the rejections, each as `offset: message`. */
-export async function bring(
+export async function writeAndFlush(
   writer: PartitionWriter,
   records: readonly SinkRecord[],
 ): Promise<readonly string[]> {
-  const refused: string[] = [];
-  const refuse: Refuse = ({ offset }, why) => void refused.push(`${offset}: ${(why as Error).message}`);
-  await writer.take(records, records.at(-1)!.offset + 1, refuse, () => Promise.resolve());
-  await writer.settle(true);
-  return refused;
+  const rejected: string[] = [];
+  const reject: RejectRecord = ({ offset }, reason) => void rejected.push(`${offset}: ${(reason as Error).message}`);
+  await writer.put(records, records.at(-1)!.offset + 1, reject, () => Promise.resolve());
+  await writer.flush(true);
+  return rejected;
 }

@@ -11,7 +11,7 @@ interface Reference {
   readonly version: number;
 }
 
-interface Stored {
+interface StoredSchema {
   readonly id: number;
   readonly subject: string;
   readonly version: number;
@@ -31,14 +31,14 @@ export interface TestRegistry extends AsyncDisposable {
   add(subject: string, type: string, schema: string, references?: readonly Reference[]): number;
 }
 
-export async function startTestRegistry({ login }: { readonly login?: string } = {}): Promise<TestRegistry> {
-  const all: Stored[] = [];
+export async function startTestRegistry({ credentials }: { readonly credentials?: string } = {}): Promise<TestRegistry> {
+  const all: StoredSchema[] = [];
   let requests = 0;
   let status = 200;
   const add: TestRegistry['add'] = (subject, type, schema, references = []) => {
-    const same = all.find((each) => each.schema === schema);
+    const same = all.find((item) => item.schema === schema);
     const id = same?.id ?? all.length + 1;
-    const version = all.filter((each) => each.subject === subject).length + 1;
+    const version = all.filter((item) => item.subject === subject).length + 1;
     const kind = type === 'AVRO' ? {} : { schemaType: type };
     all.push({ id, subject, version, schema, ...kind, ...(references.length === 0 ? {} : { references }) });
     return id;
@@ -48,27 +48,27 @@ export async function startTestRegistry({ login }: { readonly login?: string } =
     const [kind, name = '', last, version] = path.split('/').slice(1).map(decodeURIComponent);
     if (kind === 'schemas') return all.find(({ id }) => id === Number(last));
     if (request.method === 'POST') {
-      const { schema, schemaType = 'AVRO' } = (await json(request)) as Stored;
+      const { schema, schemaType = 'AVRO' } = (await json(request)) as StoredSchema;
       return { id: add(name, schemaType, schema) };
     }
-    const own = all.filter(({ subject }) => subject === name);
-    return version === 'latest' ? own.at(-1) : own.find((each) => each.version === Number(version));
+    const versions = all.filter(({ subject }) => subject === name);
+    return version === 'latest' ? versions.at(-1) : versions.find((item) => item.version === Number(version));
   };
   const server = createServer((request, response) => {
     requests++;
     const allowed =
-      login === undefined ||
-      request.headers.authorization === `Basic ${Buffer.from(login).toString('base64')}`;
-    const answer = (status: number, body: object): void =>
+      credentials === undefined ||
+      request.headers.authorization === `Basic ${Buffer.from(credentials).toString('base64')}`;
+    const respond = (status: number, body: object): void =>
       void response
         .writeHead(status, { 'content-type': 'application/vnd.schemaregistry.v1+json' })
         .end(JSON.stringify(body));
-    if (!allowed) return answer(401, { error_code: 401, message: 'Unauthorized' });
-    if (status !== 200) return answer(status, { error_code: 50_001, message: 'Error in the backend' });
+    if (!allowed) return respond(401, { error_code: 401, message: 'Unauthorized' });
+    if (status !== 200) return respond(status, { error_code: 50_001, message: 'Error in the backend' });
     void find(request).then((found) =>
       found === undefined
-        ? answer(404, { error_code: 40_403, message: 'Schema not found' })
-        : answer(200, found),
+        ? respond(404, { error_code: 40_403, message: 'Schema not found' })
+        : respond(200, found),
     );
   });
   server.listen(0, '127.0.0.1');

@@ -3,7 +3,7 @@
 // Invariants: a number outside the range of the target type is rejected. Java would keep its low bits, clamp
 // it, or make it infinite.
 
-import { integerOf } from '../data/conform.ts';
+import { conformInteger } from '../data/conform.ts';
 import { DataError, describeValue, mismatch } from '../data/data-error.ts';
 import { decimalParts, isNumeric, type Numeric, shortestFloat32 } from '../data/exact-number.ts';
 import { isTime, temporalCount } from '../data/logical-type.ts';
@@ -55,9 +55,9 @@ function castNumber(value: Numeric, to: CastType): unknown {
   if (to === 'float' || to === 'double') return castFloat(Number(value), to, finite, value);
   if (to === 'boolean') return Math.abs(Number(value)) >= 1;
   if (!finite) throw new DataError(`Cannot cast ${describeValue(value)} to ${to}.`);
-  if (typeof value === 'number') return integerOf(to as 'int64', BigInt(Math.trunc(value)));
+  if (typeof value === 'number') return conformInteger(to as 'int64', BigInt(Math.trunc(value)));
   const { unscaled, scale } = decimalParts(value);
-  return integerOf(to as 'int64', scale > 0 ? unscaled / 10n ** BigInt(scale) : value);
+  return conformInteger(to as 'int64', scale > 0 ? unscaled / 10n ** BigInt(scale) : value);
 }
 
 function castFloat(number: number, to: 'float' | 'double', finite: boolean, original: unknown): number {

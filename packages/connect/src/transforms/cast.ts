@@ -1,9 +1,9 @@
 // Cast: changes the type of fields, or of a whole key or value. cast-value.ts has the rules.
 
-import { defaultOf, hasDefault } from '../data/conform.ts';
+import { getDefault, hasDefault } from '../data/conform.ts';
 import { atField } from '../data/data-error.ts';
 import { toPayload } from '../data/payload.ts';
-import { type DataSchema, getField, remembered, setField } from '../data/schema.ts';
+import { type DataSchema, getField, memoizeBySchema, setField } from '../data/schema.ts';
 import { list } from '../settings/setting.ts';
 import { type CastType, castValue } from './cast-value.ts';
 import { copyFields, definePartTransform, fieldSchema, NULL_TO_DEFAULT, withFields } from './transform.ts';
@@ -20,10 +20,10 @@ const TYPES: ReadonlyMap<string, CastType> = new Map([
 ]);
 
 /** Maps field names to types. The empty name stands for the whole key or value. */
-function castsOf(spec: readonly string[]): ReadonlyMap<string, CastType | undefined> {
+function parseCasts(spec: readonly string[]): ReadonlyMap<string, CastType | undefined> {
   return new Map(
-    spec.map((each) => {
-      const [field, type] = each.includes(':') ? each.split(':') : ['', each];
+    spec.map((item) => {
+      const [field, type] = item.includes(':') ? item.split(':') : ['', item];
       return [field!.trim(), TYPES.get(type!.trim().toLowerCase())];
     }),
   );
@@ -32,7 +32,7 @@ function castsOf(spec: readonly string[]): ReadonlyMap<string, CastType | undefi
 export const cast = definePartTransform({
   name: 'Cast',
   doc: 'changes the type of fields, or of the whole key or value',
-  settings: {
+  configDef: {
     spec: list(
       'fields with their types, such as amount:int32,price:float64, or one type for the whole key or value. The types are int8, int16, int32, int64, float32, float64, boolean and string',
     ),
@@ -40,19 +40,19 @@ export const cast = definePartTransform({
   },
   check({ spec }) {
     const invalid = spec.find(
-      (each) => each.split(':').length > 2 || [...castsOf([each]).values()].includes(undefined),
+      (item) => item.split(':').length > 2 || [...parseCasts([item]).values()].includes(undefined),
     );
     if (invalid !== undefined)
       return [`"spec": "${invalid}" is not field:type. The types are ${[...TYPES.keys()].join(', ')}.`];
-    const casts = castsOf(spec);
+    const casts = parseCasts(spec);
     return casts.has('') && casts.size > 1
       ? ['"spec" cannot have both a type for the whole value and fields.']
       : [];
   },
   open({ spec, 'replace.null.with.default': defaults }) {
-    const casts = castsOf(spec) as ReadonlyMap<string, CastType>;
+    const casts = parseCasts(spec) as ReadonlyMap<string, CastType>;
     const whole = casts.get('');
-    const schemaOf = remembered((schema) => {
+    const outputSchema = memoizeBySchema((schema) => {
       if (whole !== undefined) return castSchema(schema, whole);
       return withFields(
         schema,
@@ -63,7 +63,7 @@ export const cast = definePartTransform({
       const { schema, value } = data;
       if (value === null) return data;
       if (whole !== undefined)
-        return { schema: schema && schemaOf(schema), value: castValue(value, schema, whole) };
+        return { schema: schema && outputSchema(schema), value: castValue(value, schema, whole) };
       const fields = copyFields(data, defaults);
       for (const [name, type] of casts)
         try {
@@ -73,7 +73,7 @@ export const cast = definePartTransform({
         } catch (error) {
           throw atField(name, error);
         }
-      return { schema: schema && schemaOf(schema), value: fields };
+      return { schema: schema && outputSchema(schema), value: fields };
     };
   },
 });
@@ -83,6 +83,6 @@ function castSchema(schema: DataSchema, type: CastType | undefined): DataSchema 
   if (type === undefined) return schema;
   const bare: DataSchema = { type, ...(schema.optional === true ? { optional: true } : {}) };
   return hasDefault(schema)
-    ? { ...bare, default: toPayload(bare, castValue(defaultOf(schema), schema, type)) }
+    ? { ...bare, default: toPayload(bare, castValue(getDefault(schema), schema, type)) }
     : bare;
 }

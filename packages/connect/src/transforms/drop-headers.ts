@@ -6,7 +6,7 @@ import { defineTransform } from './transform.ts';
 export const dropHeaders = defineTransform({
   name: 'DropHeaders',
   doc: 'removes headers',
-  settings: { headers: list('the names of the headers to remove') },
+  configDef: { headers: list('the names of the headers to remove') },
   open({ headers }) {
     const names = new Set(headers);
     return (record) => ({ ...record, headers: record.headers.filter(([name]) => !names.has(name)) });

@@ -11,7 +11,7 @@ import { fromBigInt } from '../data/exact-number.ts';
 import { inferSchema } from '../data/infer-schema.ts';
 import { parseJson } from '../data/json.ts';
 import { type Data, getField, isPlainObject } from '../data/schema.ts';
-import { choice, flag } from '../settings/setting.ts';
+import { oneOf, boolean } from '../settings/setting.ts';
 import { defineTransform } from './transform.ts';
 
 const NULL: Data = { schema: undefined, value: null };
@@ -20,25 +20,25 @@ export const extractNewDocumentState = defineTransform({
   name: 'ExtractNewDocumentState',
   className: 'io.debezium.connector.mongodb.transforms.ExtractNewDocumentState',
   doc: 'replaces a Debezium change event from MongoDB with the document after the change',
-  settings: {
-    'delete.handling.mode': choice(
+  configDef: {
+    'delete.handling.mode': oneOf(
       'what a delete event becomes: nothing (drop) or a tombstone (none)',
       ['drop', 'none'],
       { default: 'drop' },
     ),
-    'drop.tombstones': flag('whether tombstones are dropped', { default: true }),
+    'drop.tombstones': boolean('whether tombstones are dropped', { default: true }),
   },
-  open: (settings) => (record) => {
+  open: (config) => (record) => {
     const id = isFieldHolder(record.key.value) ? getField(record.key.value, 'id') : undefined;
     const event = record.value.value;
     const withValue = (value: Data): typeof record => {
       if (typeof id !== 'string') throw mismatch('a key with the text field "id"', record.key.value);
       return { ...record, key: typed({ id: fromExtendedJson(parseJson(id)) }), value };
     };
-    if (event === null) return settings['drop.tombstones'] ? undefined : withValue(NULL);
+    if (event === null) return config['drop.tombstones'] ? undefined : withValue(NULL);
     if (!isFieldHolder(event) || !Object.hasOwn(event, 'op')) return record;
     if (getField(event, 'op') === 'd')
-      return settings['delete.handling.mode'] === 'drop' ? undefined : withValue(NULL);
+      return config['delete.handling.mode'] === 'drop' ? undefined : withValue(NULL);
     const after = getField(event, 'after');
     if (typeof after !== 'string')
       throw new DataError(
@@ -65,8 +65,8 @@ function fromExtendedJson(value: unknown): unknown {
   const [type = '', content] = entries[0] ?? [];
   // A DBRef starts with $ref, and is an ordinary document.
   if (!type.startsWith('$') || type === '$ref')
-    return Object.fromEntries(entries.map(([name, each]) => [name, fromExtendedJson(each)]));
-  const converted = scalarOf(type, content);
+    return Object.fromEntries(entries.map(([name, item]) => [name, fromExtendedJson(item)]));
+  const converted = convertScalar(type, content);
   if (converted === undefined)
     throw new DataError(
       `The document has an invalid or unsupported ${type.slice(0, 30).toWellFormed()} value.`,
@@ -74,7 +74,7 @@ function fromExtendedJson(value: unknown): unknown {
   return converted;
 }
 
-function scalarOf(type: string, content: unknown): unknown {
+function convertScalar(type: string, content: unknown): unknown {
   if (type === '$date') {
     const time = fromExtendedJson(content);
     const isInstant = typeof time === 'number' || (typeof time === 'string' && /^\d{4}-.*T.*Z$/.test(time));

@@ -8,9 +8,9 @@
 import type { HeaderValue } from '@moldau/client';
 import { isFieldHolder } from '../data/conform.ts';
 import { mismatch } from '../data/data-error.ts';
-import { type Data, type DataSchema, getField, remembered, setField } from '../data/schema.ts';
+import { type Data, type DataSchema, getField, memoizeBySchema, setField } from '../data/schema.ts';
 import { headerText } from '../data/value-text.ts';
-import { anyText, choice, flag, list, optional, type SettingsOf, text } from '../settings/setting.ts';
+import { string, oneOf, boolean, list, optional, type ParsedConfig, nonEmptyString } from '../settings/setting.ts';
 import { extract } from './extract-field.ts';
 import {
   copyFields,
@@ -21,32 +21,32 @@ import {
   withFields,
 } from './transform.ts';
 
-const SETTINGS = {
+const CONFIG_DEF = {
   'delete.tombstone.handling.mode': optional(
-    choice(
+    oneOf(
       'what a deleted row becomes: nothing (drop), a tombstone, its last state with __deleted (rewrite), or both of these',
       ['drop', 'tombstone', 'rewrite', 'rewrite-with-tombstone'],
     ),
   ),
-  'delete.handling.mode': choice(
+  'delete.handling.mode': oneOf(
     'if delete.tombstone.handling.mode is not set, what a delete event becomes: nothing (drop), a ' + 'tombstone (none), or the last state with __deleted (rewrite)',
     ['drop', 'none', 'rewrite'],
     { default: 'drop' },
   ),
-  'drop.tombstones': flag('if delete.tombstone.handling.mode is not set, whether tombstones are dropped', {
+  'drop.tombstones': boolean('if delete.tombstone.handling.mode is not set, whether tombstones are dropped', {
     default: true,
   }),
   'add.fields': list("the event's metadata to add as fields, such as op,table,source.ts_ms:changed", {
     default: [],
   }),
-  'add.fields.prefix': anyText('the prefix of those fields', { default: '__' }),
+  'add.fields.prefix': string('the prefix of those fields', { default: '__' }),
   'add.headers': list("the event's metadata to add as headers", { default: [] }),
-  'add.headers.prefix': anyText('the prefix of those headers', { default: '__' }),
-  'route.by.field': optional(text('the field of the row that holds the new topic')),
+  'add.headers.prefix': string('the prefix of those headers', { default: '__' }),
+  'route.by.field': optional(nonEmptyString('the field of the row that holds the new topic')),
   ...NULL_TO_DEFAULT,
 };
 
-type Config = SettingsOf<typeof SETTINGS>;
+type Config = ParsedConfig<typeof CONFIG_DEF>;
 
 /** A field of the event, and the name of the field or header that it is added as. */
 interface Metadata {
@@ -62,11 +62,11 @@ export const extractNewRecordState = defineTransform({
   name: 'ExtractNewRecordState',
   className: 'io.debezium.transforms.ExtractNewRecordState',
   doc: 'replaces a Debezium change event with the row after the change',
-  settings: SETTINGS,
-  open(settings) {
-    const { deletes, keepTombstones } = deleteHandling(settings);
-    const headers = metadataOf(settings['add.headers'], settings['add.headers.prefix']);
-    const rowOf = rowExtractor(settings, deletes === 'rewrite');
+  configDef: CONFIG_DEF,
+  open(config) {
+    const { deletes, keepTombstones } = deleteHandling(config);
+    const headers = parseMetadata(config['add.headers'], config['add.headers.prefix']);
+    const extractRow = rowExtractor(config, deletes === 'rewrite');
     return (record) => {
       const event = record.value;
       if (event.value === null) {
@@ -84,9 +84,9 @@ export const extractNewRecordState = defineTransform({
       const state = deleted ? 'before' : 'after';
       return {
         ...record,
-        topic: topicOf(record, state, settings['route.by.field']),
-        value: deleted && deletes === 'none' ? extract(event, 'after', false) : rowOf(event, state),
-        headers: [...record.headers, ...headers.map((header) => headerOf(event, header))],
+        topic: routeTopic(record, state, config['route.by.field']),
+        value: deleted && deletes === 'none' ? extract(event, 'after', false) : extractRow(event, state),
+        headers: [...record.headers, ...headers.map((header) => toHeader(event, header))],
       };
     };
   },
@@ -97,30 +97,30 @@ export const unwrapFromEnvelope = defineTransform({
   name: 'UnwrapFromEnvelope',
   className: 'io.debezium.transforms.UnwrapFromEnvelope',
   doc: 'the former name of ExtractNewRecordState',
-  settings: {
-    ...SETTINGS,
-    'drop.deletes': optional(flag('true means delete.handling.mode=drop, and false means none')),
+  configDef: {
+    ...CONFIG_DEF,
+    'drop.deletes': optional(boolean('true means delete.handling.mode=drop, and false means none')),
   },
-  open({ 'drop.deletes': drop, ...settings }, part) {
-    const mode = drop === undefined ? settings['delete.handling.mode'] : drop ? 'drop' : 'none';
-    return extractNewRecordState.open({ ...settings, 'delete.handling.mode': mode }, part);
+  open({ 'drop.deletes': drop, ...config }, part) {
+    const mode = drop === undefined ? config['delete.handling.mode'] : drop ? 'drop' : 'none';
+    return extractNewRecordState.open({ ...config, 'delete.handling.mode': mode }, part);
   },
 });
 
-function deleteHandling(settings: Config): {
+function deleteHandling(config: Config): {
   readonly deletes: Config['delete.handling.mode'];
   readonly keepTombstones: boolean;
 } {
-  const mode = settings['delete.tombstone.handling.mode'];
+  const mode = config['delete.tombstone.handling.mode'];
   if (mode === undefined)
-    return { deletes: settings['delete.handling.mode'], keepTombstones: !settings['drop.tombstones'] };
+    return { deletes: config['delete.handling.mode'], keepTombstones: !config['drop.tombstones'] };
   if (mode === 'drop') return { deletes: 'drop', keepTombstones: false };
   if (mode === 'tombstone') return { deletes: 'none', keepTombstones: false };
   return { deletes: 'rewrite', keepTombstones: mode === 'rewrite-with-tombstone' };
 }
 
 /** Parses entries such as `op`, `table` and `source.ts_ms:changed`. */
-function metadataOf(entries: readonly string[], prefix: string): readonly Metadata[] {
+function parseMetadata(entries: readonly string[], prefix: string): readonly Metadata[] {
   return entries.map((entry) => {
     const [field = '', name = field.replace('.', '_')] = entry.split(':');
     const parent = TRANSACTION_FIELDS.has(field) ? 'transaction' : 'source';
@@ -142,25 +142,25 @@ function schemaAt(schema: DataSchema | undefined, path: readonly string[]): Data
   return path.reduce(fieldSchema, schema);
 }
 
-function headerOf(event: Data, { name, path }: Metadata): readonly [string, HeaderValue] {
+function toHeader(event: Data, { name, path }: Metadata): readonly [string, HeaderValue] {
   const value = valueAt(event.value, path);
   return [name, value === null ? null : headerText(value, schemaAt(event.schema, path))];
 }
 
-function topicOf({ topic, value }: DataRecord, state: string, field: string | undefined): string {
+function routeTopic({ topic, value }: DataRecord, state: string, field: string | undefined): string {
   const routed = field === undefined ? topic : valueAt(value.value, [state, field]);
   if (typeof routed !== 'string') throw mismatch(`a topic name in the field "${field}"`, routed);
   return routed;
 }
 
 function rowExtractor(
-  settings: Config,
+  config: Config,
   markDeleted: boolean,
 ): (event: Data, state: 'before' | 'after') => Data {
-  const defaults = settings['replace.null.with.default'];
-  const added = metadataOf(settings['add.fields'], settings['add.fields.prefix']);
-  const rowSchemaOf = (state: string): ((event: DataSchema) => DataSchema) =>
-    remembered((event) => {
+  const defaults = config['replace.null.with.default'];
+  const added = parseMetadata(config['add.fields'], config['add.fields.prefix']);
+  const rowSchemaBuilder = (state: string): ((event: DataSchema) => DataSchema) =>
+    memoizeBySchema((event) => {
       const row = fieldSchema(event, state)!;
       const marker = markDeleted ? [{ type: 'string' as const, optional: true, field: DELETED }] : [];
       const metadata = added.map(({ name, path }) => ({
@@ -170,7 +170,7 @@ function rowExtractor(
       }));
       return withFields({ ...row, optional: false }, [...row.fields!, ...marker, ...metadata]);
     });
-  const schemas = { before: rowSchemaOf('before'), after: rowSchemaOf('after') };
+  const schemas = { before: rowSchemaBuilder('before'), after: rowSchemaBuilder('after') };
   return (event, state) => {
     const row = extract(event, state, defaults);
     const fields = copyFields(row, defaults);

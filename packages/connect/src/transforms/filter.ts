@@ -5,6 +5,6 @@ import { defineTransform } from './transform.ts';
 export const filter = defineTransform({
   name: 'Filter',
   doc: 'drops every record that matches its predicate',
-  settings: {},
+  configDef: {},
   open: () => () => undefined,
 });

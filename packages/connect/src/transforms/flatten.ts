@@ -11,23 +11,23 @@ import {
   type FieldSchema,
   getField,
   isPlainObject,
-  remembered,
+  memoizeBySchema,
   setField,
 } from '../data/schema.ts';
-import { anyText } from '../settings/setting.ts';
+import { string } from '../settings/setting.ts';
 import { definePartTransform, duplicateField, orDefault, requireStruct, withFields } from './transform.ts';
 
 export const flatten = definePartTransform({
   name: 'Flatten',
   doc: 'moves the fields of nested structs to the top level',
-  settings: { delimiter: anyText('the text between the names of a struct and its field', { default: '.' }) },
+  configDef: { delimiter: string('the text between the names of a struct and its field', { default: '.' }) },
   open({ delimiter }) {
-    const schemaOf = remembered((schema) => withFields(schema, flatFields(schema, delimiter)));
+    const outputSchema = memoizeBySchema((schema) => withFields(schema, flatFields(schema, delimiter)));
     return (data) => {
       const { schema, value } = data;
       if (value === null) return data;
       const struct = requireStruct(data);
-      return { schema: schema && schemaOf(schema), value: flatValue(struct, schema, delimiter) };
+      return { schema: schema && outputSchema(schema), value: flatValue(struct, schema, delimiter) };
     };
   },
 });

@@ -1,9 +1,9 @@
 // The transforms that change headers. HeaderFrom copies or moves fields to headers, as text.
 
 import type { HeaderValue } from '@moldau/client';
-import { getField, remembered } from '../data/schema.ts';
+import { getField, memoizeBySchema } from '../data/schema.ts';
 import { headerText } from '../data/value-text.ts';
-import { choice, list } from '../settings/setting.ts';
+import { oneOf, list } from '../settings/setting.ts';
 import {
   copyFields,
   type DataRecord,
@@ -15,22 +15,22 @@ import {
   withFields,
 } from './transform.ts';
 
-const SETTINGS = {
+const HEADER_FROM_CONFIG_DEF = {
   fields: list('the fields'),
   headers: list('the names of the headers, in the same order'),
-  operation: choice('move removes the fields, and copy keeps them', ['move', 'copy']),
+  operation: oneOf('move removes the fields, and copy keeps them', ['move', 'copy']),
   ...NULL_TO_DEFAULT,
 };
 
-export const headerFrom: TransformDefinition<typeof SETTINGS> = {
+export const headerFrom: TransformDefinition<typeof HEADER_FROM_CONFIG_DEF> = {
   name: 'HeaderFrom',
   doc: 'copies or moves fields to headers',
-  ofParts: true,
-  settings: SETTINGS,
+  hasKeyValueVariants: true,
+  configDef: HEADER_FROM_CONFIG_DEF,
   check: ({ fields, headers }) =>
     fields.length === headers.length ? [] : ['"headers" must have as many names as "fields".'],
   open({ fields, headers, operation, 'replace.null.with.default': defaults }, part) {
-    const remainingSchema = remembered((schema) =>
+    const remainingSchema = memoizeBySchema((schema) =>
       withFields(
         schema,
         schema.fields!.filter(({ field }) => !fields.includes(field)),

@@ -1,15 +1,15 @@
 // HoistField: wraps the key or value in a struct with one field.
 
-import { remembered } from '../data/schema.ts';
-import { text } from '../settings/setting.ts';
+import { memoizeBySchema } from '../data/schema.ts';
+import { nonEmptyString } from '../settings/setting.ts';
 import { definePartTransform } from './transform.ts';
 
 export const hoistField = definePartTransform({
   name: 'HoistField',
   doc: 'wraps the key or value in a struct with one field',
-  settings: { field: text("the field's name") },
+  configDef: { field: nonEmptyString("the field's name") },
   open({ field }) {
-    const schemaOf = remembered((schema) => ({ type: 'struct' as const, fields: [{ ...schema, field }] }));
-    return ({ schema, value }) => ({ schema: schema && schemaOf(schema), value: { [field]: value } });
+    const outputSchema = memoizeBySchema((schema) => ({ type: 'struct' as const, fields: [{ ...schema, field }] }));
+    return ({ schema, value }) => ({ schema: schema && outputSchema(schema), value: { [field]: value } });
   },
 });

@@ -1,8 +1,8 @@
 // InsertField: adds a record's metadata, or a constant, as fields.
 
 import { DataError } from '../data/data-error.ts';
-import { type DataSchema, remembered, setField, TIMESTAMP } from '../data/schema.ts';
-import { anyText, optional, text } from '../settings/setting.ts';
+import { type DataSchema, memoizeBySchema, setField, TIMESTAMP } from '../data/schema.ts';
+import { string, optional, nonEmptyString } from '../settings/setting.ts';
 import {
   copyFields,
   type DataRecord,
@@ -30,33 +30,33 @@ const METADATA: readonly (readonly [`${string}.field`, DataSchema, (record: Data
 export const insertField = definePartTransform({
   name: 'InsertField',
   doc: "adds the record's metadata, or a constant, as fields",
-  settings: {
+  configDef: {
     'topic.field': optional(
-      text('the field for the topic. The suffix ! makes this or any other field required'),
+      nonEmptyString('the field for the topic. The suffix ! makes this or any other field required'),
     ),
-    'partition.field': optional(text('the field for the partition')),
-    'offset.field': optional(text('the field for the offset; sinks only')),
-    'timestamp.field': optional(text("the field for the record's timestamp")),
-    'static.field': optional(text('the field for static.value')),
-    'static.value': optional(anyText('the constant')),
+    'partition.field': optional(nonEmptyString('the field for the partition')),
+    'offset.field': optional(nonEmptyString('the field for the offset; sinks only')),
+    'timestamp.field': optional(nonEmptyString("the field for the record's timestamp")),
+    'static.field': optional(nonEmptyString('the field for static.value')),
+    'static.value': optional(string('the constant')),
     ...NULL_TO_DEFAULT,
   },
-  check(settings) {
-    const { 'static.field': field, 'static.value': value } = settings;
+  check(config) {
+    const { 'static.field': field, 'static.value': value } = config;
     if (field !== undefined && value === undefined) return ['"static.field" requires "static.value".'];
     if (field === undefined && value !== undefined) return ['"static.value" requires "static.field".'];
     const any =
-      field !== undefined || METADATA.some(([config]) => settings[config as 'topic.field'] !== undefined);
+      field !== undefined || METADATA.some(([configName]) => config[configName as 'topic.field'] !== undefined);
     return any ? [] : ['InsertField has nothing to insert. Set a config such as "topic.field".'];
   },
-  open(settings) {
-    const { 'static.value': constant, 'replace.null.with.default': defaults } = settings;
+  open(config) {
+    const { 'static.value': constant, 'replace.null.with.default': defaults } = config;
     const inserted = [...METADATA, ['static.field', { type: 'string' }, () => constant] as const].flatMap(
-      ([config, schema, valueOf]) => {
-        const name = settings[config as 'topic.field'];
+      ([configName, schema, getValue]) => {
+        const name = config[configName as 'topic.field'];
         if (name === undefined) return [];
         return {
-          valueOf,
+          getValue,
           field: {
             ...schema,
             ...(name.endsWith('!') ? {} : { optional: true }),
@@ -65,15 +65,15 @@ export const insertField = definePartTransform({
         };
       },
     );
-    const schemaOf = remembered((schema) =>
+    const outputSchema = memoizeBySchema((schema) =>
       withFields(schema, [...schema.fields!, ...inserted.map(({ field }) => field)]),
     );
     return (data, record) => {
       const { schema, value } = data;
       if (value === null) return data;
       const fields = copyFields(data, defaults);
-      for (const { valueOf, field } of inserted) {
-        const found = valueOf(record);
+      for (const { getValue, field } of inserted) {
+        const found = getValue(record);
         if (found !== undefined)
           setField(
             fields,
@@ -82,7 +82,7 @@ export const insertField = definePartTransform({
           );
         else if (schema !== undefined) setField(fields, field.field, null);
       }
-      return { schema: schema && schemaOf(schema), value: fields };
+      return { schema: schema && outputSchema(schema), value: fields };
     };
   },
 });

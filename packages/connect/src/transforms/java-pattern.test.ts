@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { javaPattern, replaceFirst, wholeOf } from './java-pattern.ts';
+import { javaPattern, replaceFirst, anchored } from './java-pattern.ts';
 
 void test('accepts syntax common to Java and JavaScript, and rejects syntax whose meaning would differ', () => {
   for (const [pattern, text] of [
@@ -9,7 +9,7 @@ void test('accepts syntax common to Java and JavaScript, and rejects syntax whos
     ['\\p{L}+', '책'],
     ['[a-z_.-]+', 'a.b-c'],
   ] as const)
-    assert.ok(wholeOf(javaPattern(pattern)!).test(text), pattern);
+    assert.ok(anchored(javaPattern(pattern)!).test(text), pattern);
   for (const pattern of ['(', 'a*+', '\\Qa.b\\E', '[a-z&&[^b]]', '\\p{Alpha}\\-', '(?>a)'])
     assert.equal(javaPattern(pattern), undefined, pattern);
 });

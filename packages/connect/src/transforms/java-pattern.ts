@@ -2,7 +2,7 @@
 // for a dollar sign.
 
 /** Java escapes that JavaScript would read as plain letters without the `u` flag. */
-const ONLY_JAVA = /\\[pPQEAzZGhHRX]/;
+const JAVA_ONLY_ESCAPES = /\\[pPQEAzZGhHRX]/;
 
 /** Returns undefined if the pattern is invalid or uses Java-only syntax, such as possessive quantifiers. */
 export function javaPattern(pattern: string): RegExp | undefined {
@@ -12,7 +12,7 @@ export function javaPattern(pattern: string): RegExp | undefined {
   try {
     return new RegExp(rest, `${flags}u`);
   } catch {
-    if (ONLY_JAVA.test(rest)) return undefined;
+    if (JAVA_ONLY_ESCAPES.test(rest)) return undefined;
   }
   // Java allows escaping any punctuation character, which the `u` flag forbids. Retry without the flag.
   try {
@@ -23,7 +23,7 @@ export function javaPattern(pattern: string): RegExp | undefined {
 }
 
 /** Returns a pattern that must match the entire text. */
-export function wholeOf(pattern: RegExp): RegExp {
+export function anchored(pattern: RegExp): RegExp {
   return new RegExp(`^(?:${pattern.source})$`, pattern.flags.replace('m', ''));
 }
 
@@ -32,7 +32,7 @@ export function replaceFirst(text: string, pattern: RegExp, replacement: string)
   return text.replace(pattern, (...found: readonly unknown[]) => {
     const last = found.at(-1);
     const named = typeof last === 'object' ? (last as Readonly<Record<string, string | undefined>>) : {};
-    const groups = found.findIndex((each) => typeof each === 'number');
+    const groups = found.findIndex((item) => typeof item === 'number');
     return replacement.replaceAll(
       /\\([^])|\$\{(\w+)\}|\$(\d+)/g,
       (_, escaped?: string, name?: string, digits?: string) => {

@@ -9,7 +9,7 @@ import { TRANSFORMS } from './known-transforms.ts';
 import { planTransforms } from './plan-transforms.ts';
 import { PREDICATES } from './predicates.ts';
 
-interface Answer {
+interface Outcome {
   readonly topic?: string;
   readonly key?: unknown;
   readonly value?: unknown;
@@ -29,10 +29,10 @@ interface Case {
     readonly value: unknown;
     readonly headers?: readonly (readonly [string, string])[];
   };
-  readonly kafka: Answer;
+  readonly kafka: Outcome;
 }
 
-interface SettingsOfClass {
+interface ClassDefaults {
   readonly class: string;
   /** The default value of each config, by name. */
   readonly kafka: Readonly<Record<string, string>>;
@@ -41,7 +41,7 @@ interface SettingsOfClass {
 const LINES = readFileSync(new URL('kafka-transforms.golden.jsonl', import.meta.url), 'utf8')
   .trim()
   .split('\n')
-  .map((line) => JSON.parse(line) as Case | SettingsOfClass);
+  .map((line) => JSON.parse(line) as Case | ClassDefaults);
 
 const converter = openConverter('JsonConverter');
 
@@ -56,32 +56,32 @@ function written(data: Data): unknown {
 }
 
 /** Removes `optional: false`, which Kafka writes although it is the default. */
-function bare(value: unknown): unknown {
-  return JSON.parse(JSON.stringify(value), (key, each: unknown) =>
-    key === 'optional' && each === false ? undefined : each,
+function normalize(value: unknown): unknown {
+  return JSON.parse(JSON.stringify(value), (key, testCase: unknown) =>
+    key === 'optional' && testCase === false ? undefined : testCase,
   );
 }
 
-function answerTo({ settings, record }: Case): Answer {
-  const problems: string[] = [];
-  const names = (setting: string): readonly string[] => settings[setting]?.split(',') ?? [];
+function runCase({ settings: config, record }: Case): Outcome {
+  const errors: string[] = [];
+  const names = (name: string): readonly string[] => config[name]?.split(',') ?? [];
   const transform = planTransforms(
     { transforms: names('transforms'), predicates: names('predicates') },
-    settings,
-    { of: 'test', providers: new Map() },
-    problems,
+    config,
+    { connector: 'test', providers: new Map() },
+    errors,
   );
-  if (problems.length > 0) return { error: problems.join(' ') };
+  if (errors.length > 0) return { error: errors.join(' ') };
   try {
     const { topic = 'clicks', partition, offset, timestamp, headers = [] } = record;
     const [key, value] = [read(record.key), read(record.value)];
-    const made = transform!({ topic, partition, offset, timestamp, key, value, headers });
-    if (made === undefined) return { dropped: true };
+    const output = transform!({ topic, partition, offset, timestamp, key, value, headers });
+    if (output === undefined) return { dropped: true };
     return {
-      topic: made.topic,
-      key: written(made.key),
-      value: written(made.value),
-      headers: made.headers.map(([name, each]) => [name, each === null ? null : String(each)]),
+      topic: output.topic,
+      key: written(output.key),
+      value: written(output.value),
+      headers: output.headers.map(([name, testCase]) => [name, testCase === null ? null : String(testCase)]),
     };
   } catch (error) {
     return { error: (error as Error).message };
@@ -91,38 +91,38 @@ function answerTo({ settings, record }: Case): Answer {
 // vendor-transforms.test.ts covers these. The golden file has no results for them.
 const WITHOUT_ORACLE = new Set(['ExtractNewDocumentState', 'TombstoneHandler', 'UnwrapFromEnvelope']);
 
-for (const { name } of TRANSFORMS.filter((each) => !WITHOUT_ORACLE.has(each.name)))
+for (const { name } of TRANSFORMS.filter((testCase) => !WITHOUT_ORACLE.has(testCase.name)))
   void test(`${name} produces the same output as Kafka's`, () => {
     const cases = LINES.filter((line): line is Case => 'settings' in line).filter(
-      ({ settings }) => settings['transforms.a.type']!.split('.').at(-1)!.split('$')[0] === name,
+      ({ settings: config }) => config['transforms.a.type']!.split('.').at(-1)!.split('$')[0] === name,
     );
     assert.ok(cases.length > 0);
     let overflows = 0;
-    for (const each of cases) {
-      const ours = answerTo(each);
-      const [got, wanted] = [ours, each.kafka].map((answer) =>
-        answer.error === undefined ? bare(answer) : 'an error',
+    for (const testCase of cases) {
+      const ours = runCase(testCase);
+      const [actual, expected] = [ours, testCase.kafka].map((outcome) =>
+        outcome.error === undefined ? normalize(outcome) : 'an error',
       );
       // Java wraps or clamps an integer that is out of range. We reject the record.
       if (
         name === 'Cast' &&
-        each.kafka.error === undefined &&
+        testCase.kafka.error === undefined &&
         /The integer -?\d+ is outside the range/.test(ours.error ?? '')
       )
         overflows++;
-      else assert.deepEqual(got, wanted, JSON.stringify({ ...each, ours }));
+      else assert.deepEqual(actual, expected, JSON.stringify({ ...testCase, ours }));
     }
     assert.equal(overflows, name === 'Cast' ? 12 : 0);
   });
 
 void test('supports every config of Kafka\'s transforms, with the same default', () => {
-  const all = new Map([...TRANSFORMS, ...PREDICATES].map((each) => [each.name, each.settings]));
-  for (const { class: name, kafka } of LINES.filter((line): line is SettingsOfClass => 'class' in line)) {
-    const settings = all.get(name.split('.').at(-1)!.split('$')[0]!);
-    const ours = Object.entries(settings!).map(([setting, { default: value, optional }]) => {
+  const all = new Map([...TRANSFORMS, ...PREDICATES].map((testCase) => [testCase.name, testCase.configDef]));
+  for (const { class: name, kafka } of LINES.filter((line): line is ClassDefaults => 'class' in line)) {
+    const config = all.get(name.split('.').at(-1)!.split('$')[0]!);
+    const ours = Object.entries(config!).map(([name, { default: value, optional }]) => {
       const none = optional ? 'null' : 'needed';
       const text = Array.isArray(value) ? (value as readonly string[]).join() : JSON.stringify(value);
-      return [setting, text?.replaceAll('"', '') ?? none];
+      return [name, text?.replaceAll('"', '') ?? none];
     });
     assert.deepEqual(Object.fromEntries(ours), kafka, name);
   }

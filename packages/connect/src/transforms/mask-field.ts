@@ -3,18 +3,18 @@
 import { conform } from '../data/conform.ts';
 import { atField, DataError, describeValue } from '../data/data-error.ts';
 import { ExactNumber, isIntegerLiteral, isNumeric, type Numeric } from '../data/exact-number.ts';
-import { isDecimal, isTime, temporalTypeOf, temporalValue } from '../data/logical-type.ts';
+import { isDecimal, isTime, getTemporalType, temporalValue } from '../data/logical-type.ts';
 import { type DataSchema, getField, isPlainObject, setField } from '../data/schema.ts';
-import { list, optional, text } from '../settings/setting.ts';
+import { list, optional, nonEmptyString } from '../settings/setting.ts';
 import { type CastType, castValue } from './cast-value.ts';
 import { copyFields, definePartTransform, fieldSchema, NULL_TO_DEFAULT } from './transform.ts';
 
 export const maskField = definePartTransform({
   name: 'MaskField',
   doc: 'replaces the values of fields with 0, false, an empty string and so on',
-  settings: {
+  configDef: {
     fields: list('the fields to mask'),
-    replacement: optional(text('the value to use instead, for numbers and strings')),
+    replacement: optional(nonEmptyString('the value to use instead, for numbers and strings')),
     ...NULL_TO_DEFAULT,
   },
   open({ fields: names, replacement, 'replace.null.with.default': defaults }) {
@@ -40,7 +40,7 @@ export const maskField = definePartTransform({
 });
 
 function masked(value: unknown, schema: DataSchema | undefined, replacement: string | undefined): unknown {
-  if (replacement === undefined && temporalTypeOf(schema) !== undefined) return temporalValue(schema!, 0n);
+  if (replacement === undefined && getTemporalType(schema) !== undefined) return temporalValue(schema!, 0n);
   if (typeof value === 'string') return replacement ?? '';
   if (isNumeric(value) && (schema === undefined || !isTime(schema)))
     return maskedNumber(value, schema, replacement ?? '0');

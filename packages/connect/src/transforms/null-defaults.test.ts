@@ -15,14 +15,14 @@ const schema: DataSchema = {
 };
 
 function sizeAfter(config: Readonly<Record<string, string>>): unknown {
-  const problems: string[] = [];
+  const errors: string[] = [];
   const transform = planTransforms(
     { transforms: ['a'], predicates: [] },
     Object.fromEntries(Object.entries(config).map(([name, value]) => [`transforms.a.${name}`, value])),
-    { of: 'test', providers: new Map() },
-    problems,
+    { connector: 'test', providers: new Map() },
+    errors,
   );
-  assert.deepEqual(problems, []);
+  assert.deepEqual(errors, []);
   const key = { schema: undefined, value: null };
   const value = { schema, value: { id: 1, size: null } };
   const result = transform!({ topic: 't', partition: 0, offset: 0, timestamp: 0, key, value, headers: [] });

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { planTransforms } from './plan-transforms.ts';
 
-function problems(given: Readonly<Record<string, string>>): readonly string[] {
+function validationErrors(raw: Readonly<Record<string, string>>): readonly string[] {
   const found: string[] = [];
-  const names = (setting: string): readonly string[] => given[setting]?.split(',') ?? [];
+  const names = (key: string): readonly string[] => raw[key]?.split(',') ?? [];
   const steps = { transforms: names('transforms'), predicates: names('predicates') };
-  planTransforms(steps, given, { of: 'shop', providers: new Map() }, found);
+  planTransforms(steps, raw, { connector: 'shop', providers: new Map() }, found);
   return found;
 }
 
@@ -18,15 +18,15 @@ const ROUTER = {
 };
 
 void test('accepts Kafka Connect\'s full and simple class names', () => {
-  assert.deepEqual(problems(ROUTER), []);
+  assert.deepEqual(validationErrors(ROUTER), []);
   assert.deepEqual(
-    problems({ ...ROUTER, 'transforms.a.type': 'org.apache.kafka.connect.transforms.RegexRouter' }),
+    validationErrors({ ...ROUTER, 'transforms.a.type': 'org.apache.kafka.connect.transforms.RegexRouter' }),
     [],
   );
 });
 
 void test('names the invalid config and suggests a fix', () => {
-  const wrong: readonly (readonly [Readonly<Record<string, string>>, RegExp])[] = [
+  const invalidCases: readonly (readonly [Readonly<Record<string, string>>, RegExp])[] = [
     [{ transforms: 'a' }, /"transforms.a.type" is missing. It must be one of Cast\$Value/],
     [
       { ...ROUTER, 'transforms.a.type': 'RegexRuter' },
@@ -49,9 +49,9 @@ void test('names the invalid config and suggests a fix', () => {
     ],
     [{ predicates: 'p', 'predicates.p.type': 'TopicNameMatches' }, /"predicates.p.pattern" is missing/],
   ];
-  for (const [given, message] of wrong) {
-    const [first, ...more] = problems(given);
+  for (const [raw, message] of invalidCases) {
+    const [first, ...rest] = validationErrors(raw);
     assert.match(first ?? '', message);
-    assert.deepEqual(more, []);
+    assert.deepEqual(rest, []);
   }
 });

@@ -2,14 +2,14 @@
 //
 // Invariants: a rename never overwrites another field.
 
-import { remembered, setField } from '../data/schema.ts';
+import { memoizeBySchema, setField } from '../data/schema.ts';
 import { list } from '../settings/setting.ts';
 import { copyFields, definePartTransform, duplicateField, NULL_TO_DEFAULT, withFields } from './transform.ts';
 
 export const replaceField = definePartTransform({
   name: 'ReplaceField',
   doc: 'removes and renames fields',
-  settings: {
+  configDef: {
     exclude: list('the fields to remove', { default: [] }),
     include: list('if set, the only fields to keep', { default: [] }),
     renames: list('new names, as old:new', { default: [] }),
@@ -19,14 +19,14 @@ export const replaceField = definePartTransform({
   // hide.
   aliases: { blacklist: 'exclude', whitelist: 'include' },
   check({ renames }) {
-    const invalid = renames.find((each) => !/^[^:]+:[^:]+$/.test(each));
+    const invalid = renames.find((item) => !/^[^:]+:[^:]+$/.test(item));
     return invalid === undefined ? [] : [`"renames": "${invalid}" is not old:new.`];
   },
   open({ exclude, include, renames, 'replace.null.with.default': defaults }) {
-    const newNames = new Map(renames.map((each) => each.split(':') as [string, string]));
+    const newNames = new Map(renames.map((item) => item.split(':') as [string, string]));
     const isKept = (name: string): boolean =>
       !exclude.includes(name) && (include.length === 0 || include.includes(name));
-    const schemaOf = remembered((schema) =>
+    const outputSchema = memoizeBySchema((schema) =>
       withFields(
         schema,
         schema
@@ -38,13 +38,13 @@ export const replaceField = definePartTransform({
       const { schema, value } = data;
       if (value === null) return data;
       const fields: Record<string, unknown> = {};
-      for (const [name, each] of Object.entries(copyFields(data, defaults))) {
+      for (const [name, item] of Object.entries(copyFields(data, defaults))) {
         if (!isKept(name)) continue;
         const newName = newNames.get(name) ?? name;
         if (Object.hasOwn(fields, newName)) throw duplicateField(newName);
-        setField(fields, newName, each);
+        setField(fields, newName, item);
       }
-      return { schema: schema && schemaOf(schema), value: fields };
+      return { schema: schema && outputSchema(schema), value: fields };
     };
   },
 });

@@ -6,14 +6,14 @@
 //
 // Invariants: a logical type defines its own unit. Kafka would read Debezium's microseconds as milliseconds.
 
-import { integerOf } from '../data/conform.ts';
+import { conformInteger } from '../data/conform.ts';
 import { atField, DataError, describeValue, mismatch } from '../data/data-error.ts';
 import { isIntegerLiteral, isNumeric, toBigInt } from '../data/exact-number.ts';
 import { floorDiv, MILLIS_PER_DAY } from '../data/iso-time.ts';
-import { dateFormatProblem, JavaDateFormat } from '../data/java-date-format.ts';
-import { temporalCount, temporalTypeOf } from '../data/logical-type.ts';
-import { DATE, type DataSchema, getField, remembered, setField, TIME, TIMESTAMP } from '../data/schema.ts';
-import { anyText, choice } from '../settings/setting.ts';
+import { validateDateFormat, JavaDateFormat } from '../data/java-date-format.ts';
+import { temporalCount, getTemporalType } from '../data/logical-type.ts';
+import { DATE, type DataSchema, getField, memoizeBySchema, setField, TIME, TIMESTAMP } from '../data/schema.ts';
+import { string, oneOf } from '../settings/setting.ts';
 import { copyFields, definePartTransform, fieldSchema, NULL_TO_DEFAULT, withFields } from './transform.ts';
 
 const TARGETS = ['string', 'unix', 'Date', 'Time', 'Timestamp'] as const;
@@ -37,13 +37,13 @@ type Precision = keyof typeof UNITS_PER_SECOND;
 export const timestampConverter = definePartTransform({
   name: 'TimestampConverter',
   doc: 'converts a point in time to another representation',
-  settings: {
-    field: anyText('the field; if empty, the whole key or value', { default: '' }),
-    'target.type': choice('the representation to convert to', TARGETS),
-    format: anyText("the pattern of strings that are read or written, such as yyyy-MM-dd'T'HH:mm:ss", {
+  configDef: {
+    field: string('the field; if empty, the whole key or value', { default: '' }),
+    'target.type': oneOf('the representation to convert to', TARGETS),
+    format: string("the pattern of strings that are read or written, such as yyyy-MM-dd'T'HH:mm:ss", {
       default: '',
     }),
-    'unix.precision': choice(
+    'unix.precision': oneOf(
       'the unit of integers that are read or written',
       Object.keys(UNITS_PER_SECOND) as readonly Precision[],
       { default: 'milliseconds' },
@@ -52,12 +52,12 @@ export const timestampConverter = definePartTransform({
   },
   check({ format, 'target.type': target }) {
     if (target === 'string' && format.trim() === '') return ['"target.type" string requires "format".'];
-    const problem = dateFormatProblem(format);
-    return problem === undefined ? [] : [`"format": ${problem}.`];
+    const error = validateDateFormat(format);
+    return error === undefined ? [] : [`"format": ${error}.`];
   },
-  open(settings) {
-    const { field, 'target.type': target, 'unix.precision': precision } = settings;
-    const format = settings.format.trim() === '' ? undefined : new JavaDateFormat(settings.format);
+  open(config) {
+    const { field, 'target.type': target, 'unix.precision': precision } = config;
+    const format = config.format.trim() === '' ? undefined : new JavaDateFormat(config.format);
     const convert = (value: unknown, schema: DataSchema | undefined): unknown =>
       value === null || value === undefined
         ? null
@@ -67,20 +67,20 @@ export const timestampConverter = definePartTransform({
         throw new DataError(`The type ${schema.type} is not a point in time.`);
       return { ...SCHEMAS[target], ...(schema.optional === true ? { optional: true } : {}) };
     };
-    const schemaOf = remembered((schema) =>
+    const outputSchema = memoizeBySchema((schema) =>
       field === ''
         ? targetSchema(schema)
         : withFields(
             schema,
-            (schema.fields ?? []).map((each) =>
-              each.field === field ? { ...targetSchema(each), field } : each,
+            (schema.fields ?? []).map((item) =>
+              item.field === field ? { ...targetSchema(item), field } : item,
             ),
           ),
     );
     return (data) => {
-      const schema = data.schema && schemaOf(data.schema);
+      const schema = data.schema && outputSchema(data.schema);
       if (field === '' || data.value === null) return { schema, value: convert(data.value, data.schema) };
-      const fields = copyFields(data, settings['replace.null.with.default']);
+      const fields = copyFields(data, config['replace.null.with.default']);
       try {
         if (schema === undefined || Object.hasOwn(fields, field))
           setField(fields, field, convert(getField(fields, field), fieldSchema(data.schema, field)));
@@ -93,7 +93,7 @@ export const timestampConverter = definePartTransform({
 });
 
 function isPointInTime(schema: DataSchema | undefined): schema is DataSchema & { readonly name: string } {
-  const kind = temporalTypeOf(schema)?.kind;
+  const kind = getTemporalType(schema)?.kind;
   return kind !== undefined && kind !== 'duration';
 }
 
@@ -130,7 +130,7 @@ function fromDate(
     case 'string':
       return format!.format(date);
     case 'unix':
-      return integerOf('int64', (BigInt(millis) * UNITS_PER_SECOND[precision]) / 1000n);
+      return conformInteger('int64', (BigInt(millis) * UNITS_PER_SECOND[precision]) / 1000n);
     case 'Date':
       return new Date(millis - timeOfDay);
     case 'Time':

@@ -1,15 +1,15 @@
 // Confluent's TombstoneHandler: drops or rejects records whose value is null.
 
 import { DataError } from '../data/data-error.ts';
-import { choice } from '../settings/setting.ts';
+import { oneOf } from '../settings/setting.ts';
 import { defineTransform } from './transform.ts';
 
 export const tombstoneHandler = defineTransform({
   name: 'TombstoneHandler',
   className: 'io.confluent.connect.transforms.TombstoneHandler',
   doc: 'drops or rejects tombstones',
-  settings: {
-    behavior: choice(
+  configDef: {
+    behavior: oneOf(
       'ignore drops a tombstone, and fail rejects it. warn drops it too, and is not logged',
       ['ignore', 'warn', 'fail'],
       {

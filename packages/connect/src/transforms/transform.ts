@@ -10,19 +10,19 @@
 // Invariants: a transform never modifies its input. Equal input schemas give the same output schema object.
 
 import type { HeaderValue } from '@moldau/client';
-import { defaultOf, isFieldHolder } from '../data/conform.ts';
+import { getDefault, isFieldHolder } from '../data/conform.ts';
 import { DataError, mismatch } from '../data/data-error.ts';
 import {
   type Data,
   type DataSchema,
   type FieldSchema,
   getField,
-  remembered,
+  memoizeBySchema,
   setField,
   withoutField,
 } from '../data/schema.ts';
-import type { Section } from '../settings/check-section.ts';
-import { flag, type Settings, type SettingsOf } from '../settings/setting.ts';
+import type { ConfigSection } from '../settings/check-section.ts';
+import { boolean, type ConfigDef, type ParsedConfig } from '../settings/setting.ts';
 
 /** A record between the converters and the connector. */
 export interface DataRecord {
@@ -42,36 +42,36 @@ export type Transform = (record: DataRecord) => DataRecord | undefined;
 
 export type Part = 'key' | 'value';
 
-export interface TransformDefinition<S extends Settings = Settings> extends Section<S> {
+export interface TransformDefinition<S extends ConfigDef = ConfigDef> extends ConfigSection<S> {
   readonly name: string;
   /** The Java class, if it is not one of Kafka Connect's. */
   readonly className?: string;
   readonly doc: string;
   /** Whether it has `$Key` and `$Value` variants. */
-  readonly ofParts: boolean;
-  open(settings: SettingsOf<S>, part: Part): Transform;
+  readonly hasKeyValueVariants: boolean;
+  open(config: ParsedConfig<S>, part: Part): Transform;
 }
 
 /** Defines a transform of whole records. */
-export function defineTransform<const S extends Settings>(
-  definition: { readonly settings: S } & Omit<TransformDefinition<NoInfer<S>>, 'ofParts' | 'settings'>,
+export function defineTransform<const S extends ConfigDef>(
+  definition: { readonly configDef: S } & Omit<TransformDefinition<NoInfer<S>>, 'hasKeyValueVariants' | 'configDef'>,
 ): TransformDefinition<S> {
-  return { ...definition, ofParts: false };
+  return { ...definition, hasKeyValueVariants: false };
 }
 
-interface PartDefinition<S extends Settings> extends Omit<TransformDefinition<S>, 'ofParts' | 'open'> {
-  open(settings: SettingsOf<S>): (data: Data, record: DataRecord) => Data;
+interface PartDefinition<S extends ConfigDef> extends Omit<TransformDefinition<S>, 'hasKeyValueVariants' | 'open'> {
+  open(config: ParsedConfig<S>): (data: Data, record: DataRecord) => Data;
 }
 
 /** Defines a transform with `$Key` and `$Value` variants. */
-export function definePartTransform<const S extends Settings>(
-  definition: { readonly settings: S } & Omit<PartDefinition<NoInfer<S>>, 'settings'>,
+export function definePartTransform<const S extends ConfigDef>(
+  definition: { readonly configDef: S } & Omit<PartDefinition<NoInfer<S>>, 'configDef'>,
 ): TransformDefinition<S> {
   return {
     ...definition,
-    ofParts: true,
-    open(settings, part) {
-      const change = definition.open(settings);
+    hasKeyValueVariants: true,
+    open(configDef, part) {
+      const change = definition.open(configDef);
       return (record) => {
         const data = record[part];
         const changed = change(data, record);
@@ -82,7 +82,7 @@ export function definePartTransform<const S extends Settings>(
 }
 
 export const NULL_TO_DEFAULT = {
-  'replace.null.with.default': flag("whether a null field is replaced by its schema's default", {
+  'replace.null.with.default': boolean("whether a null field is replaced by its schema's default", {
     default: true,
   }),
 };
@@ -112,7 +112,7 @@ export function copyFields(data: Data, defaults: boolean): Record<string, unknow
   return fields;
 }
 
-const fieldSchemas = remembered(
+const fieldSchemas = memoizeBySchema(
   ({ fields = [] }) => new Map(fields.map((field) => [field.field, withoutField(field)])),
 );
 
@@ -144,7 +144,7 @@ export function duplicateField(name: string): DataError {
   return new DataError('The transform would give two fields this name.', { path: [name] });
 }
 
-/** Returns the value, or the schema's default if the value is null and `wanted` is set, or null. */
-export function orDefault(value: unknown, schema: DataSchema | undefined, wanted: boolean): unknown {
-  return value ?? (wanted && schema !== undefined ? defaultOf(schema) : undefined) ?? null;
+/** Returns the value, or the schema's default if the value is null and `useDefault` is set, or null. */
+export function orDefault(value: unknown, schema: DataSchema | undefined, useDefault: boolean): unknown {
+  return value ?? (useDefault && schema !== undefined ? getDefault(schema) : undefined) ?? null;
 }

@@ -1,6 +1,6 @@
 // ValueToKey: replaces the key with a struct of some of the value's fields.
 
-import { getField, remembered } from '../data/schema.ts';
+import { getField, memoizeBySchema } from '../data/schema.ts';
 import { list } from '../settings/setting.ts';
 import {
   defineTransform,
@@ -15,9 +15,9 @@ import {
 export const valueToKey = defineTransform({
   name: 'ValueToKey',
   doc: "replaces the key with some of the value's fields",
-  settings: { fields: list('the fields'), ...NULL_TO_DEFAULT },
+  configDef: { fields: list('the fields'), ...NULL_TO_DEFAULT },
   open({ fields, 'replace.null.with.default': defaults }) {
-    const keySchemaOf = remembered((schema) =>
+    const keySchema = memoizeBySchema((schema) =>
       withFields(
         { type: 'struct' },
         fields.map((field) => ({ ...requireField(schema, field)!, field })),
@@ -31,7 +31,7 @@ export const valueToKey = defineTransform({
       );
       return {
         ...record,
-        key: { schema: schema && keySchemaOf(schema), value: Object.fromEntries(entries) },
+        key: { schema: schema && keySchema(schema), value: Object.fromEntries(entries) },
       };
     };
   },

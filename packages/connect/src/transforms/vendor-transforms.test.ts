@@ -6,14 +6,14 @@ import { planTransforms } from './plan-transforms.ts';
 import type { DataRecord } from './transform.ts';
 
 function apply(config: Record<string, string>, value: unknown, key: unknown = null): DataRecord | undefined {
-  const problems: string[] = [];
+  const errors: string[] = [];
   const transform = planTransforms(
     { transforms: ['a'], predicates: [] },
-    Object.fromEntries(Object.entries(config).map(([name, each]) => [`transforms.a.${name}`, each])),
-    { of: 'test', providers: new Map() },
-    problems,
+    Object.fromEntries(Object.entries(config).map(([name, item]) => [`transforms.a.${name}`, item])),
+    { connector: 'test', providers: new Map() },
+    errors,
   );
-  assert.deepEqual(problems, []);
+  assert.deepEqual(errors, []);
   return transform!({
     topic: 'clicks',
     partition: 0,

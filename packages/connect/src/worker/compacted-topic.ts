@@ -9,7 +9,7 @@
 
 import { type Consumer, type Kafka, KafkaError, type Producer } from '@moldau/client';
 
-export interface CompactedTopicPlan {
+export interface CompactedTopicSpec {
   readonly topic: string;
   /** The partition count, used if the topic must be created. */
   readonly partitions: number;
@@ -20,21 +20,21 @@ export interface CompactedTopicPlan {
 export const OFFSETS_TOPIC = {
   topic: 'connect-offsets',
   partitions: 25,
-} as const satisfies CompactedTopicPlan;
+} as const satisfies CompactedTopicSpec;
 
 /** A key and its value. A null value deletes the key. */
 export type TopicEntry = readonly [key: string, value: unknown];
 
 /** Applies a record. `isReplay` is true for records that existed at startup. A null value is a tombstone. */
-export type TakeRecord = (key: string, value: unknown, old: boolean) => void;
+export type RecordHandler = (key: string, value: unknown, isReplay: boolean) => void;
 
 interface Waiter {
   readonly partition: number;
   readonly next: number;
-  readonly settle: (error?: Error) => void;
+  readonly complete: (error?: Error) => void;
 }
 
-const MOST_RECORDS = 1000;
+const MAX_POLL_RECORDS = 1000;
 
 export class CompactedTopic {
   readonly topic: string;
@@ -43,18 +43,18 @@ export class CompactedTopic {
   readonly ended: Promise<void>;
   readonly #producer: Producer;
   readonly #consumer: Consumer;
-  readonly #take: TakeRecord;
+  readonly #onRecord: RecordHandler;
   /** The offset after the last applied record, by partition. */
-  readonly #taken = new Map<number, number>();
+  readonly #positions = new Map<number, number>();
   #waiters: readonly Waiter[] = [];
-  #old = true;
-  #over = false;
+  #isReplay = true;
+  #stopped = false;
 
-  private constructor(topic: string, partitions: number, kafka: Kafka, producer: Producer, take: TakeRecord) {
+  private constructor(topic: string, partitions: number, kafka: Kafka, producer: Producer, onRecord: RecordHandler) {
     this.topic = topic;
     this.partitions = partitions;
     this.#producer = producer;
-    this.#take = take;
+    this.#onRecord = onRecord;
     this.#consumer = kafka.consumer({
       assign: Array.from({ length: partitions }, (_, partition) => ({ topic, partition })),
       from: 'earliest',
@@ -72,13 +72,13 @@ export class CompactedTopic {
   static async open(
     kafka: Kafka,
     producer: Producer,
-    plan: CompactedTopicPlan,
-    take: TakeRecord,
+    spec: CompactedTopicSpec,
+    onRecord: RecordHandler,
   ): Promise<CompactedTopic> {
-    const partitions = await prepare(kafka, plan);
-    const topic = new CompactedTopic(plan.topic, partitions, kafka, producer, take);
-    await topic.caughtUp();
-    topic.#old = false;
+    const partitions = await ensureTopic(kafka, spec);
+    const topic = new CompactedTopic(spec.topic, partitions, kafka, producer, onRecord);
+    await topic.readToEnd();
+    topic.#isReplay = false;
     return topic;
   }
 
@@ -92,7 +92,7 @@ export class CompactedTopic {
       key: Buffer.from(key),
       value: value === null ? null : Buffer.from(JSON.stringify(value)),
     });
-    await this.#reached(partition, offset + 1);
+    await this.#waitForOffset(partition, offset + 1);
   }
 
   async close(): Promise<void> {
@@ -104,27 +104,27 @@ export class CompactedTopic {
    *
    * @throws KafkaError
    */
-  async caughtUp(): Promise<void> {
+  async readToEnd(): Promise<void> {
     const all = Array.from({ length: this.partitions }, (_, partition) => ({ topic: this.topic, partition }));
     const [begins, ends] = await Promise.all([
       this.#consumer.beginningOffsets(all),
       this.#consumer.endOffsets(all),
     ]);
     const begin = new Map(begins.map(({ partition, offset }) => [partition, offset]));
-    const filled = ends.filter(({ partition, offset }) => offset > (begin.get(partition) ?? 0));
-    await Promise.all(filled.map(({ partition, offset }) => this.#reached(partition, offset)));
+    const nonEmpty = ends.filter(({ partition, offset }) => offset > (begin.get(partition) ?? 0));
+    await Promise.all(nonEmpty.map(({ partition, offset }) => this.#waitForOffset(partition, offset)));
   }
 
-  #reached(partition: number, next: number): Promise<void> {
-    if ((this.#taken.get(partition) ?? 0) >= next) return Promise.resolve();
-    if (this.#over) return Promise.reject(this.#noMore());
+  #waitForOffset(partition: number, next: number): Promise<void> {
+    if ((this.#positions.get(partition) ?? 0) >= next) return Promise.resolve();
+    if (this.#stopped) return Promise.reject(this.#stoppedError());
     return new Promise((resolve, reject) => {
-      const settle = (error?: Error): void => (error === undefined ? resolve() : reject(error));
-      this.#waiters = [...this.#waiters, { partition, next, settle }];
+      const complete = (error?: Error): void => (error === undefined ? resolve() : reject(error));
+      this.#waiters = [...this.#waiters, { partition, next, complete }];
     });
   }
 
-  #noMore(): Error {
+  #stoppedError(): Error {
     return new Error(`The worker has stopped reading ${this.topic}.`);
   }
 
@@ -132,27 +132,27 @@ export class CompactedTopic {
     try {
       await this.#readAll();
     } finally {
-      this.#over = true;
-      for (const { settle } of this.#waiters) settle(this.#noMore());
+      this.#stopped = true;
+      for (const { complete } of this.#waiters) complete(this.#stoppedError());
     }
   }
 
   async #readAll(): Promise<void> {
     const { source } = this.#consumer;
     for (;;) {
-      const taken = await source.take(MOST_RECORDS);
-      if (taken === undefined) return;
-      for (const { key, value } of taken.records) this.#takeOne(key, value);
-      source.done(taken.partition, taken.nextOffset);
-      this.#taken.set(taken.partition.partition, taken.nextOffset);
-      const reached = ({ partition, next }: Waiter): boolean => (this.#taken.get(partition) ?? 0) >= next;
-      const done = this.#waiters.filter(reached);
-      this.#waiters = this.#waiters.filter((waiter) => !reached(waiter));
-      for (const { settle } of done) settle();
+      const batch = await source.poll(MAX_POLL_RECORDS);
+      if (batch === undefined) return;
+      for (const { key, value } of batch.records) this.#applyRecord(key, value);
+      source.done(batch.partition, batch.nextOffset);
+      this.#positions.set(batch.partition.partition, batch.nextOffset);
+      const isReached = ({ partition, next }: Waiter): boolean => (this.#positions.get(partition) ?? 0) >= next;
+      const done = this.#waiters.filter(isReached);
+      this.#waiters = this.#waiters.filter((waiter) => !isReached(waiter));
+      for (const { complete } of done) complete();
     }
   }
 
-  #takeOne(key: unknown, value: unknown): void {
+  #applyRecord(key: unknown, value: unknown): void {
     if (!(key instanceof Uint8Array)) return;
     let parsed: unknown = null;
     try {
@@ -161,31 +161,31 @@ export class CompactedTopic {
       // Ignore a record that is not JSON. Neither Moldau nor Kafka Connect wrote it.
       return;
     }
-    this.#take(Buffer.from(key).toString(), parsed, this.#old);
+    this.#onRecord(Buffer.from(key).toString(), parsed, this.#isReplay);
   }
 }
 
 /** Creates the topic or verifies that it is compacted, and returns its partition count. */
-async function prepare(
+async function ensureTopic(
   { admin }: Kafka,
-  { topic, partitions, replicationFactor }: CompactedTopicPlan,
+  { topic, partitions, replicationFactor }: CompactedTopicSpec,
 ): Promise<number> {
   try {
-    const made = await admin.topics.create({
+    const created = await admin.topics.create({
       topic,
       partitions,
       ...(replicationFactor === undefined ? {} : { replicationFactor }),
       configs: { 'cleanup.policy': 'compact' },
     });
-    return made.partitions > 0 ? made.partitions : partitions;
+    return created.partitions > 0 ? created.partitions : partitions;
   } catch (error) {
     if (!(error instanceof KafkaError) || error.code !== 'TOPIC_ALREADY_EXISTS') throw error;
   }
-  const settings = await admin.configs.describe(
+  const configs = await admin.configs.describe(
     { type: 'topic', name: topic },
     { names: ['cleanup.policy'] },
   );
-  const policy = settings.get('cleanup.policy')?.value;
+  const policy = configs.get('cleanup.policy')?.value;
   if (policy !== 'compact')
     throw new Error(
       `The topic ${topic} has cleanup.policy=${policy}, so retention would delete connectors, ` + 'offsets and statuses. Set it to compact, or configure another topic.',

@@ -16,31 +16,31 @@ import {
   type StoredState,
   type StoredStates,
   taskKey,
-  userOfTopic,
+  connectorFromTopicKey,
 } from './stored-states.ts';
-import { type Shares, slotForTask, type SlotLoad } from './work-shares.ts';
+import { type SlotAssignment, slotForTask, type SlotLoad } from './work-shares.ts';
 
 export interface Leader {
   /** The leader's address, which is also its worker id. */
   readonly worker: string;
-  readonly shares: Shares;
+  readonly assignment: SlotAssignment;
   /** Returns the number of tasks that a connector needs, or an error message if it cannot run. */
-  readonly tasksOf: (connector: StoredConnector) => number | string;
+  readonly taskCount: (connector: StoredConnector) => number | string;
 }
 
 /** Returns the records that the config topic lacks. */
-export function missingConfigs(connectors: StoredConnectors, leader: Leader): readonly TopicEntry[] {
+export function missingConfigRecords(connectors: StoredConnectors, leader: Leader): readonly TopicEntry[] {
   const { all } = connectors;
   const tasks = new Map<number, number>();
   const count = (slot: number): unknown => tasks.set(slot, (tasks.get(slot) ?? 0) + 1);
   for (const { slots } of all) slots.forEach(count);
   const missing: TopicEntry[] = connectors.leader === leader.worker ? [] : [leaderRecord(leader.worker)];
   for (const connector of all) {
-    const told = leader.tasksOf(connector);
-    const wanted = connector.target === 'STOPPED' || typeof told === 'string' ? 0 : told;
+    const requested = leader.taskCount(connector);
+    const wanted = connector.targetState === 'STOPPED' || typeof requested === 'string' ? 0 : requested;
     const slots = connector.slots.slice(0, wanted);
     for (let task = slots.length; task < wanted; task++) {
-      const slot = slotForTask(leader.shares, tasks);
+      const slot = slotForTask(leader.assignment, tasks);
       slots.push(slot);
       count(slot);
     }
@@ -50,7 +50,7 @@ export function missingConfigs(connectors: StoredConnectors, leader: Leader): re
 }
 
 /** Returns the records that the status topic lacks. */
-export function missingStates(
+export function missingStatusRecords(
   connectors: StoredConnectors,
   states: StoredStates,
   leader: Leader,
@@ -59,8 +59,8 @@ export function missingStates(
   const wanted: TopicEntry[] = [];
   for (const connector of connectors.all) {
     const { name, slots } = connector;
-    const failure = leader.tasksOf(connector);
-    const state = typeof failure === 'string' ? 'FAILED' : stateOf(connector);
+    const failure = leader.taskCount(connector);
+    const state = typeof failure === 'string' ? 'FAILED' : toConnectorState(connector);
     const trace = typeof failure === 'string' ? failure : null;
     wanted.push([
       connectorKey(name),
@@ -69,16 +69,16 @@ export function missingStates(
     expected.add(connectorKey(name));
     for (const task of slots.keys()) expected.add(taskKey(name, task));
   }
-  const stays = (key: string): boolean => {
-    const user = userOfTopic(key);
-    return user === undefined ? expected.has(key) : connectors.get(user) !== undefined;
+  const isCurrent = (key: string): boolean => {
+    const connectorName = connectorFromTopicKey(key);
+    return connectorName === undefined ? expected.has(key) : connectors.get(connectorName) !== undefined;
   };
-  const gone = [...states.keys].filter((key) => !stays(key)).map((key): TopicEntry => [key, null]);
-  return [...wanted.filter((record) => !states.has(record)), ...gone];
+  const tombstones = [...states.keys].filter((key) => !isCurrent(key)).map((key): TopicEntry => [key, null]);
+  return [...wanted.filter((record) => !states.has(record)), ...tombstones];
 }
 
-function stateOf({ target }: StoredConnector): State {
-  return target === 'STARTED' ? 'RUNNING' : target;
+function toConnectorState({ targetState }: StoredConnector): State {
+  return targetState === 'STARTED' ? 'RUNNING' : targetState;
 }
 
 /** Returns each slot that has tasks, with the worker that last ran them. */

@@ -12,33 +12,33 @@ import {
 
 const FILE = { 'connector.class': 'lines', file: 'x', topics: 'a' };
 
-function taken(records: readonly TopicEntry[], old = false): [StoredConnectors, RestartRequest[]] {
+function applyAll(records: readonly TopicEntry[], isReplay = false): [StoredConnectors, RestartRequest[]] {
   const restarts: RestartRequest[] = [];
   const connectors = new StoredConnectors({
     restart: (request) => restarts.push(request),
     logLevel: () => {},
   });
-  for (const [key, value] of records) connectors.take(key, JSON.parse(JSON.stringify(value)), old);
+  for (const [key, value] of records) connectors.apply(key, JSON.parse(JSON.stringify(value)), isReplay);
   return [connectors, restarts];
 }
 
 void test('a connector exists from its config record until its deletion, whatever its name', () => {
   const name = 'commit-connector-a b';
-  const made = [targetRecord(name, 'STOPPED'), tasksRecord(name, [3, 0]), configRecord(name, FILE)];
-  assert.deepEqual(taken(made.slice(0, 2))[0].all, []);
-  assert.deepEqual(taken(made)[0].all, [{ name, config: FILE, target: 'STOPPED', slots: [3, 0] }]);
-  const again = [
-    ...made,
+  const created = [targetRecord(name, 'STOPPED'), tasksRecord(name, [3, 0]), configRecord(name, FILE)];
+  assert.deepEqual(applyAll(created.slice(0, 2))[0].all, []);
+  assert.deepEqual(applyAll(created)[0].all, [{ name, config: FILE, targetState: 'STOPPED', slots: [3, 0] }]);
+  const recreated = [
+    ...created,
     configRecord(name, null),
     targetRecord(name, null),
     tasksRecord(name, null),
-    made[2]!,
+    created[2]!,
   ];
-  assert.deepEqual(taken(again)[0].get(name), { name, config: FILE, target: 'STARTED', slots: [] });
+  assert.deepEqual(applyAll(recreated)[0].get(name), { name, config: FILE, targetState: 'STARTED', slots: [] });
 });
 
 void test('reads the records that Kafka Connect workers wrote', () => {
-  const [connectors] = taken([
+  const [connectors] = applyAll([
     ['session-key', { key: 'c2VjcmV0', algorithm: 'HmacSHA256', 'creation-timestamp': 1 }],
     ['connector-file', { properties: FILE }],
     [
@@ -51,13 +51,13 @@ void test('reads the records that Kafka Connect workers wrote', () => {
     ['connector-old', { properties: FILE }],
   ]);
   assert.deepEqual(connectors.all, [
-    { name: 'file', config: FILE, target: 'STOPPED', slots: [] },
-    { name: 'old', config: FILE, target: 'PAUSED', slots: [] },
+    { name: 'file', config: FILE, targetState: 'STOPPED', slots: [] },
+    { name: 'old', config: FILE, targetState: 'PAUSED', slots: [] },
   ]);
 });
 
 void test('applies a restart request when it is new, but not on replay', () => {
   const request = { connector: 'a', includeTasks: true, onlyFailed: false, task: 2 };
-  assert.deepEqual(taken([restartRecord(request)])[1], [request]);
-  assert.deepEqual(taken([restartRecord(request)], true)[1], []);
+  assert.deepEqual(applyAll([restartRecord(request)])[1], [request]);
+  assert.deepEqual(applyAll([restartRecord(request)], true)[1], []);
 });

@@ -19,7 +19,7 @@ export type ConnectorConfig = Readonly<Record<string, string>>;
 export interface StoredConnector {
   readonly name: string;
   readonly config: ConnectorConfig;
-  readonly target: TargetState;
+  readonly targetState: TargetState;
   /** The slot of each task. */
   readonly slots: readonly number[];
 }
@@ -66,14 +66,14 @@ export interface WorkerRequests {
 }
 
 /** Each of these is set and deleted by a separate record. */
-interface Parts {
+interface ConnectorRecords {
   readonly config?: ConnectorConfig | undefined;
   readonly target?: TargetState | undefined;
   readonly slots?: readonly number[] | undefined;
 }
 
 export class StoredConnectors {
-  readonly #parts = new Map<string, Parts>();
+  readonly #records = new Map<string, ConnectorRecords>();
   readonly #requests: WorkerRequests;
   #leader: string | undefined;
 
@@ -91,59 +91,59 @@ export class StoredConnectors {
   }
 
   get all(): readonly StoredConnector[] {
-    return [...this.#parts.keys()].flatMap((name) => this.get(name) ?? []);
+    return [...this.#records.keys()].flatMap((name) => this.get(name) ?? []);
   }
 
   get(name: string): StoredConnector | undefined {
-    const { config, target = 'STARTED', slots = [] } = this.#parts.get(name) ?? {};
-    return config === undefined ? undefined : { name, config, target, slots };
+    const { config, target: targetState = 'STARTED', slots = [] } = this.#records.get(name) ?? {};
+    return config === undefined ? undefined : { name, config, targetState, slots };
   }
 
-  take(key: string, value: unknown, old: boolean): void {
-    const told = isObject(value) ? value : undefined;
-    if (key === 'leader') this.#leader = textOr(told?.worker_id, undefined);
+  apply(key: string, value: unknown, isReplay: boolean): void {
+    const fields = isObject(value) ? value : undefined;
+    if (key === 'leader') this.#leader = textOr(fields?.worker_id, undefined);
     const [, kind, name = ''] =
       /^(connector|target-state|commit|restart-connector|logger-cluster)-(.+)$/s.exec(key) ?? [];
-    if (kind === 'connector') this.#know(name, { config: configOf(told?.properties) });
+    if (kind === 'connector') this.#update(name, { config: parseStoredConfig(fields?.properties) });
     else if (kind === 'target-state')
-      this.#know(name, { target: targetOf(told?.['state.v2'] ?? told?.state) });
-    else if (kind === 'commit') this.#know(name, { slots: slotsOf(told?.slots) });
-    else if (old || told === undefined) return;
+      this.#update(name, { target: parseTargetState(fields?.['state.v2'] ?? fields?.state) });
+    else if (kind === 'commit') this.#update(name, { slots: parseSlots(fields?.slots) });
+    else if (isReplay || fields === undefined) return;
     else if (kind === 'restart-connector')
       this.#requests.restart({
         connector: name,
-        includeTasks: told['include-tasks'] === true,
-        onlyFailed: told['only-failed'] === true,
-        ...(typeof told.task === 'number' ? { task: told.task } : {}),
+        includeTasks: fields['include-tasks'] === true,
+        onlyFailed: fields['only-failed'] === true,
+        ...(typeof fields.task === 'number' ? { task: fields.task } : {}),
       });
-    else if (kind === 'logger-cluster') this.#requests.logLevel(name, textOr(told.level, 'INFO'));
+    else if (kind === 'logger-cluster') this.#requests.logLevel(name, textOr(fields.level, 'INFO'));
   }
 
-  #know(name: string, news: Parts): void {
-    const parts = { ...this.#parts.get(name), ...news };
-    if (Object.values(parts).every((part) => part === undefined)) this.#parts.delete(name);
-    else this.#parts.set(name, parts);
+  #update(name: string, changes: ConnectorRecords): void {
+    const records = { ...this.#records.get(name), ...changes };
+    if (Object.values(records).every((part) => part === undefined)) this.#records.delete(name);
+    else this.#records.set(name, records);
   }
 }
 
-function configOf(value: unknown): ConnectorConfig | undefined {
+function parseStoredConfig(value: unknown): ConnectorConfig | undefined {
   if (!isObject(value)) return undefined;
   return Object.fromEntries(
     Object.entries(value).flatMap(([name, text]) => (typeof text === 'string' ? [[name, text]] : [])),
   );
 }
 
-function targetOf(value: unknown): TargetState | undefined {
+function parseTargetState(value: unknown): TargetState | undefined {
   return value === 'STARTED' || value === 'PAUSED' || value === 'STOPPED' ? value : undefined;
 }
 
 /** Records from Kafka Connect's workers have a task count but no slots. */
-function slotsOf(value: unknown): readonly number[] | undefined {
+function parseSlots(value: unknown): readonly number[] | undefined {
   return Array.isArray(value) && value.every((slot) => Number.isInteger(slot))
     ? (value as number[])
     : undefined;
 }
 
-function textOr<T>(value: unknown, otherwise: T): string | T {
-  return typeof value === 'string' ? value : otherwise;
+function textOr<T>(value: unknown, fallback: T): string | T {
+  return typeof value === 'string' ? value : fallback;
 }

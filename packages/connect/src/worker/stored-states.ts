@@ -20,18 +20,18 @@ export interface StoredState {
 
 export const connectorKey = (connector: string): string => `status-connector-${connector}`;
 export const taskKey = (connector: string, task: number): string => `status-task-${connector}-${task}`;
-const TOPIC = 'status-topic-';
+const TOPIC_KEY_PREFIX = 'status-topic-';
 /** Separates the topic from the connector in an active-topic key. Topic names cannot contain a colon. */
-const USER = ':connector-';
+const CONNECTOR_SEPARATOR = ':connector-';
 
 export function topicRecord(topic: string, connector: string, task: number, now: number): TopicEntry {
   const value = { topic: { name: topic, connector, task, discoverTimestamp: now } };
-  return [`${TOPIC}${topic}${USER}${connector}`, value];
+  return [`${TOPIC_KEY_PREFIX}${topic}${CONNECTOR_SEPARATOR}${connector}`, value];
 }
 
 /** Returns the connector of an active-topic key, or undefined for any other key. */
-export function userOfTopic(key: string): string | undefined {
-  return key.startsWith(TOPIC) ? key.slice(key.indexOf(USER) + USER.length) : undefined;
+export function connectorFromTopicKey(key: string): string | undefined {
+  return key.startsWith(TOPIC_KEY_PREFIX) ? key.slice(key.indexOf(CONNECTOR_SEPARATOR) + CONNECTOR_SEPARATOR.length) : undefined;
 }
 
 export class StoredStates {
@@ -41,7 +41,7 @@ export class StoredStates {
     return this.#values.keys();
   }
 
-  take(key: string, value: unknown): void {
+  apply(key: string, value: unknown): void {
     if (value === null) this.#values.delete(key);
     else this.#values.set(key, value);
   }
@@ -56,8 +56,8 @@ export class StoredStates {
 
   /** Returns the status keys of a connector's active topics, by topic name. */
   topics(connector: string): ReadonlyMap<string, string> {
-    const keys = [...this.#values.keys()].filter((key) => userOfTopic(key) === connector);
-    return new Map(keys.map((key) => [key.slice(TOPIC.length, key.indexOf(USER)), key]));
+    const keys = [...this.#values.keys()].filter((key) => connectorFromTopicKey(key) === connector);
+    return new Map(keys.map((key) => [key.slice(TOPIC_KEY_PREFIX.length, key.indexOf(CONNECTOR_SEPARATOR)), key]));
   }
 
   /** Returns true if the record is already stored. */

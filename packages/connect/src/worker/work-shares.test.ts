@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type SlotLoad, shareSlots, slotForTask } from './work-shares.ts';
+import { type SlotLoad, assignSlots, slotForTask } from './work-shares.ts';
 
 /** Returns the number of tasks that each worker is assigned. */
 function tasks(workers: readonly string[], loads: readonly SlotLoad[]): Record<string, number> {
-  const shares = shareSlots(workers, 25, loads);
+  const assignment = assignSlots(workers, 25, loads);
   assert.deepEqual(
-    [...shares.values()].flat().toSorted((a, b) => a - b),
+    [...assignment.values()].flat().toSorted((a, b) => a - b),
     Array.from({ length: 25 }, (_, slot) => slot),
     'every slot has one worker',
   );
-  const of = (slot: number): number => loads.find((load) => load.slot === slot)?.tasks ?? 0;
+  const taskCount = (slot: number): number => loads.find((load) => load.slot === slot)?.tasks ?? 0;
   return Object.fromEntries(
-    [...shares].map(([worker, slots]) => [worker, slots.reduce((sum, slot) => sum + of(slot), 0)]),
+    [...assignment].map(([worker, slots]) => [worker, slots.reduce((sum, slot) => sum + taskCount(slot), 0)]),
   );
 }
 
@@ -28,23 +28,23 @@ void test('balances tasks when a worker joins or leaves', () => {
 });
 
 void test('keeps tasks on their worker while the assignment is balanced', () => {
-  const shares = shareSlots(['b', 'a'], 25, slots('a', 'b', 'b'));
-  assert.ok(shares.get('a')!.includes(0));
-  assert.ok(shares.get('b')!.includes(1) && shares.get('b')!.includes(2));
+  const assignment = assignSlots(['b', 'a'], 25, slots('a', 'b', 'b'));
+  assert.ok(assignment.get('a')!.includes(0));
+  assert.ok(assignment.get('b')!.includes(1) && assignment.get('b')!.includes(2));
 });
 
 void test('puts a new task in an empty slot of the least loaded worker', () => {
-  const shares = new Map([
+  const assignment = new Map([
     ['a', [0, 1, 2]],
     ['b', [3, 4]],
   ]);
-  const given = new Map<number, number>();
+  const tasksBySlot = new Map<number, number>();
   for (let task = 0; task < 4; task++) {
-    const slot = slotForTask(shares, given);
-    given.set(slot, (given.get(slot) ?? 0) + 1);
+    const slot = slotForTask(assignment, tasksBySlot);
+    tasksBySlot.set(slot, (tasksBySlot.get(slot) ?? 0) + 1);
   }
   assert.deepEqual(
-    [...given],
+    [...tasksBySlot],
     [
       [0, 1],
       [3, 1],

@@ -16,9 +16,9 @@ export interface SlotLoad {
 }
 
 /** The slots of each worker. */
-export type Shares = ReadonlyMap<string, readonly number[]>;
+export type SlotAssignment = ReadonlyMap<string, readonly number[]>;
 
-class Share {
+class WorkerLoad {
   readonly worker: string;
   readonly loads: SlotLoad[] = [];
 
@@ -32,27 +32,27 @@ class Share {
 }
 
 /** Assigns slots 0 to `count` - 1 to the workers. */
-export function shareSlots(workers: readonly string[], count: number, loads: readonly SlotLoad[]): Shares {
-  const shares = workers.map((worker) => new Share(worker));
-  const least = (): Share => shares.reduce((a, b) => (b.tasks < a.tasks ? b : a));
-  const most = (): Share => shares.reduce((a, b) => (b.tasks > a.tasks ? b : a));
-  const [staying, homeless] = [true, false].map((stays) =>
-    loads.filter(({ worker }) => shares.some((share) => share.worker === worker) === stays),
+export function assignSlots(workers: readonly string[], count: number, loads: readonly SlotLoad[]): SlotAssignment {
+  const workerLoads = workers.map((worker) => new WorkerLoad(worker));
+  const leastLoaded = (): WorkerLoad => workerLoads.reduce((a, b) => (b.tasks < a.tasks ? b : a));
+  const mostLoaded = (): WorkerLoad => workerLoads.reduce((a, b) => (b.tasks > a.tasks ? b : a));
+  const [sticky, orphaned] = [true, false].map((stays) =>
+    loads.filter(({ worker }) => workerLoads.some((workerLoad) => workerLoad.worker === worker) === stays),
   );
-  for (const load of staying!) shares.find(({ worker }) => worker === load.worker)!.loads.push(load);
-  for (const load of homeless!) least().loads.push(load);
+  for (const load of sticky!) workerLoads.find(({ worker }) => worker === load.worker)!.loads.push(load);
+  for (const load of orphaned!) leastLoaded().loads.push(load);
   for (;;) {
-    const [from, to] = [most(), least()];
+    const [from, to] = [mostLoaded(), leastLoaded()];
     const moved = from.loads.findIndex(({ tasks }) => tasks < from.tasks - to.tasks);
     if (moved < 0) break;
     to.loads.push(...from.loads.splice(moved, 1));
   }
   // Distribute the empty slots too, so that each worker has slots for future tasks.
-  const taken = new Set(loads.map(({ slot }) => slot));
+  const usedSlots = new Set(loads.map(({ slot }) => slot));
   for (let slot = 0; slot < count; slot++)
-    if (!taken.has(slot))
-      shares.reduce((a, b) => (b.loads.length < a.loads.length ? b : a)).loads.push({ slot, tasks: 0 });
-  return new Map(shares.map(({ worker, loads: own }) => [worker, own.map(({ slot }) => slot)]));
+    if (!usedSlots.has(slot))
+      workerLoads.reduce((a, b) => (b.loads.length < a.loads.length ? b : a)).loads.push({ slot, tasks: 0 });
+  return new Map(workerLoads.map(({ worker, loads: workerSlots }) => [worker, workerSlots.map(({ slot }) => slot)]));
 }
 
 /**
@@ -60,10 +60,10 @@ export function shareSlots(workers: readonly string[], count: number, loads: rea
  *
  * @param tasks the number of tasks in each slot
  */
-export function slotForTask(shares: Shares, tasks: ReadonlyMap<number, number>): number {
-  const of = (slot: number): number => tasks.get(slot) ?? 0;
-  const sum = (slots: readonly number[]): number => slots.reduce((total, slot) => total + of(slot), 0);
-  const candidates = [...shares.values()].filter((slots) => slots.length > 0);
+export function slotForTask(assignment: SlotAssignment, tasks: ReadonlyMap<number, number>): number {
+  const taskCount = (slot: number): number => tasks.get(slot) ?? 0;
+  const sum = (slots: readonly number[]): number => slots.reduce((total, slot) => total + taskCount(slot), 0);
+  const candidates = [...assignment.values()].filter((slots) => slots.length > 0);
   const slots = candidates.reduce((a, b) => (sum(b) < sum(a) ? b : a), candidates[0] ?? [0]);
-  return slots.reduce((a, b) => (of(b) < of(a) ? b : a));
+  return slots.reduce((a, b) => (taskCount(b) < taskCount(a) ? b : a));
 }

@@ -11,9 +11,9 @@
 
 import type { Kafka } from '@moldau/client';
 import { createMembership } from '@moldau/client/consumer/group/create-membership.ts';
-import type { OwnAssignor, SubscribedMember } from '@moldau/client/consumer/group/assignor/own-assignor.ts';
+import type { CustomAssignor, SubscribedMember } from '@moldau/client/consumer/group/assignor/own-assignor.ts';
 import type { Membership } from '@moldau/client/consumer/membership.ts';
-import { shareSlots, type Shares, type SlotLoad } from './work-shares.ts';
+import { assignSlots, type SlotAssignment, type SlotLoad } from './work-shares.ts';
 
 export interface WorkerGroupOptions {
   readonly kafka: Kafka;
@@ -27,22 +27,22 @@ export interface WorkerGroupOptions {
   /** Stops this worker's sources, and resolves when they have stopped. */
   readonly stopSources: () => Promise<void>;
   /** Called when a rebalance has completed. The assignment may have changed. */
-  readonly settled: () => void;
+  readonly onStable: () => void;
   /** Called if two workers have the same id. */
-  readonly twice: () => void;
-  readonly failed: (error: Error) => void;
+  readonly onDuplicateId: () => void;
+  readonly onFailure: (error: Error) => void;
 }
 
-const REBALANCE_MS = 60_000;
-const HEARTBEATS_A_SESSION = 3;
+const REBALANCE_TIMEOUT_MS = 60_000;
+const HEARTBEATS_PER_SESSION = 3;
 
 export class WorkerGroup {
   readonly #options: WorkerGroupOptions;
   readonly #membership: Membership;
   readonly #slots = new Set<number>();
-  #leads = false;
-  #shares: Shares = new Map();
-  #waiting: (() => void)[] = [];
+  #isLeader = false;
+  #assignment: SlotAssignment = new Map();
+  #waiters: (() => void)[] = [];
 
   constructor(options: WorkerGroupOptions) {
     this.#options = options;
@@ -52,8 +52,8 @@ export class WorkerGroup {
       protocol: 'classic',
       assignors: [this.#assignor()],
       sessionTimeout,
-      heartbeatInterval: Math.ceil(sessionTimeout / HEARTBEATS_A_SESSION) - 1,
-      rebalanceTimeout: REBALANCE_MS,
+      heartbeatInterval: Math.ceil(sessionTimeout / HEARTBEATS_PER_SESSION) - 1,
+      rebalanceTimeout: REBALANCE_TIMEOUT_MS,
     });
     this.#membership.subscribe([configs, offsets]);
   }
@@ -67,13 +67,13 @@ export class WorkerGroup {
     return this.#slots;
   }
 
-  get leads(): boolean {
-    return this.running && this.#leads;
+  get isLeader(): boolean {
+    return this.running && this.#isLeader;
   }
 
   /** The slots of all workers. Known only on the leader. */
-  get shares(): Shares {
-    return this.#shares;
+  get assignment(): SlotAssignment {
+    return this.#assignment;
   }
 
   join(): void {
@@ -81,57 +81,57 @@ export class WorkerGroup {
       assigned: (partitions) => {
         for (const { topic, partition } of partitions)
           if (topic === this.#options.offsets) this.#slots.add(partition);
-          else this.#leads = true;
+          else this.#isLeader = true;
       },
       // The protocol is eager, so all partitions are revoked.
       revoke: async () => {
         await this.#options.stopSources();
-        this.#forget();
+        this.#clearAssignment();
       },
       lost: () => {
-        this.#forget();
+        this.#clearAssignment();
         void this.#options.stopSources();
       },
       changed: (state) => {
-        if (state.state === 'failed') this.#options.failed(state.error);
+        if (state.state === 'failed') this.#options.onFailure(state.error);
         if (state.state !== 'running') return;
-        const waiting = this.#waiting;
-        this.#waiting = [];
-        for (const resolve of waiting) resolve();
-        this.#options.settled();
+        const waiters = this.#waiters;
+        this.#waiters = [];
+        for (const resolve of waiters) resolve();
+        this.#options.onStable();
       },
     });
   }
 
   /** Resolves when no rebalance is in progress. */
-  async rest(): Promise<void> {
-    if (!this.running) await new Promise<void>((resolve) => this.#waiting.push(resolve));
+  async waitUntilStable(): Promise<void> {
+    if (!this.running) await new Promise<void>((resolve) => this.#waiters.push(resolve));
   }
 
   leave(): Promise<void> {
     return this.#membership.leave();
   }
 
-  #forget(): void {
+  #clearAssignment(): void {
     this.#slots.clear();
-    this.#leads = false;
+    this.#isLeader = false;
   }
 
-  #assignor(): OwnAssignor {
-    const { worker, configs, offsets, loads, twice } = this.#options;
-    const nameOf = ({ userData }: SubscribedMember): string => Buffer.from(userData ?? []).toString();
+  #assignor(): CustomAssignor {
+    const { worker, configs, offsets, loads, onDuplicateId } = this.#options;
+    const workerId = ({ userData }: SubscribedMember): string => Buffer.from(userData ?? []).toString();
     return {
       name: 'moldau-connect',
       userData: Buffer.from(worker),
       assign: (topics, members) => {
         // Workers with the same id cannot be distinguished, so only the first one gets slots.
-        const byName = new Map(members.toReversed().map((member) => [nameOf(member), member.memberId]));
-        if (byName.size < members.length) twice();
-        this.#shares = shareSlots([...byName.keys()], topics.get(offsets) ?? 0, loads());
+        const byName = new Map(members.toReversed().map((member) => [workerId(member), member.memberId]));
+        if (byName.size < members.length) onDuplicateId();
+        this.#assignment = assignSlots([...byName.keys()], topics.get(offsets) ?? 0, loads());
         return new Map(
           [...byName].map(([name, member]) => {
-            const shared = this.#shares.get(name)!.map((partition) => ({ topic: offsets, partition }));
-            return [member, name === worker ? [...shared, { topic: configs, partition: 0 }] : shared];
+            const slots = this.#assignment.get(name)!.map((partition) => ({ topic: offsets, partition }));
+            return [member, name === worker ? [...slots, { topic: configs, partition: 0 }] : slots];
           }),
         );
       },

@@ -6,10 +6,10 @@
 // Invariants: a task starts only after the previous instance of that task has stopped.
 
 import type { RunningConnector } from '../running-connector.ts';
-import { messageOf } from '../sink/patience.ts';
+import { errorMessage } from '../sink/patience.ts';
 import type { ConnectorConfig, RestartRequest } from './stored-connectors.ts';
 
-export interface WantedTask {
+export interface TaskSpec {
   readonly connector: string;
   readonly task: number;
   readonly config: ConnectorConfig;
@@ -19,16 +19,16 @@ export type TaskState = 'UNASSIGNED' | 'RUNNING' | 'FAILED';
 
 export interface WorkerTasksOptions {
   /** Starts a task. Rejects if the task cannot run. */
-  readonly open: (wanted: WantedTask) => Promise<RunningConnector>;
+  readonly open: (spec: TaskSpec) => Promise<RunningConnector>;
   /** Called when the state of a task has changed. */
-  readonly changed: () => void;
+  readonly onStateChange: () => void;
 }
 
 export class WorkerTasks {
   readonly #options: WorkerTasksOptions;
   readonly #tasks = new Map<string, WorkerTask>();
   /** Tasks that were closed and have not stopped yet. */
-  readonly #ending = new Map<string, Promise<void>>();
+  readonly #stopping = new Map<string, Promise<void>>();
 
   constructor(options: WorkerTasksOptions) {
     this.#options = options;
@@ -38,73 +38,73 @@ export class WorkerTasks {
     return [...this.#tasks.values()];
   }
 
-  want(wanted: readonly WantedTask[]): void {
-    const names = new Map(wanted.map((task) => [nameOf(task), task]));
-    for (const [name, { wanted: had }] of this.#tasks)
-      if (JSON.stringify(names.get(name)?.config) !== JSON.stringify(had.config)) void this.#end(name);
-    for (const [name, task] of names) if (!this.#tasks.has(name)) this.#begin(name, task);
+  reconcile(specs: readonly TaskSpec[]): void {
+    const names = new Map(specs.map((task) => [taskId(task), task]));
+    for (const [name, { spec: current }] of this.#tasks)
+      if (JSON.stringify(names.get(name)?.config) !== JSON.stringify(current.config)) void this.#stopTask(name);
+    for (const [name, task] of names) if (!this.#tasks.has(name)) this.#startTask(name, task);
   }
 
   restart({ connector, includeTasks, onlyFailed, task }: RestartRequest): void {
     if (!includeTasks) return;
-    for (const each of this.all) {
-      const meant = each.wanted.connector === connector && (task ?? each.wanted.task) === each.wanted.task;
-      if (!meant || (onlyFailed && each.state !== 'FAILED')) continue;
-      const name = nameOf(each.wanted);
-      void this.#end(name);
-      this.#begin(name, each.wanted);
+    for (const workerTask of this.all) {
+      const isSelected = workerTask.spec.connector === connector && (task ?? workerTask.spec.task) === workerTask.spec.task;
+      if (!isSelected || (onlyFailed && workerTask.state !== 'FAILED')) continue;
+      const name = taskId(workerTask.spec);
+      void this.#stopTask(name);
+      this.#startTask(name, workerTask.spec);
     }
   }
 
   /** Stops the tasks that match the predicate, and resolves when they have stopped. */
-  async stop(which: (task: WorkerTask) => boolean): Promise<void> {
-    await Promise.all([...this.#tasks].filter(([, task]) => which(task)).map(([name]) => this.#end(name)));
+  async stop(predicate: (task: WorkerTask) => boolean): Promise<void> {
+    await Promise.all([...this.#tasks].filter(([, task]) => predicate(task)).map(([name]) => this.#stopTask(name)));
   }
 
   async close(): Promise<void> {
     await this.stop(() => true);
-    await Promise.all(this.#ending.values());
+    await Promise.all(this.#stopping.values());
   }
 
-  #begin(name: string, wanted: WantedTask): void {
-    const { open, changed } = this.#options;
-    const before = this.#ending.get(name);
+  #startTask(name: string, spec: TaskSpec): void {
+    const { open, onStateChange } = this.#options;
+    const previousStopped = this.#stopping.get(name);
     this.#tasks.set(
       name,
-      new WorkerTask(wanted, changed, async () => {
-        await before;
-        return open(wanted);
+      new WorkerTask(spec, onStateChange, async () => {
+        await previousStopped;
+        return open(spec);
       }),
     );
   }
 
-  #end(name: string): Promise<void> {
+  #stopTask(name: string): Promise<void> {
     const task = this.#tasks.get(name);
     this.#tasks.delete(name);
-    const ending = Promise.all([this.#ending.get(name), task?.close()]).then(() => {
-      if (this.#ending.get(name) === ending) this.#ending.delete(name);
+    const stopping = Promise.all([this.#stopping.get(name), task?.close()]).then(() => {
+      if (this.#stopping.get(name) === stopping) this.#stopping.delete(name);
     });
-    this.#ending.set(name, ending);
-    return ending;
+    this.#stopping.set(name, stopping);
+    return stopping;
   }
 }
 
 export class WorkerTask {
-  readonly wanted: WantedTask;
-  #opened: Promise<RunningConnector | undefined>;
+  readonly spec: TaskSpec;
+  #opening: Promise<RunningConnector | undefined>;
   #running: RunningConnector | undefined;
   #failure: string | undefined;
   #closed = false;
 
-  constructor(wanted: WantedTask, changed: () => void, open: () => Promise<RunningConnector>) {
-    this.wanted = wanted;
-    this.#opened = this.#open(open)
+  constructor(spec: TaskSpec, onStateChange: () => void, open: () => Promise<RunningConnector>) {
+    this.spec = spec;
+    this.#opening = this.#open(open)
       .catch((error: unknown) => {
-        this.#failure = messageOf(error);
+        this.#failure = errorMessage(error);
         return undefined;
       })
-      .finally(changed);
-    void this.#opened.then((running) => running?.ended).finally(changed);
+      .finally(onStateChange);
+    void this.#opening.then((running) => running?.ended).finally(onStateChange);
   }
 
   get state(): TaskState {
@@ -113,21 +113,21 @@ export class WorkerTask {
   }
 
   /** The error of a failed task, or the error that a running task is retrying. */
-  get trouble(): string | undefined {
-    return this.#failure ?? this.#running?.status().trouble;
+  get lastError(): string | undefined {
+    return this.#failure ?? this.#running?.status().lastError;
   }
 
   get kind(): 'sink' | 'source' | undefined {
     return this.#running?.status().kind;
   }
 
-  takeTopics(): readonly string[] {
-    return this.#running?.takeTopics() ?? [];
+  drainActiveTopics(): readonly string[] {
+    return this.#running?.drainActiveTopics() ?? [];
   }
 
   async close(): Promise<void> {
     this.#closed = true;
-    await (await this.#opened)?.close();
+    await (await this.#opening)?.close();
   }
 
   async #open(open: () => Promise<RunningConnector>): Promise<RunningConnector | undefined> {
@@ -137,4 +137,4 @@ export class WorkerTask {
   }
 }
 
-const nameOf = ({ connector, task }: WantedTask): string => `${connector}-${task}`;
+const taskId = ({ connector, task }: TaskSpec): string => `${connector}-${task}`;

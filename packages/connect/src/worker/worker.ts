@@ -12,20 +12,20 @@ import type { Kafka, Producer } from '@moldau/client';
 import type { Timer } from '@moldau/runtime';
 import type { ConnectorDefinition } from '../connector.ts';
 import type { ConnectorAccess } from '../connector-access.ts';
-import { shownConfig } from '../shown-config.ts';
+import { maskConnectorConfig } from '../shown-config.ts';
 import { changedDestination } from '../settings/stored-secrets.ts';
-import { knownConnector } from '../known-connectors.ts';
-import { planConnectors, settingsOf } from '../planned-connectors.ts';
-import { openConnector, type RunningConnector, type Tell } from '../running-connector.ts';
-import { messageOf, pauseFor } from '../sink/patience.ts';
-import { type GivenSettings, HIDDEN } from '../settings/check-settings.ts';
-import { KeptOffsets } from '../source/source-offsets.ts';
-import { CompactedTopic, OFFSETS_TOPIC, type TakeRecord, type TopicEntry } from './compacted-topic.ts';
-import { type Leader, missingConfigs, missingStates, slotLoads } from './leader-duties.ts';
+import { findRegisteredConnector } from '../known-connectors.ts';
+import { planConnectors, getConfigDef } from '../planned-connectors.ts';
+import { openConnector, type RunningConnector, type LogFunction } from '../running-connector.ts';
+import { errorMessage, sleep } from '../sink/patience.ts';
+import { type RawConfig, SECRET_MASK } from '../settings/check-settings.ts';
+import { SourceOffsetStore } from '../source/source-offsets.ts';
+import { CompactedTopic, OFFSETS_TOPIC, type RecordHandler, type TopicEntry } from './compacted-topic.ts';
+import { type Leader, missingConfigRecords, missingStatusRecords, slotLoads } from './leader-duties.ts';
 import { type StoredConnector, StoredConnectors } from './stored-connectors.ts';
 import { type State, type StoredState, StoredStates, taskKey, topicRecord } from './stored-states.ts';
 import { WorkerGroup } from './worker-group.ts';
-import { type WantedTask, type WorkerTask, WorkerTasks } from './worker-tasks.ts';
+import { type TaskSpec, type WorkerTask, WorkerTasks } from './worker-tasks.ts';
 
 export interface WorkerOptions {
   readonly kafka: Kafka;
@@ -38,35 +38,35 @@ export interface WorkerOptions {
   readonly replicationFactor?: number | undefined;
   /** How long a worker may miss heartbeats before its tasks are reassigned, in ms. */
   readonly sessionTimeout: number;
-  readonly own: readonly ConnectorDefinition[];
+  readonly plugins: readonly ConnectorDefinition[];
   /**
    * Default converters for connectors that configure none: `key.converter`, `value.converter` and their
    * sub-keys.
    */
-  readonly converters: GivenSettings;
+  readonly converters: RawConfig;
   readonly access: ConnectorAccess;
   /** `connector` is empty for messages about the worker itself. */
-  readonly tell: (connector: string, ...news: Parameters<Tell>) => void;
+  readonly log: (connector: string, ...args: Parameters<LogFunction>) => void;
   readonly logLevel: (logger: string, level: string) => void;
 }
 
 /** Kafka Connect's default. */
 const STATE_PARTITIONS = 5;
-const SETTLE_MS = 1000;
+const RECONCILE_INTERVAL_MS = 1000;
 /** How long a request waits for a rebalance to complete. */
-const REBALANCE_MS = 30_000;
+const REBALANCE_WAIT_MS = 30_000;
 /** The upper limit of `tasks.max`. */
-const MOST_TASKS = 100;
+const MAX_TASKS = 100;
 
 export class ConnectWorker {
   readonly options: WorkerOptions;
   readonly connectors: StoredConnectors;
   readonly states = new StoredStates();
   /** The offsets of source connectors. */
-  readonly offsets = new KeptOffsets();
+  readonly offsets = new SourceOffsetStore();
   /** Rejects when the worker fails permanently. */
   readonly ended: Promise<never>;
-  readonly #end: (error: Error) => void;
+  readonly #fail: (error: Error) => void;
   readonly #producer: Producer;
   readonly #tasks: WorkerTasks;
   readonly #writing = new Set<string>();
@@ -79,7 +79,7 @@ export class ConnectWorker {
   #timer: Timer | undefined;
   #closing = false;
   /** True if a call of `#reconcile` is scheduled. */
-  #soon = false;
+  #reconcileScheduled = false;
 
   private constructor(options: WorkerOptions) {
     this.options = options;
@@ -87,10 +87,10 @@ export class ConnectWorker {
     const { promise, reject } = Promise.withResolvers<never>();
     promise.catch(() => {});
     this.ended = promise;
-    this.#end = reject;
+    this.#fail = reject;
     this.#tasks = new WorkerTasks({
-      open: (wanted) => this.#open(wanted),
-      changed: () => this.#settle(),
+      open: (spec) => this.#open(spec),
+      onStateChange: () => this.#reconcile(),
     });
     this.connectors = new StoredConnectors({
       restart: (request) => this.#tasks.restart(request),
@@ -107,7 +107,7 @@ export class ConnectWorker {
     const worker = new ConnectWorker(options);
     await worker.#openTopics();
     worker.#join();
-    await Promise.race([worker.#group.rest(), worker.ended]);
+    await Promise.race([worker.#group.waitUntilStable(), worker.ended]);
     return worker;
   }
 
@@ -116,9 +116,9 @@ export class ConnectWorker {
   }
 
   /** Returns true if this worker is the leader. Waits a limited time for a rebalance in progress. */
-  async leads(): Promise<boolean> {
-    if (!this.#group.running) await this.#atMost(REBALANCE_MS, this.#group.rest());
-    return this.#group.leads;
+  async isLeader(): Promise<boolean> {
+    if (!this.#group.running) await this.#withTimeout(REBALANCE_WAIT_MS, this.#group.waitUntilStable());
+    return this.#group.isLeader;
   }
 
   /** Writes records to the config topic, and resolves when this worker has read them back. */
@@ -140,9 +140,9 @@ export class ConnectWorker {
   async close(): Promise<void> {
     this.#closing = true;
     this.#timer?.cancel();
-    const stopped = this.#tasks.all.map(({ wanted }) => this.#stateRecord(wanted, 'UNASSIGNED', null));
+    const stopped = this.#tasks.all.map(({ spec }) => this.#stateRecord(spec, 'UNASSIGNED', null));
     await this.#tasks.close();
-    await this.#atMost(
+    await this.#withTimeout(
       this.options.kafka.cluster.closeTimeout,
       this.writeStates(...stopped).catch(() => {}),
     );
@@ -152,27 +152,27 @@ export class ConnectWorker {
     await this.#producer.close();
   }
 
-  async #atMost(ms: number, work: Promise<unknown>): Promise<void> {
+  async #withTimeout(ms: number, work: Promise<unknown>): Promise<void> {
     const done = new AbortController();
-    await Promise.race([work, pauseFor(this.clock, ms, done.signal)]);
+    await Promise.race([work, sleep(this.clock, ms, done.signal)]);
     done.abort();
   }
 
   async #openTopics(): Promise<void> {
     const { kafka, topics, replicationFactor } = this.options;
-    const open = async (topic: string, partitions: number, take: TakeRecord): Promise<CompactedTopic> => {
-      const plan = { topic, partitions, replicationFactor };
-      const opened = await CompactedTopic.open(kafka, this.#producer, plan, take);
-      opened.ended.catch(this.#end);
-      return opened;
+    const open = async (topic: string, partitions: number, onRecord: RecordHandler): Promise<CompactedTopic> => {
+      const spec = { topic, partitions, replicationFactor };
+      const compacted = await CompactedTopic.open(kafka, this.#producer, spec, onRecord);
+      compacted.ended.catch(this.#fail);
+      return compacted;
     };
     const [configs, offsets, states] = await Promise.all([
-      open(topics.configs, 1, (key, value, old) => {
-        this.connectors.take(key, value, old);
-        this.#settleSoon();
+      open(topics.configs, 1, (key, value, isReplay) => {
+        this.connectors.apply(key, value, isReplay);
+        this.#scheduleReconcile();
       }),
-      open(topics.offsets, OFFSETS_TOPIC.partitions, (key, value) => this.offsets.take(key, value)),
-      open(topics.states, STATE_PARTITIONS, (key, value) => this.states.take(key, value)),
+      open(topics.offsets, OFFSETS_TOPIC.partitions, (key, value) => this.offsets.apply(key, value)),
+      open(topics.states, STATE_PARTITIONS, (key, value) => this.states.apply(key, value)),
     ]);
     if (configs.partitions !== 1)
       throw new Error(
@@ -182,7 +182,7 @@ export class ConnectWorker {
   }
 
   #join(): void {
-    const { kafka, group, worker, topics, sessionTimeout, tell } = this.options;
+    const { kafka, group, worker, topics, sessionTimeout, log } = this.options;
     this.#group = new WorkerGroup({
       kafka,
       group,
@@ -192,81 +192,81 @@ export class ConnectWorker {
       offsets: topics.offsets,
       loads: () => slotLoads(this.connectors, this.states),
       stopSources: () => this.#tasks.stop((task) => task.kind !== 'sink'),
-      settled: () => this.#settle(),
-      twice: () =>
-        tell(
+      onStable: () => this.#reconcile(),
+      onDuplicateId: () =>
+        log(
           '',
           'warn',
           'two workers advertise the same address, so one of them gets no tasks',
         ),
-      failed: this.#end,
+      onFailure: this.#fail,
     });
     this.#group.join();
-    this.#settleLater();
+    this.#scheduleNextReconcile();
   }
 
-  #settleLater(): void {
-    this.#timer = this.clock.setTimer(SETTLE_MS, () => {
-      this.#settle();
-      this.#settleLater();
+  #scheduleNextReconcile(): void {
+    this.#timer = this.clock.setTimer(RECONCILE_INTERVAL_MS, () => {
+      this.#reconcile();
+      this.#scheduleNextReconcile();
     });
   }
 
   /** Schedules `#reconcile` to run after the current batch of records has been applied. */
-  #settleSoon(): void {
-    if (this.#soon) return;
-    this.#soon = true;
+  #scheduleReconcile(): void {
+    if (this.#reconcileScheduled) return;
+    this.#reconcileScheduled = true;
     this.clock.defer(() => {
-      this.#soon = false;
-      this.#settle();
+      this.#reconcileScheduled = false;
+      this.#reconcile();
     });
   }
 
   /** Brings the running tasks and their stored status in line with the config topic. */
-  #settle(): void {
+  #reconcile(): void {
     if (this.#closing || !this.#group?.running) return;
-    const mine = this.connectors.all.flatMap((connector) =>
+    const assigned = this.connectors.all.flatMap((connector) =>
       [...connector.slots.entries()].flatMap(([task, slot]) =>
         this.#group.slots.has(slot)
-          ? [{ connector, wanted: { connector: connector.name, task, config: connector.config } }]
+          ? [{ connector, spec: { connector: connector.name, task, config: connector.config } }]
           : [],
       ),
     );
-    this.#tasks.want(
-      mine.flatMap(({ connector, wanted }) => (connector.target === 'STARTED' ? [wanted] : [])),
+    this.#tasks.reconcile(
+      assigned.flatMap(({ connector, spec }) => (connector.targetState === 'STARTED' ? [spec] : [])),
     );
-    for (const task of this.#tasks.all) this.#tellTask(task);
-    for (const { connector, wanted } of mine)
-      if (connector.target === 'PAUSED') this.#tellState(this.#stateRecord(wanted, 'PAUSED', null));
-    if (this.#group.leads) this.#lead();
+    for (const task of this.#tasks.all) this.#reportTaskStatus(task);
+    for (const { connector, spec } of assigned)
+      if (connector.targetState === 'PAUSED') this.#reportStatus(this.#stateRecord(spec, 'PAUSED', null));
+    if (this.#group.isLeader) this.#performLeaderDuties();
   }
 
-  #lead(): void {
+  #performLeaderDuties(): void {
     const { worker } = this.options;
     const leader: Leader = {
       worker,
-      shares: this.#group.shares,
-      tasksOf: (connector) => this.#tasksOf(connector),
+      assignment: this.#group.assignment,
+      taskCount: (connector) => this.#taskCount(connector),
     };
-    for (const record of missingConfigs(this.connectors, leader))
+    for (const record of missingConfigRecords(this.connectors, leader))
       void this.#write(this.#topics.configs, record);
-    for (const record of missingStates(this.connectors, this.states, leader)) this.#tellState(record);
+    for (const record of missingStatusRecords(this.connectors, this.states, leader)) this.#reportStatus(record);
   }
 
-  #tellTask(task: WorkerTask): void {
-    const { connector, task: number } = task.wanted;
-    this.#tellState(this.#stateRecord(task.wanted, task.state, task.trouble ?? null));
+  #reportTaskStatus(task: WorkerTask): void {
+    const { connector, task: number } = task.spec;
+    this.#reportStatus(this.#stateRecord(task.spec, task.state, task.lastError ?? null));
     const known = this.states.topics(connector);
-    for (const topic of task.takeTopics())
-      if (!known.has(topic)) this.#tellState(topicRecord(topic, connector, number, this.clock.now()));
+    for (const topic of task.drainActiveTopics())
+      if (!known.has(topic)) this.#reportStatus(topicRecord(topic, connector, number, this.clock.now()));
   }
 
-  #stateRecord({ connector, task }: WantedTask, state: State, trace: string | null): TopicEntry {
+  #stateRecord({ connector, task }: TaskSpec, state: State, trace: string | null): TopicEntry {
     const value: StoredState = { state, trace, worker_id: this.options.worker, generation: 0 };
     return [taskKey(connector, task), value];
   }
 
-  #tellState(record: TopicEntry): void {
+  #reportStatus(record: TopicEntry): void {
     if (!this.states.has(record)) void this.#write(this.#topics.states, record);
   }
 
@@ -277,13 +277,13 @@ export class ConnectWorker {
     this.#writing.add(name);
     try {
       await topic.write(record);
-      this.#settleSoon();
+      this.#scheduleReconcile();
     } catch (error) {
       if (!this.#closing)
-        this.options.tell(
+        this.options.log(
           '',
           'warn',
-          `write to ${topic.topic} failed, will retry: ${messageOf(error)}`,
+          `write to ${topic.topic} failed, will retry: ${errorMessage(error)}`,
         );
     } finally {
       this.#writing.delete(name);
@@ -291,25 +291,25 @@ export class ConnectWorker {
   }
 
   /** Returns the number of tasks that a connector needs, or an error message if it cannot run. */
-  #tasksOf({ config }: StoredConnector): number | string {
-    const found = knownConnector(config['connector.class'], this.options.own);
+  #taskCount({ config }: StoredConnector): number | string {
+    const found = findRegisteredConnector(config['connector.class'], this.options.plugins);
     if (typeof found === 'string') return found;
-    const most = Number(config['tasks.max'] ?? 1);
-    return found.kind === 'source' || !(most >= 1) ? 1 : Math.min(most, MOST_TASKS);
+    const tasksMax = Number(config['tasks.max'] ?? 1);
+    return found.kind === 'source' || !(tasksMax >= 1) ? 1 : Math.min(tasksMax, MAX_TASKS);
   }
 
-  async #open({ connector, task, config }: WantedTask): Promise<RunningConnector> {
-    const { kafka, tell, sessionTimeout } = this.options;
+  async #open({ connector, task, config }: TaskSpec): Promise<RunningConnector> {
+    const { kafka, log, sessionTimeout } = this.options;
     const planned = await this.plan(connector, { ...config, 'tasks.max': '1' });
     return openConnector(planned, {
       kafka,
       producer: () => this.#producer,
       offsets: async () => {
         // Read the offsets that the previous owner of the task stored.
-        await this.#topics.offsets.caughtUp();
+        await this.#topics.offsets.readToEnd();
         return this.offsets.forConnector(connector, (record) => this.writeOffsets(record));
       },
-      tell: (level, message) => tell(connector, level, message),
+      log: (level, message) => log(connector, level, message),
       firstTask: task,
       sessionTimeout,
     });
@@ -322,29 +322,29 @@ export class ConnectWorker {
    */
   async plan(
     name: string,
-    config: GivenSettings,
+    config: RawConfig,
   ): Promise<Awaited<ReturnType<typeof planConnectors>>[number]> {
-    const { access, own, converters } = this.options;
-    const found = knownConnector(config['connector.class'], own);
-    const known = typeof found === 'string' ? {} : settingsOf(found);
-    const inherited = Object.entries(converters).filter(([setting]) => {
-      const converter = /^(?:key|value)\.converter/.exec(setting)?.[0] ?? setting;
+    const { access, plugins, converters } = this.options;
+    const found = findRegisteredConnector(config['connector.class'], plugins);
+    const known = typeof found === 'string' ? {} : getConfigDef(found);
+    const inherited = Object.entries(converters).filter(([key]) => {
+      const converter = /^(?:key|value)\.converter/.exec(key)?.[0] ?? key;
       return converter in known && !(converter in config);
     });
     const defaults = Object.fromEntries(inherited);
-    const shown = shownConfig(defaults, own);
+    const masked = maskConnectorConfig(defaults, plugins);
     // A connector that names another schema registry does not inherit the worker's credentials.
-    const whole = {
+    const effectiveConfig = {
       ...Object.fromEntries(
         inherited.filter(
-          ([setting]) =>
-            shown[setting] !== HIDDEN ||
-            changedDestination(setting, defaults, { ...defaults, ...config }) === undefined,
+          ([key]) =>
+            masked[key] !== SECRET_MASK ||
+            changedDestination(key, defaults, { ...defaults, ...config }) === undefined,
         ),
       ),
       ...config,
     };
-    const [planned] = await planConnectors({ [name]: whole }, { access, own });
+    const [planned] = await planConnectors({ [name]: effectiveConfig }, { access, plugins });
     return planned!;
   }
 }

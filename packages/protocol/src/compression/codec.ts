@@ -45,7 +45,7 @@ export interface Codec {
    *
    * @throws CompressionError
    */
-  decompressInPieces(bytes: Uint8Array, maxSize: number): AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
+  decompressChunks(bytes: Uint8Array, maxSize: number): AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
 }
 
 /**
@@ -74,6 +74,6 @@ export function tooLarge(codec: CompressingCodec, maxSize: number, cause?: unkno
   );
 }
 
-export function corrupt(codec: CompressingCodec, why: string, cause?: unknown): CompressionError {
-  return new CompressionError('CORRUPT', `corrupt ${codec} data: ${why}`, { cause });
+export function corrupt(codec: CompressingCodec, reason: string, cause?: unknown): CompressionError {
+  return new CompressionError('CORRUPT', `corrupt ${codec} data: ${reason}`, { cause });
 }

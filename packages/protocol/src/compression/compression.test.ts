@@ -6,7 +6,7 @@ import fc from 'fast-check';
 import { codecs as browserCodecs } from './codecs-browser.ts';
 import { CODEC_NAMES, CompressionError, codecId, codecName } from './codec.ts';
 import type { CodecName, CompressionErrorCode } from './codec.ts';
-import { compress, compressAsync, decompress, decompressAsync, decompressInPieces } from './compression.ts';
+import { compress, compressAsync, decompress, decompressAsync, decompressChunks } from './compression.ts';
 
 const compressing = CODEC_NAMES.filter((name) => name !== 'none');
 
@@ -15,19 +15,19 @@ function withCode(code: CompressionErrorCode): (error: unknown) => boolean {
 }
 
 /** Decompresses in chunks and concatenates the result. */
-async function fromPieces(codec: CodecName, bytes: Uint8Array, maxSize?: number): Promise<Uint8Array> {
-  const pieces: Uint8Array[] = [];
-  for await (const piece of decompressInPieces(codec, bytes, maxSize)) pieces.push(piece.slice());
-  return new Uint8Array(Buffer.concat(pieces));
+async function collectChunks(codec: CodecName, bytes: Uint8Array, maxSize?: number): Promise<Uint8Array> {
+  const chunks: Uint8Array[] = [];
+  for await (const chunk of decompressChunks(codec, bytes, maxSize)) chunks.push(chunk.slice());
+  return new Uint8Array(Buffer.concat(chunks));
 }
 
 /** Inputs from empty to several blocks, both compressible and incompressible. */
 const content = fc.oneof(
   fc.uint8Array({ maxLength: 300 }),
   fc.tuple(fc.uint8Array({ minLength: 1, maxLength: 300 }), fc.nat(600)).map(([part, times]) => {
-    const whole = new Uint8Array(part.length * times);
-    for (let at = 0; at < whole.length; at += part.length) whole.set(part, at);
-    return whole;
+    const full = new Uint8Array(part.length * times);
+    for (let at = 0; at < full.length; at += part.length) full.set(part, at);
+    return full;
   }),
 );
 
@@ -82,8 +82,8 @@ for (const codec of compressing) {
     const large = new Uint8Array(Buffer.concat(Array.from({ length: 200 }, () => line)));
     for (const bytes of [large, large.subarray(0, 300_000), large.subarray(0, 5)]) {
       const compressed = compress(codec, bytes);
-      assert.ok(Buffer.from(await fromPieces(codec, compressed, bytes.length)).equals(bytes));
-      await assert.rejects(fromPieces(codec, compressed, bytes.length - 1), withCode('TOO_LARGE'));
+      assert.ok(Buffer.from(await collectChunks(codec, compressed, bytes.length)).equals(bytes));
+      await assert.rejects(collectChunks(codec, compressed, bytes.length - 1), withCode('TOO_LARGE'));
     }
   });
 
@@ -92,15 +92,15 @@ for (const codec of compressing) {
     return fc.assert(
       fc.asyncProperty(content, mutations, async (bytes, mutations) => {
         const compressed = Uint8Array.from(compress(codec, bytes));
-        for (const [place, byte] of mutations) compressed[place % compressed.length] = byte;
-        let whole: Uint8Array | undefined;
+        for (const [position, byte] of mutations) compressed[position % compressed.length] = byte;
+        let full: Uint8Array | undefined;
         try {
-          whole = new Uint8Array(decompress(codec, compressed));
+          full = new Uint8Array(decompress(codec, compressed));
         } catch (error) {
           assert.ok(error instanceof CompressionError);
         }
-        if (whole === undefined) await assert.rejects(fromPieces(codec, compressed), CompressionError);
-        else assert.deepEqual(await fromPieces(codec, compressed), whole);
+        if (full === undefined) await assert.rejects(collectChunks(codec, compressed), CompressionError);
+        else assert.deepEqual(await collectChunks(codec, compressed), full);
       }),
       { numRuns: 200 },
     );
@@ -149,7 +149,7 @@ for (const codec of compressing) {
     fc.assert(
       fc.property(content, mutations, (bytes, mutations) => {
         const compressed = Uint8Array.from(compress(codec, bytes));
-        for (const [place, byte] of mutations) compressed[place % compressed.length] = byte;
+        for (const [position, byte] of mutations) compressed[position % compressed.length] = byte;
         check(compressed);
       }),
       { numRuns: 500 },

@@ -11,7 +11,7 @@ import type { Codec, CodecName } from './codec.ts';
  */
 export const MAX_DECOMPRESSED_SIZE = 128 * 1024 * 1024;
 
-function implementation(codec: Exclude<CodecName, 'none'>): Codec {
+function getCodec(codec: Exclude<CodecName, 'none'>): Codec {
   const found = codecs[codec];
   if (found === undefined) throw new CompressionError('UNSUPPORTED', `this build has no ${codec} codec`);
   return found;
@@ -21,7 +21,7 @@ function checkLimit(maxSize: number): void {
   if (!Number.isSafeInteger(maxSize) || maxSize < 1) throw new RangeError(`maxSize must be a positive integer, but is ${maxSize}`);
 }
 
-function nameOf(codec: CodecName | number): CodecName {
+function resolveCodecName(codec: CodecName | number): CodecName {
   const name = typeof codec === 'number' ? codecName(codec) : codec;
   if (name === undefined) throw new CompressionError('UNSUPPORTED', `unknown compression codec ${codec}`);
   return name;
@@ -33,7 +33,7 @@ function nameOf(codec: CodecName | number): CodecName {
  * @throws CompressionError with code `UNSUPPORTED`
  */
 export function compress(codec: CodecName, bytes: Uint8Array, level?: number): Uint8Array {
-  return codec === 'none' ? bytes : implementation(codec).compress(bytes, level);
+  return codec === 'none' ? bytes : getCodec(codec).compress(bytes, level);
 }
 
 /**
@@ -47,9 +47,9 @@ export function decompress(
   bytes: Uint8Array,
   maxSize = MAX_DECOMPRESSED_SIZE,
 ): Uint8Array {
-  const name = nameOf(codec);
+  const name = resolveCodecName(codec);
   checkLimit(maxSize);
-  return name === 'none' ? bytes : implementation(name).decompress(bytes, maxSize);
+  return name === 'none' ? bytes : getCodec(name).decompress(bytes, maxSize);
 }
 
 /**
@@ -61,7 +61,7 @@ export async function compressAsync(
   bytes: Uint8Array,
   level?: number,
 ): Promise<Uint8Array> {
-  return codec === 'none' ? bytes : await implementation(codec).compressAsync(bytes, level);
+  return codec === 'none' ? bytes : await getCodec(codec).compressAsync(bytes, level);
 }
 
 /** Like `decompress`, but runs off the event loop. */
@@ -70,9 +70,9 @@ export async function decompressAsync(
   bytes: Uint8Array,
   maxSize = MAX_DECOMPRESSED_SIZE,
 ): Promise<Uint8Array> {
-  const name = nameOf(codec);
+  const name = resolveCodecName(codec);
   checkLimit(maxSize);
-  return name === 'none' ? bytes : await implementation(name).decompressAsync(bytes, maxSize);
+  return name === 'none' ? bytes : await getCodec(name).decompressAsync(bytes, maxSize);
 }
 
 /**
@@ -81,13 +81,13 @@ export async function decompressAsync(
  *
  * @throws CompressionError
  */
-export async function* decompressInPieces(
+export async function* decompressChunks(
   codec: CodecName | number,
   bytes: Uint8Array,
   maxSize = MAX_DECOMPRESSED_SIZE,
 ): AsyncGenerator<Uint8Array, void, void> {
-  const name = nameOf(codec);
+  const name = resolveCodecName(codec);
   checkLimit(maxSize);
   if (name === 'none') yield bytes;
-  else yield* implementation(name).decompressInPieces(bytes, maxSize);
+  else yield* getCodec(name).decompressChunks(bytes, maxSize);
 }

@@ -6,16 +6,16 @@ import type { Codec, CompressionError } from './codec.ts';
 import { corrupt, tooLarge } from './codec.ts';
 import { zlib } from './node-zlib.ts';
 import { outputChunkSize } from './output-chunk-size.ts';
-import { ZLIB_PIECE_SIZE, zlibPieces } from './zlib-pieces.ts';
+import { ZLIB_CHUNK_SIZE, zlibChunks } from './zlib-pieces.ts';
 
 /** Levels match Kafka's `compression.gzip.level`: 1 to 9, or -1 for the zlib default (6). */
 export const GZIP_DEFAULT_LEVEL = -1;
 
-function readOptions(bytes: Uint8Array, maxSize: number): ZlibOptions {
+function gunzipOptions(bytes: Uint8Array, maxSize: number): ZlibOptions {
   return { maxOutputLength: maxSize, chunkSize: outputChunkSize(bytes.length) };
 }
 
-function failure(error: unknown, maxSize: number): CompressionError {
+function toGzipError(error: unknown, maxSize: number): CompressionError {
   const code = (error as NodeJS.ErrnoException).code;
   if (code === 'ERR_BUFFER_TOO_LARGE') return tooLarge('gzip', maxSize, error);
   return corrupt('gzip', (error as Error).message, error);
@@ -27,26 +27,26 @@ export const gzip: Codec = {
 
   decompress(bytes, maxSize) {
     try {
-      return zlib().gunzipSync(bytes, readOptions(bytes, maxSize));
+      return zlib().gunzipSync(bytes, gunzipOptions(bytes, maxSize));
     } catch (error) {
-      throw failure(error, maxSize);
+      throw toGzipError(error, maxSize);
     }
   },
 
   async decompressAsync(bytes, maxSize) {
     try {
-      return await promisify(zlib().gunzip)(bytes, readOptions(bytes, maxSize));
+      return await promisify(zlib().gunzip)(bytes, gunzipOptions(bytes, maxSize));
     } catch (error) {
-      throw failure(error, maxSize);
+      throw toGzipError(error, maxSize);
     }
   },
 
-  decompressInPieces: (bytes, maxSize) =>
-    zlibPieces(
-      zlib().createGunzip({ chunkSize: ZLIB_PIECE_SIZE }),
+  decompressChunks: (bytes, maxSize) =>
+    zlibChunks(
+      zlib().createGunzip({ chunkSize: ZLIB_CHUNK_SIZE }),
       bytes,
       maxSize,
-      (error) => failure(error, maxSize),
+      (error) => toGzipError(error, maxSize),
       () => tooLarge('gzip', maxSize),
     ),
 };

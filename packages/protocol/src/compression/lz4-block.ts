@@ -14,7 +14,7 @@ const MIN_MATCH = 4;
 const SHORT_COPY = 24;
 
 /** The reason why a block cannot be decoded. */
-export type Lz4BlockFailure = 'corrupt' | 'no-room';
+export type Lz4BlockFailure = 'corrupt' | 'output-full';
 
 /** The input position at which decoding of a block resumes. */
 export interface Lz4Pause {
@@ -53,7 +53,7 @@ export function decodeLz4Block(
       }
     }
     if (literals > end - at) return 'corrupt';
-    if (literals > limit - out) return 'no-room';
+    if (literals > limit - out) return 'output-full';
     if (literals <= SHORT_COPY)
       for (let copied = 0; copied < literals; copied++) output[out++] = input[at++]!;
     else {
@@ -79,7 +79,7 @@ export function decodeLz4Block(
         length += byte;
       }
     }
-    if (length > limit - out) return 'no-room';
+    if (length > limit - out) return 'output-full';
     out = copyMatch(output, out, offset, length);
     if (out >= pauseAt && pause !== undefined && at < end) {
       pause.at = at;

@@ -79,9 +79,9 @@ export function readLz4FrameHeader(bytes: Uint8Array): Lz4FrameHeader {
 }
 
 /** Checks that the blocks exactly fill the frame. Returns an upper bound on the decompressed size. */
-export function largestLz4Content(bytes: Uint8Array, header: Lz4FrameHeader): number {
+export function maxLz4ContentSize(bytes: Uint8Array, header: Lz4FrameHeader): number {
   const checksumSize = header.blockChecksums ? 4 : 0;
-  let largest = 0;
+  let upperBound = 0;
   let at = header.size;
   for (;;) {
     if (bytes.length - at < 4) throw corrupt('lz4', 'missing end mark');
@@ -93,13 +93,13 @@ export function largestLz4Content(bytes: Uint8Array, header: Lz4FrameHeader): nu
     if (size > header.maxBlockSize || size + checksumSize > bytes.length - at) {
       throw corrupt('lz4', `invalid block size ${size} at position ${at}`);
     }
-    largest += stored ? size : Math.min(header.maxBlockSize, size * MAX_RATIO);
+    upperBound += stored ? size : Math.min(header.maxBlockSize, size * MAX_RATIO);
     at += size + checksumSize;
   }
   const expectedEnd = at + (header.contentChecksum ? 4 : 0);
   if (bytes.length !== expectedEnd)
     throw corrupt('lz4', `${bytes.length - expectedEnd} unexpected bytes after the end mark`);
-  return largest;
+  return upperBound;
 }
 
 /** @throws CompressionError */
@@ -107,9 +107,9 @@ export function decodeLz4Frame(bytes: Uint8Array, maxSize: number): Uint8Array {
   const header = readLz4FrameHeader(bytes);
   const { contentSize, blockChecksums, maxBlockSize } = header;
   if (contentSize !== undefined && contentSize > maxSize) throw tooLarge('lz4', maxSize);
-  const largest = largestLz4Content(bytes, header);
-  const capacity = Math.min(largest, maxSize, contentSize ?? maxSize);
-  const isLimited = contentSize === undefined && maxSize < largest;
+  const upperBound = maxLz4ContentSize(bytes, header);
+  const capacity = Math.min(upperBound, maxSize, contentSize ?? maxSize);
+  const isLimited = contentSize === undefined && maxSize < upperBound;
   const output = capacity <= scratch.length ? scratch : new Uint8Array(capacity);
   let out = 0;
   let at = header.size;
@@ -128,7 +128,7 @@ export function decodeLz4Frame(bytes: Uint8Array, maxSize: number): Uint8Array {
     } else {
       const limit = Math.min(capacity, out + maxBlockSize);
       const result = decodeLz4Block(bytes, start, end, output, out, limit, header.independent ? out : 0);
-      if (result === 'no-room' && isLimited && limit - out < maxBlockSize) throw tooLarge('lz4', maxSize);
+      if (result === 'output-full' && isLimited && limit - out < maxBlockSize) throw tooLarge('lz4', maxSize);
       if (typeof result === 'string') throw corrupt('lz4', `invalid block at position ${start}`);
       out = result;
     }

@@ -8,24 +8,24 @@
 
 import { corrupt, tooLarge } from './codec.ts';
 import { decodeLz4Block } from './lz4-block.ts';
-import { largestLz4Content, readLz4FrameHeader, STORED_FLAG, uint32 } from './lz4-frame.ts';
+import { maxLz4ContentSize, readLz4FrameHeader, STORED_FLAG, uint32 } from './lz4-frame.ts';
 import { xxh32, Xxh32 } from './xxh32.ts';
 
 /** The maximum match distance, in bytes. */
 const WINDOW_SIZE = 64 * 1024;
-const PIECE_SIZE = 256 * 1024;
+const CHUNK_SIZE = 256 * 1024;
 
 /**
  * Decodes a frame in chunks. Each chunk is a view that is valid only until the next one is requested.
  *
  * @throws CompressionError
  */
-export function* lz4Pieces(bytes: Uint8Array, maxSize: number): Generator<Uint8Array, void, void> {
+export function* decodeLz4Chunks(bytes: Uint8Array, maxSize: number): Generator<Uint8Array, void, void> {
   const header = readLz4FrameHeader(bytes);
   const { contentSize, blockChecksums, independent, maxBlockSize } = header;
   if (contentSize !== undefined && contentSize > maxSize) throw tooLarge('lz4', maxSize);
-  const largest = largestLz4Content(bytes, header);
-  const output = new Uint8Array(WINDOW_SIZE + Math.min(maxBlockSize, largest));
+  const upperBound = maxLz4ContentSize(bytes, header);
+  const output = new Uint8Array(WINDOW_SIZE + Math.min(maxBlockSize, upperBound));
   const hash = header.contentChecksum ? new Xxh32() : undefined;
   const pause = { at: 0 };
   let total = 0;
@@ -41,13 +41,13 @@ export function* lz4Pieces(bytes: Uint8Array, maxSize: number): Generator<Uint8A
     for (pause.at = start; pause.at < end;) {
       const from = out;
       if (word >= STORED_FLAG) {
-        const size = Math.min(PIECE_SIZE, end - pause.at);
+        const size = Math.min(CHUNK_SIZE, end - pause.at);
         output.set(bytes.subarray(pause.at, pause.at + size), out);
         out += size;
         pause.at += size;
       } else {
         const limit = Math.min(output.length, history + maxBlockSize);
-        const lowest = independent ? history : 0;
+        const historyStart = independent ? history : 0;
         const result = decodeLz4Block(
           bytes,
           pause.at,
@@ -55,9 +55,9 @@ export function* lz4Pieces(bytes: Uint8Array, maxSize: number): Generator<Uint8A
           output,
           out,
           limit,
-          lowest,
+          historyStart,
           pause,
-          out + PIECE_SIZE,
+          out + CHUNK_SIZE,
         );
         if (typeof result === 'string') throw corrupt('lz4', `invalid block at position ${start}`);
         out = result;

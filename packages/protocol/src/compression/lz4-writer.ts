@@ -14,10 +14,10 @@ const HEADER = [0x04, 0x22, 0x4d, 0x18, 0x60, 0x40];
 const STORED_FLAG = 0x8000_0000;
 const MIN_MATCH = 4;
 const LAST_LITERALS = 5;
-const LAST_MATCH_BEGINS = 12;
+const MATCH_START_MARGIN = 12;
 
 /** Writes the extra length bytes that follow a length of 15 in the token. */
-function writeRest(output: Uint8Array, out: number, rest: number): number {
+function writeExtraLength(output: Uint8Array, out: number, rest: number): number {
   for (; rest >= 255; rest -= 255) output[out++] = 255;
   output[out++] = rest;
   return out;
@@ -30,7 +30,7 @@ function writeRest(output: Uint8Array, out: number, rest: number): number {
 function writeLiterals(output: Uint8Array, out: number, literals: Uint8Array, matchLength: number): number {
   const match = matchLength === 0 ? 0 : Math.min(matchLength - MIN_MATCH, 15);
   output[out++] = (Math.min(literals.length, 15) << 4) | match;
-  if (literals.length >= 15) out = writeRest(output, out, literals.length - 15);
+  if (literals.length >= 15) out = writeExtraLength(output, out, literals.length - 15);
   output.set(literals, out);
   return out + literals.length;
 }
@@ -39,11 +39,11 @@ function writeLiterals(output: Uint8Array, out: number, literals: Uint8Array, ma
 function writeBlock(input: Uint8Array, start: number, end: number, output: Uint8Array, from: number): number {
   let out = from;
   let written = start;
-  findMatches(input, start, end - LAST_MATCH_BEGINS, end - LAST_LITERALS, (at, distance, length) => {
+  findMatches(input, start, end - MATCH_START_MARGIN, end - LAST_LITERALS, (at, distance, length) => {
     out = writeLiterals(output, out, input.subarray(written, at), length);
     output[out++] = distance & 0xff;
     output[out++] = distance >> 8;
-    if (length - MIN_MATCH >= 15) out = writeRest(output, out, length - MIN_MATCH - 15);
+    if (length - MIN_MATCH >= 15) out = writeExtraLength(output, out, length - MIN_MATCH - 15);
     written = at + length;
   });
   return writeLiterals(output, out, input.subarray(written, end), 0);

@@ -10,12 +10,12 @@
 import { setImmediate } from 'node:timers/promises';
 import type { Codec } from './codec.ts';
 import { decodeLz4Frame } from './lz4-frame.ts';
-import { lz4Pieces } from './lz4-pieces.ts';
+import { decodeLz4Chunks } from './lz4-pieces.ts';
 import { encodeLz4Frame } from './lz4-writer.ts';
 import { lz4Library } from './native-library.ts';
 
 /** Frames up to this size decode in at most 2 ms, even at the maximum compression ratio. */
-const SMALL_FRAME = 16 * 1024;
+const SMALL_FRAME_BYTES = 16 * 1024;
 
 function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
@@ -27,13 +27,13 @@ export const lz4: Codec = {
   decompress: decodeLz4Frame,
   // The decoder is JavaScript and runs on the event loop, so it yields between chunks.
   async decompressAsync(bytes, maxSize) {
-    if (bytes.length <= SMALL_FRAME) return decodeLz4Frame(bytes, maxSize);
-    const pieces: Uint8Array[] = [];
-    for (const piece of lz4Pieces(bytes, maxSize)) {
-      pieces.push(piece.slice());
+    if (bytes.length <= SMALL_FRAME_BYTES) return decodeLz4Frame(bytes, maxSize);
+    const chunks: Uint8Array[] = [];
+    for (const chunk of decodeLz4Chunks(bytes, maxSize)) {
+      chunks.push(chunk.slice());
       await setImmediate();
     }
-    return Buffer.concat(pieces);
+    return Buffer.concat(chunks);
   },
-  decompressInPieces: lz4Pieces,
+  decompressChunks: decodeLz4Chunks,
 };

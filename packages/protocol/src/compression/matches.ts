@@ -8,7 +8,7 @@
 const HASH_BITS = 14;
 const MIN_MATCH = 4;
 /** The step size grows by one byte after every 2^SKIP_SHIFT misses. */
-const PATIENCE_BITS = 5;
+const SKIP_SHIFT = 5;
 
 /**
  * The last position of each hash, relative to the block start, plus 1. 0 means not seen. The table can be
@@ -43,15 +43,15 @@ export function findMatches(
   for (let at = start; at <= begin;) {
     const value = word(input, at);
     const hash = Math.imul(value, 0x9e3779b1) >>> (32 - HASH_BITS);
-    const before = start + lastSeen[hash]! - 1;
+    const candidate = start + lastSeen[hash]! - 1;
     lastSeen[hash] = at - start + 1;
-    if (before < start || word(input, before) !== value) {
-      at += 1 + (misses++ >> PATIENCE_BITS);
+    if (candidate < start || word(input, candidate) !== value) {
+      at += 1 + (misses++ >> SKIP_SHIFT);
       continue;
     }
     let length = MIN_MATCH;
-    while (at + length < lastEnd && input[before + length] === input[at + length]) length++;
-    onMatch(at, at - before, length);
+    while (at + length < lastEnd && input[candidate + length] === input[at + length]) length++;
+    onMatch(at, at - candidate, length);
     at += length;
     misses = 0;
   }

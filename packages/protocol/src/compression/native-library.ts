@@ -29,12 +29,12 @@ interface Libraries {
 }
 
 /** Returns a loader that tries to load the library once and caches the outcome. */
-function optional<Name extends keyof Libraries>(name: Name): () => Libraries[Name] | undefined {
-  let looked = false;
+function optionalLoader<Name extends keyof Libraries>(name: Name): () => Libraries[Name] | undefined {
+  let attempted = false;
   let library: Libraries[Name] | undefined;
   return () => {
-    if (looked) return library;
-    looked = true;
+    if (attempted) return library;
+    attempted = true;
     try {
       library = (requireNative ??= nativeRequire())(name) as Libraries[Name];
     } catch {
@@ -45,10 +45,10 @@ function optional<Name extends keyof Libraries>(name: Name): () => Libraries[Nam
 }
 
 /** Returns the snappy library, or undefined if it is unavailable. */
-export const snappyLibrary = optional('snappy');
+export const snappyLibrary = optionalLoader('snappy');
 
 /** Returns the LZ4 library, or undefined if it is unavailable. */
-export const lz4Library = optional('lz4-napi');
+export const lz4Library = optionalLoader('lz4-napi');
 
 /** Returns the CRC-32C library, or undefined if it is unavailable. */
-export const crc32Library = optional('@node-rs/crc32');
+export const crc32Library = optionalLoader('@node-rs/crc32');

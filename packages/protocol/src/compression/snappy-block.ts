@@ -56,14 +56,14 @@ export function compressSnappyBlock(bytes: Uint8Array): Uint8Array {
  */
 export function decompressSnappyBlock(bytes: Uint8Array): Uint8Array {
   let at = 0;
-  const little = (count: number): number => {
+  const readLittleEndian = (count: number): number => {
     if (count > bytes.length - at) throw new Error('truncated element');
     let value = 0;
     for (let index = 0; index < count; index++) value += bytes[at++]! * 2 ** (8 * index);
     return value;
   };
   let size = 0;
-  for (let shift = 0, byte = 0x80; byte >= 0x80; shift += 7) size += ((byte = little(1)) & 0x7f) * 2 ** shift;
+  for (let shift = 0, byte = 0x80; byte >= 0x80; shift += 7) size += ((byte = readLittleEndian(1)) & 0x7f) * 2 ** shift;
   const output = new Uint8Array(size);
   let out = 0;
   while (at < bytes.length) {
@@ -71,7 +71,7 @@ export function decompressSnappyBlock(bytes: Uint8Array): Uint8Array {
     const kind = tag & 3;
     const upper = tag >> 2;
     if (kind === 0) {
-      const length = 1 + (upper < MAX_SHORT_LITERALS ? upper : little(upper - MAX_SHORT_LITERALS + 1));
+      const length = 1 + (upper < MAX_SHORT_LITERALS ? upper : readLittleEndian(upper - MAX_SHORT_LITERALS + 1));
       if (length > bytes.length - at || length > size - out) throw new Error(`invalid run of ${length} literals at position ${at}`);
       output.set(bytes.subarray(at, at + length), out);
       at += length;
@@ -79,7 +79,7 @@ export function decompressSnappyBlock(bytes: Uint8Array): Uint8Array {
       continue;
     }
     const length = kind === 1 ? (upper & 7) + 4 : upper + 1;
-    const distance = kind === 1 ? ((upper & 0x38) << 5) | little(1) : little(kind === 2 ? 2 : 4);
+    const distance = kind === 1 ? ((upper & 0x38) << 5) | readLittleEndian(1) : readLittleEndian(kind === 2 ? 2 : 4);
     if (distance === 0 || distance > out || length > size - out)
       throw new Error(`invalid copy of ${length} bytes from distance ${distance} at position ${at}`);
     // Copy byte by byte, because the source may overlap the destination to encode a repetition.

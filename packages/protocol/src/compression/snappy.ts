@@ -35,7 +35,7 @@ interface BlockCodec {
  * The fallback without the native library. Its async functions run on the event loop and yield between
  * blocks.
  */
-const inJavaScript: BlockCodec = {
+const fallbackBlockCodec: BlockCodec = {
   compressSync: compressSnappyBlock,
   compress: async (bytes) => (await setImmediate(), compressSnappyBlock(bytes)),
   uncompressSync: decompressSnappyBlock,
@@ -43,7 +43,7 @@ const inJavaScript: BlockCodec = {
 };
 
 function blockCodec(): BlockCodec {
-  return snappyLibrary() ?? inJavaScript;
+  return snappyLibrary() ?? fallbackBlockCodec;
 }
 
 interface Block {
@@ -69,11 +69,11 @@ function uncompressedSize(bytes: Uint8Array): number {
 }
 
 /** Splits the input into blocks without decompressing them. Throws if their total size exceeds `maxSize`. */
-function blocksOf(bytes: Uint8Array, maxSize: number): Block[] {
+function splitBlocks(bytes: Uint8Array, maxSize: number): Block[] {
   if (!isXerial(bytes, 0)) return [checkedBlock(bytes, maxSize)];
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const blocks: Block[] = [];
-  let room = maxSize;
+  let remaining = maxSize;
   let at = 0;
   while (at < bytes.length) {
     if (isXerial(bytes, at)) {
@@ -84,19 +84,19 @@ function blocksOf(bytes: Uint8Array, maxSize: number): Block[] {
     const size = view.getInt32(at);
     at += 4;
     if (size < 0 || size > bytes.length - at) throw corrupt('snappy', `invalid block length ${size} at position ${at}`);
-    const block = checkedBlock(bytes.subarray(at, at + size), room);
-    room -= block.size;
+    const block = checkedBlock(bytes.subarray(at, at + size), remaining);
+    remaining -= block.size;
     blocks.push(block);
     at += size;
   }
   return blocks;
 }
 
-function checkedBlock(bytes: Uint8Array, room: number): Block {
+function checkedBlock(bytes: Uint8Array, remaining: number): Block {
   const size = uncompressedSize(bytes);
   // Reject an impossible size before the library allocates it.
   if (size > bytes.length * MAX_RATIO) throw corrupt('snappy', `${bytes.length} bytes cannot decompress to ${size} bytes`);
-  if (size > room) throw tooLarge('snappy', room);
+  if (size > remaining) throw tooLarge('snappy', remaining);
   return { bytes, size };
 }
 
@@ -107,7 +107,7 @@ function checkedOutput(output: string | Uint8Array, block: Block): Uint8Array {
   return output;
 }
 
-function joined(parts: readonly Uint8Array[]): Uint8Array {
+function concatParts(parts: readonly Uint8Array[]): Uint8Array {
   const only = parts[0];
   return parts.length === 1 && only !== undefined ? only : Buffer.concat(parts);
 }
@@ -127,7 +127,7 @@ function sizePrefix(size: number): Uint8Array {
   return prefix;
 }
 
-function* plainBlocks(bytes: Uint8Array): Generator<Uint8Array> {
+function* uncompressedBlocks(bytes: Uint8Array): Generator<Uint8Array> {
   for (let at = 0; at < bytes.length; at += XERIAL_BLOCK_SIZE)
     yield bytes.subarray(at, at + XERIAL_BLOCK_SIZE);
 }
@@ -136,7 +136,7 @@ export const snappy: Codec = {
   compress(bytes) {
     const { compressSync } = blockCodec();
     const parts = [xerialHeader()];
-    for (const block of plainBlocks(bytes)) {
+    for (const block of uncompressedBlocks(bytes)) {
       const compressed = compressSync(block, COPY_OUTPUT);
       parts.push(sizePrefix(compressed.length), compressed);
     }
@@ -146,7 +146,7 @@ export const snappy: Codec = {
   async compressAsync(bytes) {
     const { compress } = blockCodec();
     const parts = [xerialHeader()];
-    for (const block of plainBlocks(bytes)) {
+    for (const block of uncompressedBlocks(bytes)) {
       const compressed = await compress(block, COPY_OUTPUT);
       parts.push(sizePrefix(compressed.length), compressed);
     }
@@ -156,32 +156,32 @@ export const snappy: Codec = {
   decompress(bytes, maxSize) {
     const { uncompressSync } = blockCodec();
     const parts: Uint8Array[] = [];
-    for (const block of blocksOf(bytes, maxSize)) {
+    for (const block of splitBlocks(bytes, maxSize)) {
       try {
         parts.push(checkedOutput(uncompressSync(block.bytes, COPY_OUTPUT), block));
       } catch (error) {
         throw corrupt('snappy', (error as Error).message, error);
       }
     }
-    return joined(parts);
+    return concatParts(parts);
   },
 
   async decompressAsync(bytes, maxSize) {
     const { uncompress } = blockCodec();
     const parts: Uint8Array[] = [];
-    for (const block of blocksOf(bytes, maxSize)) {
+    for (const block of splitBlocks(bytes, maxSize)) {
       try {
         parts.push(checkedOutput(await uncompress(block.bytes, COPY_OUTPUT), block));
       } catch (error) {
         throw corrupt('snappy', (error as Error).message, error);
       }
     }
-    return joined(parts);
+    return concatParts(parts);
   },
 
-  async *decompressInPieces(bytes, maxSize) {
+  async *decompressChunks(bytes, maxSize) {
     const { uncompress, uncompressSync } = blockCodec();
-    for (const block of blocksOf(bytes, maxSize)) {
+    for (const block of splitBlocks(bytes, maxSize)) {
       try {
         const output =
           block.size > XERIAL_BLOCK_SIZE

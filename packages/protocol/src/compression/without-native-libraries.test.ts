@@ -38,8 +38,8 @@ test('lz4: both the native library and our decoder read our frames', () => {
 
 test('snappy: our blocks and native blocks are interchangeable', () => {
   fc.assert(
-    fc.property(content, (whole) => {
-      const bytes = whole.subarray(0, SNAPPY_BLOCK);
+    fc.property(content, (input) => {
+      const bytes = input.subarray(0, SNAPPY_BLOCK);
       const block = compressSnappyBlock(bytes);
       assert.deepEqual(native.uncompressSync(block), bytes);
       assert.deepEqual(Buffer.from(decompressSnappyBlock(block)), bytes);

@@ -14,16 +14,16 @@ function word(bytes: Uint8Array, at: number): number {
   return bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24);
 }
 
-function round(lane: number, input: number): number {
-  return Math.imul(rotate((lane + Math.imul(input, PRIME_2)) | 0, 13), PRIME_1);
+function round(acc: number, input: number): number {
+  return Math.imul(rotate((acc + Math.imul(input, PRIME_2)) | 0, 13), PRIME_1);
 }
 
 /** Computes the hash incrementally. */
 export class Xxh32 {
-  #lane1 = (PRIME_1 + PRIME_2) | 0;
-  #lane2 = PRIME_2 | 0;
-  #lane3 = 0;
-  #lane4 = -PRIME_1 | 0;
+  #acc1 = (PRIME_1 + PRIME_2) | 0;
+  #acc2 = PRIME_2 | 0;
+  #acc3 = 0;
+  #acc4 = -PRIME_1 | 0;
   #size = 0;
   /** The buffered input that does not yet fill a 16-byte stripe. */
   readonly #rest = new Uint8Array(16);
@@ -46,7 +46,7 @@ export class Xxh32 {
   digest(): number {
     let hash =
       this.#size >= 16
-        ? rotate(this.#lane1, 1) + rotate(this.#lane2, 7) + rotate(this.#lane3, 12) + rotate(this.#lane4, 18)
+        ? rotate(this.#acc1, 1) + rotate(this.#acc2, 7) + rotate(this.#acc3, 12) + rotate(this.#acc4, 18)
         : PRIME_5;
     hash = (hash + this.#size) | 0;
     const rest = this.#rest;
@@ -63,21 +63,21 @@ export class Xxh32 {
 
   /** Processes all complete stripes and returns the position of the remainder. */
   #rounds(bytes: Uint8Array, start: number, end: number): number {
-    let lane1 = this.#lane1;
-    let lane2 = this.#lane2;
-    let lane3 = this.#lane3;
-    let lane4 = this.#lane4;
+    let acc1 = this.#acc1;
+    let acc2 = this.#acc2;
+    let acc3 = this.#acc3;
+    let acc4 = this.#acc4;
     let at = start;
     for (const last = end - 16; at <= last; at += 16) {
-      lane1 = round(lane1, word(bytes, at));
-      lane2 = round(lane2, word(bytes, at + 4));
-      lane3 = round(lane3, word(bytes, at + 8));
-      lane4 = round(lane4, word(bytes, at + 12));
+      acc1 = round(acc1, word(bytes, at));
+      acc2 = round(acc2, word(bytes, at + 4));
+      acc3 = round(acc3, word(bytes, at + 8));
+      acc4 = round(acc4, word(bytes, at + 12));
     }
-    this.#lane1 = lane1;
-    this.#lane2 = lane2;
-    this.#lane3 = lane3;
-    this.#lane4 = lane4;
+    this.#acc1 = acc1;
+    this.#acc2 = acc2;
+    this.#acc3 = acc3;
+    this.#acc4 = acc4;
     return at;
   }
 }

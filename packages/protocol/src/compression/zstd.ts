@@ -6,11 +6,11 @@ import type { Codec, CompressionError } from './codec.ts';
 import { corrupt, tooLarge } from './codec.ts';
 import { zlib } from './node-zlib.ts';
 import { outputChunkSize } from './output-chunk-size.ts';
-import { ZLIB_PIECE_SIZE, zlibPieces } from './zlib-pieces.ts';
+import { ZLIB_CHUNK_SIZE, zlibChunks } from './zlib-pieces.ts';
 
 export const ZSTD_DEFAULT_LEVEL = 3;
 
-function readOptions(bytes: Uint8Array, maxSize: number): ZstdOptions {
+function zstdDecompressOptions(bytes: Uint8Array, maxSize: number): ZstdOptions {
   return { maxOutputLength: maxSize, chunkSize: outputChunkSize(bytes.length), rejectGarbageAfterEnd: true };
 }
 
@@ -18,7 +18,7 @@ function levelOptions(level: number): { params: Record<number, number> } {
   return { params: { [zlib().constants.ZSTD_c_compressionLevel]: level } };
 }
 
-function failure(error: unknown, maxSize: number): CompressionError {
+function toZstdError(error: unknown, maxSize: number): CompressionError {
   const code = (error as NodeJS.ErrnoException).code;
   if (code === 'ERR_BUFFER_TOO_LARGE') return tooLarge('zstd', maxSize, error);
   return corrupt('zstd', (error as Error).message, error);
@@ -31,26 +31,26 @@ export const zstd: Codec = {
 
   decompress(bytes, maxSize) {
     try {
-      return zlib().zstdDecompressSync(bytes, readOptions(bytes, maxSize));
+      return zlib().zstdDecompressSync(bytes, zstdDecompressOptions(bytes, maxSize));
     } catch (error) {
-      throw failure(error, maxSize);
+      throw toZstdError(error, maxSize);
     }
   },
 
   async decompressAsync(bytes, maxSize) {
     try {
-      return await promisify(zlib().zstdDecompress)(bytes, readOptions(bytes, maxSize));
+      return await promisify(zlib().zstdDecompress)(bytes, zstdDecompressOptions(bytes, maxSize));
     } catch (error) {
-      throw failure(error, maxSize);
+      throw toZstdError(error, maxSize);
     }
   },
 
-  decompressInPieces: (bytes, maxSize) =>
-    zlibPieces(
-      zlib().createZstdDecompress({ chunkSize: ZLIB_PIECE_SIZE, rejectGarbageAfterEnd: true }),
+  decompressChunks: (bytes, maxSize) =>
+    zlibChunks(
+      zlib().createZstdDecompress({ chunkSize: ZLIB_CHUNK_SIZE, rejectGarbageAfterEnd: true }),
       bytes,
       maxSize,
-      (error) => failure(error, maxSize),
+      (error) => toZstdError(error, maxSize),
       () => tooLarge('zstd', maxSize),
     ),
 };

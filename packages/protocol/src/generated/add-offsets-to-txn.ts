@@ -7,7 +7,7 @@
 import type { Codec } from '../codec.ts';
 import type { Reader, UnknownTaggedField } from '../reader.ts';
 import type { Writer } from '../writer.ts';
-import { defineCodec, refuseUnknownTags } from '../codec.ts';
+import { defineCodec, rejectUnknownTags } from '../codec.ts';
 
 /** AddOffsetsToTxnRequest, versions 0 to 4. */
 export interface AddOffsetsToTxnRequest {
@@ -73,7 +73,7 @@ function writeAddOffsetsToTxnRequest(w: Writer, m: AddOffsetsToTxnRequest, v: nu
   if (v >= 3) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -125,6 +125,6 @@ function writeAddOffsetsToTxnResponse(w: Writer, m: AddOffsetsToTxnResponse, v: 
   if (v >= 3) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }

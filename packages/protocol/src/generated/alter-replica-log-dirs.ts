@@ -7,7 +7,7 @@
 import type { Codec } from '../codec.ts';
 import type { Reader, UnknownTaggedField } from '../reader.ts';
 import type { Writer } from '../writer.ts';
-import { defineCodec, refuseUnknownTags } from '../codec.ts';
+import { defineCodec, rejectUnknownTags } from '../codec.ts';
 import { within } from '../protocol-error.ts';
 
 /** AlterReplicaLogDirsRequest, versions 1 to 2. */
@@ -100,7 +100,7 @@ function writeAlterReplicaLogDirsRequest(w: Writer, m: AlterReplicaLogDirsReques
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -149,7 +149,7 @@ function writeAlterReplicaLogDirTopic(w: Writer, m: AlterReplicaLogDirTopic, v: 
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -209,7 +209,7 @@ function writeAlterReplicaLogDir(w: Writer, m: AlterReplicaLogDir, v: number): v
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -323,7 +323,7 @@ function writeAlterReplicaLogDirsResponse(w: Writer, m: AlterReplicaLogDirsRespo
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -364,7 +364,7 @@ function writeAlterReplicaLogDirPartitionResult(
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -429,7 +429,7 @@ function writeAlterReplicaLogDirTopicResult(w: Writer, m: AlterReplicaLogDirTopi
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 

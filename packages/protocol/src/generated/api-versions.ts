@@ -7,7 +7,7 @@
 import type { Codec } from '../codec.ts';
 import type { Reader, UnknownTaggedField } from '../reader.ts';
 import type { Writer } from '../writer.ts';
-import { countUnknownTags, defineCodec, refuseUnknownTags } from '../codec.ts';
+import { countUnknownTags, defineCodec, rejectUnknownTags } from '../codec.ts';
 import { within } from '../protocol-error.ts';
 
 /** ApiVersionsRequest, versions 0 to 5. */
@@ -76,7 +76,7 @@ function writeApiVersionsRequest(w: Writer, m: ApiVersionsRequest, v: number): v
   if (v >= 3) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -285,7 +285,7 @@ function writeApiVersionsResponse(w: Writer, m: ApiVersionsResponse, v: number):
     }
     if (unknown !== undefined) w.unknownTagsBetween(unknown, 3, Infinity);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -319,7 +319,7 @@ function writeApiVersion(w: Writer, m: ApiVersion, v: number): void {
   if (v >= 3) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 

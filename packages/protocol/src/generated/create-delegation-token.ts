@@ -7,7 +7,7 @@
 import type { Codec } from '../codec.ts';
 import type { Reader, UnknownTaggedField } from '../reader.ts';
 import type { Writer } from '../writer.ts';
-import { EMPTY_BYTES, defineCodec, notInVersion, refuseUnknownTags } from '../codec.ts';
+import { EMPTY_BYTES, defineCodec, notInVersion, rejectUnknownTags } from '../codec.ts';
 import { within } from '../protocol-error.ts';
 
 /** CreateDelegationTokenRequest, versions 1 to 3. */
@@ -103,7 +103,7 @@ function writeCreateDelegationTokenRequest(w: Writer, m: CreateDelegationTokenRe
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -143,7 +143,7 @@ function writeCreatableRenewers(w: Writer, m: CreatableRenewers, v: number): voi
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -271,6 +271,6 @@ function writeCreateDelegationTokenResponse(w: Writer, m: CreateDelegationTokenR
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }

@@ -7,7 +7,7 @@
 import type { Codec } from '../codec.ts';
 import type { Reader, UnknownTaggedField } from '../reader.ts';
 import type { Writer } from '../writer.ts';
-import { countUnknownTags, defineCodec, refuseUnknownTags } from '../codec.ts';
+import { countUnknownTags, defineCodec, rejectUnknownTags } from '../codec.ts';
 import { within } from '../protocol-error.ts';
 import { ZERO_UUID } from '../uuid.ts';
 
@@ -130,7 +130,7 @@ function writeCreateTopicsRequest(w: Writer, m: CreateTopicsRequest, v: number):
   if (v >= 5) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -175,7 +175,7 @@ function writeCreatableReplicaAssignment(w: Writer, m: CreatableReplicaAssignmen
   if (v >= 5) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -234,7 +234,7 @@ function writeCreatableTopicConfig(w: Writer, m: CreatableTopicConfig, v: number
   if (v >= 5) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -310,7 +310,7 @@ function writeCreatableTopic(w: Writer, m: CreatableTopic, v: number): void {
   if (v >= 5) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -441,7 +441,7 @@ function writeCreateTopicsResponse(w: Writer, m: CreateTopicsResponse, v: number
   if (v >= 5) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -590,7 +590,7 @@ function writeCreatableTopicResult(w: Writer, m: CreatableTopicResult, v: number
     }
     if (unknown !== undefined) w.unknownTagsBetween(unknown, 0, Infinity);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 

@@ -7,7 +7,7 @@
 import type { Codec } from '../codec.ts';
 import type { Reader, UnknownTaggedField } from '../reader.ts';
 import type { Writer } from '../writer.ts';
-import { defineCodec, refuseUnknownTags } from '../codec.ts';
+import { defineCodec, rejectUnknownTags } from '../codec.ts';
 import { within } from '../protocol-error.ts';
 
 /** DeleteAclsRequest, versions 1 to 3. */
@@ -89,7 +89,7 @@ function writeDeleteAclsRequest(w: Writer, m: DeleteAclsRequest, v: number): voi
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -145,7 +145,7 @@ function writeDeleteAclsFilter(w: Writer, m: DeleteAclsFilter, v: number): void 
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -271,7 +271,7 @@ function writeDeleteAclsResponse(w: Writer, m: DeleteAclsResponse, v: number): v
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -338,7 +338,7 @@ function writeDeleteAclsMatchingAcl(w: Writer, m: DeleteAclsMatchingAcl, v: numb
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -405,7 +405,7 @@ function writeDeleteAclsFilterResult(w: Writer, m: DeleteAclsFilterResult, v: nu
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 

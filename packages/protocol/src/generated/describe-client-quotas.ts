@@ -7,7 +7,7 @@
 import type { Codec } from '../codec.ts';
 import type { Reader, UnknownTaggedField } from '../reader.ts';
 import type { Writer } from '../writer.ts';
-import { defineCodec, refuseUnknownTags } from '../codec.ts';
+import { defineCodec, rejectUnknownTags } from '../codec.ts';
 import { within } from '../protocol-error.ts';
 
 /** DescribeClientQuotasRequest, versions 0 to 1. */
@@ -87,7 +87,7 @@ function writeDescribeClientQuotasRequest(w: Writer, m: DescribeClientQuotasRequ
   if (v >= 1) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -129,7 +129,7 @@ function writeComponentData(w: Writer, m: ComponentData, v: number): void {
   if (v >= 1) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -263,7 +263,7 @@ function writeDescribeClientQuotasResponse(w: Writer, m: DescribeClientQuotasRes
   if (v >= 1) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -303,7 +303,7 @@ function writeEntityData(w: Writer, m: EntityData, v: number): void {
   if (v >= 1) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -348,7 +348,7 @@ function writeValueData(w: Writer, m: ValueData, v: number): void {
   if (v >= 1) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -413,7 +413,7 @@ function writeEntryData(w: Writer, m: EntryData, v: number): void {
   if (v >= 1) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 

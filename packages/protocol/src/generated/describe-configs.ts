@@ -7,7 +7,7 @@
 import type { Codec } from '../codec.ts';
 import type { Reader, UnknownTaggedField } from '../reader.ts';
 import type { Writer } from '../writer.ts';
-import { defineCodec, notInVersion, refuseUnknownTags } from '../codec.ts';
+import { defineCodec, notInVersion, rejectUnknownTags } from '../codec.ts';
 import { within } from '../protocol-error.ts';
 
 /** DescribeConfigsRequest, versions 1 to 4. */
@@ -98,7 +98,7 @@ function writeDescribeConfigsRequest(w: Writer, m: DescribeConfigsRequest, v: nu
   if (v >= 4) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -152,7 +152,7 @@ function writeDescribeConfigsResource(w: Writer, m: DescribeConfigsResource, v: 
   if (v >= 4) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -305,7 +305,7 @@ function writeDescribeConfigsResponse(w: Writer, m: DescribeConfigsResponse, v: 
   if (v >= 4) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -352,7 +352,7 @@ function writeDescribeConfigsSynonym(w: Writer, m: DescribeConfigsSynonym, v: nu
   if (v >= 4) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -442,7 +442,7 @@ function writeDescribeConfigsResourceResult(w: Writer, m: DescribeConfigsResourc
   if (v >= 4) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -517,7 +517,7 @@ function writeDescribeConfigsResult(w: Writer, m: DescribeConfigsResult, v: numb
   if (v >= 4) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 

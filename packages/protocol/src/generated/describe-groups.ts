@@ -7,7 +7,7 @@
 import type { Codec } from '../codec.ts';
 import type { Reader, UnknownTaggedField } from '../reader.ts';
 import type { Writer } from '../writer.ts';
-import { EMPTY_BYTES, defineCodec, notInVersion, refuseUnknownTags } from '../codec.ts';
+import { EMPTY_BYTES, defineCodec, notInVersion, rejectUnknownTags } from '../codec.ts';
 import { within } from '../protocol-error.ts';
 
 /** DescribeGroupsRequest, versions 0 to 6. */
@@ -70,7 +70,7 @@ function writeDescribeGroupsRequest(w: Writer, m: DescribeGroupsRequest, v: numb
   if (v >= 5) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -192,7 +192,7 @@ function writeDescribeGroupsResponse(w: Writer, m: DescribeGroupsResponse, v: nu
   if (v >= 5) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -268,7 +268,7 @@ function writeDescribedGroupMember(w: Writer, m: DescribedGroupMember, v: number
   if (v >= 5) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -360,7 +360,7 @@ function writeDescribedGroup(w: Writer, m: DescribedGroup, v: number): void {
   if (v >= 5) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 

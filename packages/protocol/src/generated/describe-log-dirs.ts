@@ -7,7 +7,7 @@
 import type { Codec } from '../codec.ts';
 import type { Reader, UnknownTaggedField } from '../reader.ts';
 import type { Writer } from '../writer.ts';
-import { defineCodec, refuseUnknownTags } from '../codec.ts';
+import { defineCodec, rejectUnknownTags } from '../codec.ts';
 import { within } from '../protocol-error.ts';
 
 /** DescribeLogDirsRequest, versions 1 to 5. */
@@ -83,7 +83,7 @@ function writeDescribeLogDirsRequest(w: Writer, m: DescribeLogDirsRequest, v: nu
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -141,7 +141,7 @@ function writeDescribableLogDirTopic(w: Writer, m: DescribableLogDirTopic, v: nu
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -292,7 +292,7 @@ function writeDescribeLogDirsResponse(w: Writer, m: DescribeLogDirsResponse, v: 
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -333,7 +333,7 @@ function writeDescribeLogDirsPartition(w: Writer, m: DescribeLogDirsPartition, v
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -398,7 +398,7 @@ function writeDescribeLogDirsTopic(w: Writer, m: DescribeLogDirsTopic, v: number
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -477,7 +477,7 @@ function writeDescribeLogDirsResult(w: Writer, m: DescribeLogDirsResult, v: numb
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 

@@ -7,7 +7,7 @@
 import type { Codec } from '../codec.ts';
 import type { Reader, UnknownTaggedField } from '../reader.ts';
 import type { Writer } from '../writer.ts';
-import { countUnknownTags, defineCodec, notInVersion, refuseUnknownTags } from '../codec.ts';
+import { countUnknownTags, defineCodec, notInVersion, rejectUnknownTags } from '../codec.ts';
 import { within } from '../protocol-error.ts';
 import { ZERO_UUID } from '../uuid.ts';
 
@@ -164,7 +164,7 @@ function writeEndQuorumEpochRequest(w: Writer, m: EndQuorumEpochRequest, v: numb
   if (v >= 1) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -256,7 +256,7 @@ function writeEndQuorumEpochRequestPartitionData(
   if (v >= 1) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -321,7 +321,7 @@ function writeEndQuorumEpochRequestTopicData(w: Writer, m: EndQuorumEpochRequest
   if (v >= 1) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -532,7 +532,7 @@ function writeEndQuorumEpochResponse(w: Writer, m: EndQuorumEpochResponse, v: nu
     }
     if (unknown !== undefined) w.unknownTagsBetween(unknown, 0, Infinity);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -577,7 +577,7 @@ function writeEndQuorumEpochResponsePartitionData(
   if (v >= 1) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -646,7 +646,7 @@ function writeEndQuorumEpochResponseTopicData(
   if (v >= 1) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 

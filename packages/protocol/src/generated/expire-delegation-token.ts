@@ -7,7 +7,7 @@
 import type { Codec } from '../codec.ts';
 import type { Reader, UnknownTaggedField } from '../reader.ts';
 import type { Writer } from '../writer.ts';
-import { EMPTY_BYTES, defineCodec, refuseUnknownTags } from '../codec.ts';
+import { EMPTY_BYTES, defineCodec, rejectUnknownTags } from '../codec.ts';
 
 /** ExpireDelegationTokenRequest, versions 1 to 2. */
 export interface ExpireDelegationTokenRequest {
@@ -61,7 +61,7 @@ function writeExpireDelegationTokenRequest(w: Writer, m: ExpireDelegationTokenRe
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -117,6 +117,6 @@ function writeExpireDelegationTokenResponse(w: Writer, m: ExpireDelegationTokenR
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }

@@ -7,7 +7,7 @@
 import type { Codec } from '../codec.ts';
 import type { Reader, UnknownTaggedField } from '../reader.ts';
 import type { Writer } from '../writer.ts';
-import { countUnknownTags, defineCodec, notInVersion, refuseUnknownTags } from '../codec.ts';
+import { countUnknownTags, defineCodec, notInVersion, rejectUnknownTags } from '../codec.ts';
 import { within } from '../protocol-error.ts';
 import { ZERO_UUID, isZeroUuid } from '../uuid.ts';
 
@@ -273,7 +273,7 @@ function writeFetchRequest(w: Writer, m: FetchRequest, v: number): void {
     }
     if (unknown !== undefined) w.unknownTagsBetween(unknown, 1, Infinity);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -398,7 +398,7 @@ function writeFetchPartition(w: Writer, m: FetchPartition, v: number): void {
     }
     if (unknown !== undefined) w.unknownTagsBetween(unknown, 1, Infinity);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -464,7 +464,7 @@ function writeFetchTopic(w: Writer, m: FetchTopic, v: number): void {
   if (v >= 12) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -523,7 +523,7 @@ function writeForgottenTopic(w: Writer, m: ForgottenTopic, v: number): void {
   if (v >= 12) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -799,7 +799,7 @@ function writeFetchResponse(w: Writer, m: FetchResponse, v: number): void {
     }
     if (unknown !== undefined) w.unknownTagsBetween(unknown, 0, Infinity);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -960,7 +960,7 @@ function writeAbortedTransaction(w: Writer, m: AbortedTransaction, v: number): v
   if (v >= 12) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -1092,7 +1092,7 @@ function writePartitionData(w: Writer, m: PartitionData, v: number): void {
     }
     if (unknown !== undefined) w.unknownTagsBetween(unknown, 2, Infinity);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -1158,7 +1158,7 @@ function writeFetchableTopicResponse(w: Writer, m: FetchableTopicResponse, v: nu
   if (v >= 12) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 

@@ -7,7 +7,7 @@
 import type { Codec } from '../codec.ts';
 import type { Reader, UnknownTaggedField } from '../reader.ts';
 import type { Writer } from '../writer.ts';
-import { defineCodec, notInVersion, refuseUnknownTags } from '../codec.ts';
+import { defineCodec, notInVersion, rejectUnknownTags } from '../codec.ts';
 import { within } from '../protocol-error.ts';
 
 /** ListOffsetsRequest, versions 1 to 11. */
@@ -119,7 +119,7 @@ function writeListOffsetsRequest(w: Writer, m: ListOffsetsRequest, v: number): v
   if (v >= 6) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -160,7 +160,7 @@ function writeListOffsetsPartition(w: Writer, m: ListOffsetsPartition, v: number
   if (v >= 6) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -220,7 +220,7 @@ function writeListOffsetsTopic(w: Writer, m: ListOffsetsTopic, v: number): void 
   if (v >= 6) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -342,7 +342,7 @@ function writeListOffsetsResponse(w: Writer, m: ListOffsetsResponse, v: number):
   if (v >= 6) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -389,7 +389,7 @@ function writeListOffsetsPartitionResponse(w: Writer, m: ListOffsetsPartitionRes
   if (v >= 6) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -454,7 +454,7 @@ function writeListOffsetsTopicResponse(w: Writer, m: ListOffsetsTopicResponse, v
   if (v >= 6) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 

@@ -7,7 +7,7 @@
 import type { Codec } from '../codec.ts';
 import type { Reader, UnknownTaggedField } from '../reader.ts';
 import type { Writer } from '../writer.ts';
-import { defineCodec, notInVersion, refuseUnknownTags } from '../codec.ts';
+import { defineCodec, notInVersion, rejectUnknownTags } from '../codec.ts';
 import { within } from '../protocol-error.ts';
 import { ZERO_UUID } from '../uuid.ts';
 
@@ -125,7 +125,7 @@ function writeMetadataRequest(w: Writer, m: MetadataRequest, v: number): void {
   if (v >= 9) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -192,7 +192,7 @@ function writeMetadataRequestTopic(w: Writer, m: MetadataRequestTopic, v: number
   if (v >= 9) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -402,7 +402,7 @@ function writeMetadataResponse(w: Writer, m: MetadataResponse, v: number): void 
   if (v >= 9) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -453,7 +453,7 @@ function writeMetadataResponseBroker(w: Writer, m: MetadataResponseBroker, v: nu
   if (v >= 9) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -545,7 +545,7 @@ function writeMetadataResponsePartition(w: Writer, m: MetadataResponsePartition,
   if (v >= 9) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -641,7 +641,7 @@ function writeMetadataResponseTopic(w: Writer, m: MetadataResponseTopic, v: numb
   if (v >= 9) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 

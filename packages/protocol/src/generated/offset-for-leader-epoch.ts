@@ -7,7 +7,7 @@
 import type { Codec } from '../codec.ts';
 import type { Reader, UnknownTaggedField } from '../reader.ts';
 import type { Writer } from '../writer.ts';
-import { defineCodec, refuseUnknownTags } from '../codec.ts';
+import { defineCodec, rejectUnknownTags } from '../codec.ts';
 import { within } from '../protocol-error.ts';
 
 /** OffsetForLeaderEpochRequest, versions 2 to 4. */
@@ -109,7 +109,7 @@ function writeOffsetForLeaderEpochRequest(w: Writer, m: OffsetForLeaderEpochRequ
   if (v >= 4) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -148,7 +148,7 @@ function writeOffsetForLeaderPartition(w: Writer, m: OffsetForLeaderPartition, v
   if (v >= 4) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -213,7 +213,7 @@ function writeOffsetForLeaderTopic(w: Writer, m: OffsetForLeaderTopic, v: number
   if (v >= 4) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -329,7 +329,7 @@ function writeOffsetForLeaderEpochResponse(w: Writer, m: OffsetForLeaderEpochRes
   if (v >= 4) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -365,7 +365,7 @@ function writeEpochEndOffset(w: Writer, m: EpochEndOffset, v: number): void {
   if (v >= 4) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -430,7 +430,7 @@ function writeOffsetForLeaderTopicResult(w: Writer, m: OffsetForLeaderTopicResul
   if (v >= 4) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 

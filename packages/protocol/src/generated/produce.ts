@@ -7,7 +7,7 @@
 import type { Codec } from '../codec.ts';
 import type { Reader, UnknownTaggedField } from '../reader.ts';
 import type { Writer } from '../writer.ts';
-import { countUnknownTags, defineCodec, notInVersion, refuseUnknownTags } from '../codec.ts';
+import { countUnknownTags, defineCodec, notInVersion, rejectUnknownTags } from '../codec.ts';
 import { within } from '../protocol-error.ts';
 import { ZERO_UUID } from '../uuid.ts';
 
@@ -119,7 +119,7 @@ function writeProduceRequest(w: Writer, m: ProduceRequest, v: number): void {
   if (v >= 9) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -160,7 +160,7 @@ function writePartitionProduceData(w: Writer, m: PartitionProduceData, v: number
   if (v >= 9) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -226,7 +226,7 @@ function writeTopicProduceData(w: Writer, m: TopicProduceData, v: number): void 
   if (v >= 9) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -446,7 +446,7 @@ function writeProduceResponse(w: Writer, m: ProduceResponse, v: number): void {
     }
     if (unknown !== undefined) w.unknownTagsBetween(unknown, 0, Infinity);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -488,7 +488,7 @@ function writeBatchIndexAndErrorMessage(w: Writer, m: BatchIndexAndErrorMessage,
   if (v >= 9) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -637,7 +637,7 @@ function writePartitionProduceResponse(w: Writer, m: PartitionProduceResponse, v
     }
     if (unknown !== undefined) w.unknownTagsBetween(unknown, 0, Infinity);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -708,7 +708,7 @@ function writeTopicProduceResponse(w: Writer, m: TopicProduceResponse, v: number
   if (v >= 9) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 

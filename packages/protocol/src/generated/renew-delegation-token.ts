@@ -7,7 +7,7 @@
 import type { Codec } from '../codec.ts';
 import type { Reader, UnknownTaggedField } from '../reader.ts';
 import type { Writer } from '../writer.ts';
-import { EMPTY_BYTES, defineCodec, refuseUnknownTags } from '../codec.ts';
+import { EMPTY_BYTES, defineCodec, rejectUnknownTags } from '../codec.ts';
 
 /** RenewDelegationTokenRequest, versions 1 to 2. */
 export interface RenewDelegationTokenRequest {
@@ -61,7 +61,7 @@ function writeRenewDelegationTokenRequest(w: Writer, m: RenewDelegationTokenRequ
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -117,6 +117,6 @@ function writeRenewDelegationTokenResponse(w: Writer, m: RenewDelegationTokenRes
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }

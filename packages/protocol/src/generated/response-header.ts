@@ -7,7 +7,7 @@
 import type { Codec } from '../codec.ts';
 import type { Reader, UnknownTaggedField } from '../reader.ts';
 import type { Writer } from '../writer.ts';
-import { defineCodec, refuseUnknownTags } from '../codec.ts';
+import { defineCodec, rejectUnknownTags } from '../codec.ts';
 
 /** ResponseHeader, versions 0 to 1. */
 export interface ResponseHeader {
@@ -51,6 +51,6 @@ function writeResponseHeader(w: Writer, m: ResponseHeader, v: number): void {
   if (v >= 1) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }

@@ -7,7 +7,7 @@
 import type { Codec } from '../codec.ts';
 import type { Reader, UnknownTaggedField } from '../reader.ts';
 import type { Writer } from '../writer.ts';
-import { EMPTY_BYTES, defineCodec, refuseUnknownTags } from '../codec.ts';
+import { EMPTY_BYTES, defineCodec, rejectUnknownTags } from '../codec.ts';
 
 /** SaslAuthenticateRequest, versions 0 to 2. */
 export interface SaslAuthenticateRequest {
@@ -57,7 +57,7 @@ function writeSaslAuthenticateRequest(w: Writer, m: SaslAuthenticateRequest, v: 
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -128,6 +128,6 @@ function writeSaslAuthenticateResponse(w: Writer, m: SaslAuthenticateResponse, v
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }

@@ -7,7 +7,7 @@
 import type { Codec } from '../codec.ts';
 import type { Reader, UnknownTaggedField } from '../reader.ts';
 import type { Writer } from '../writer.ts';
-import { EMPTY_BYTES, defineCodec, notInVersion, refuseUnknownTags } from '../codec.ts';
+import { EMPTY_BYTES, defineCodec, notInVersion, rejectUnknownTags } from '../codec.ts';
 import { within } from '../protocol-error.ts';
 
 /** SyncGroupRequest, versions 0 to 5. */
@@ -133,7 +133,7 @@ function writeSyncGroupRequest(w: Writer, m: SyncGroupRequest, v: number): void 
   if (v >= 4) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -178,7 +178,7 @@ function writeSyncGroupRequestAssignment(w: Writer, m: SyncGroupRequestAssignmen
   if (v >= 4) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -267,6 +267,6 @@ function writeSyncGroupResponse(w: Writer, m: SyncGroupResponse, v: number): voi
   if (v >= 4) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }

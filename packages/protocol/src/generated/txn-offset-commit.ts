@@ -7,7 +7,7 @@
 import type { Codec } from '../codec.ts';
 import type { Reader, UnknownTaggedField } from '../reader.ts';
 import type { Writer } from '../writer.ts';
-import { defineCodec, notInVersion, refuseUnknownTags } from '../codec.ts';
+import { defineCodec, notInVersion, rejectUnknownTags } from '../codec.ts';
 import { within } from '../protocol-error.ts';
 import { ZERO_UUID } from '../uuid.ts';
 
@@ -163,7 +163,7 @@ function writeTxnOffsetCommitRequest(w: Writer, m: TxnOffsetCommitRequest, v: nu
   if (v >= 3) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -215,7 +215,7 @@ function writeTxnOffsetCommitRequestPartition(
   if (v >= 3) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -286,7 +286,7 @@ function writeTxnOffsetCommitRequestTopic(w: Writer, m: TxnOffsetCommitRequestTo
   if (v >= 3) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -404,7 +404,7 @@ function writeTxnOffsetCommitResponse(w: Writer, m: TxnOffsetCommitResponse, v: 
   if (v >= 3) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -445,7 +445,7 @@ function writeTxnOffsetCommitResponsePartition(
   if (v >= 3) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -516,7 +516,7 @@ function writeTxnOffsetCommitResponseTopic(w: Writer, m: TxnOffsetCommitResponse
   if (v >= 3) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 

@@ -31,7 +31,7 @@ import { readRecords } from './record-reader.ts';
 import type { ReadOptions, RecordView } from './record-reader.ts';
 
 /** Longer values are shown as length and checksum. */
-const LONGEST_HEX = 200;
+const MAX_HEX_BYTES = 200;
 const encoder = new TextEncoder();
 
 /**
@@ -47,7 +47,7 @@ export function dumpBatch(bytes: Uint8Array, at = 0, options: ReadOptions = {}):
 export function dumpRecord(record: RecordView): string {
   const parts = ['record', record.offset, record.timestamp, dumpBytes(record.key), dumpBytes(record.value)];
   for (const { key, value } of record.headers)
-    parts.push(`${hexOf(encoder.encode(key))}=${dumpBytes(value)}`);
+    parts.push(`${toHex(encoder.encode(key))}=${dumpBytes(value)}`);
   return parts.join(' ');
 }
 
@@ -72,10 +72,10 @@ function dumpHeader(bytes: Uint8Array, at: number): string {
 
 function dumpBytes(bytes: Uint8Array | null): string {
   if (bytes === null) return 'null';
-  if (bytes.length > LONGEST_HEX) return `${bytes.length}#${crc32c(bytes).toString(16)}`;
-  return `"${hexOf(bytes)}"`;
+  if (bytes.length > MAX_HEX_BYTES) return `${bytes.length}#${crc32c(bytes).toString(16)}`;
+  return `"${toHex(bytes)}"`;
 }
 
-function hexOf(bytes: Uint8Array): string {
+function toHex(bytes: Uint8Array): string {
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('');
 }

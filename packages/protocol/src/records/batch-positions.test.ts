@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { batchEnd, batchPositions, hasWholeHeader, wholeBatchesSize } from './batch-positions.ts';
+import { batchEnd, batchPositions, hasCompleteHeader, completeBatchesSize } from './batch-positions.ts';
 import { buildBatch } from './record-writer.ts';
 
 const first = buildBatch({ records: [{ value: new Uint8Array(10) }] });
@@ -13,15 +13,15 @@ test('finds consecutive complete batches', () => {
   assert.deepEqual([...batchPositions(both, first.length)], [first.length]);
   assert.equal(batchEnd(both, 0), first.length);
   assert.equal(batchEnd(both, first.length), both.length);
-  assert.equal(wholeBatchesSize(both), both.length);
+  assert.equal(completeBatchesSize(both), both.length);
 });
 
 test('stops at a batch that is truncated at any position', () => {
   for (let end = 0; end < both.length; end++) {
-    const whole = end < first.length ? 0 : first.length;
-    assert.equal(wholeBatchesSize(both, 0, end), whole);
-    assert.equal(wholeBatchesSize(both.subarray(0, end)), whole);
-    assert.equal([...batchPositions(both, 0, end)].length, whole === 0 ? 0 : 1);
+    const completeSize = end < first.length ? 0 : first.length;
+    assert.equal(completeBatchesSize(both, 0, end), completeSize);
+    assert.equal(completeBatchesSize(both.subarray(0, end)), completeSize);
+    assert.equal([...batchPositions(both, 0, end)].length, completeSize === 0 ? 0 : 1);
   }
 });
 
@@ -46,6 +46,6 @@ test('yields increasing in-range positions for any input', () => {
 });
 
 test('a complete header needs 61 bytes', () => {
-  assert.equal(hasWholeHeader(10, 71), true);
-  assert.equal(hasWholeHeader(10, 70), false);
+  assert.equal(hasCompleteHeader(10, 71), true);
+  assert.equal(hasCompleteHeader(10, 70), false);
 });

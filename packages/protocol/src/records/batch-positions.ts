@@ -39,7 +39,7 @@ export function* batchPositions(
 }
 
 /** Returns the total size of the complete batches at the start of `bytes[at, end)`. */
-export function wholeBatchesSize(bytes: Uint8Array, at = 0, end: number = bytes.length): number {
+export function completeBatchesSize(bytes: Uint8Array, at = 0, end: number = bytes.length): number {
   let position = at;
   for (;;) {
     const next = batchEnd(bytes, position, end);
@@ -49,6 +49,6 @@ export function wholeBatchesSize(bytes: Uint8Array, at = 0, end: number = bytes.
 }
 
 /** Whether the range is long enough for the functions in `batch-header.ts`. */
-export function hasWholeHeader(at: number, end: number): boolean {
+export function hasCompleteHeader(at: number, end: number): boolean {
   return end - at >= RECORD_BATCH_OVERHEAD;
 }

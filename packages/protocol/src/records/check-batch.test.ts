@@ -17,74 +17,74 @@ function batch(options: BatchOptions = {}): Buffer {
 }
 
 /** Modifies a batch and recomputes its CRC. */
-function changed(change: (bytes: Buffer) => void, options: BatchOptions = {}): Buffer {
+function modifiedBatch(change: (bytes: Buffer) => void, options: BatchOptions = {}): Buffer {
   const bytes = batch(options);
   change(bytes);
   bytes.writeUInt32BE(batchComputedCrc(bytes, 0), 17);
   return bytes;
 }
 
-function verdicts(bytes: Uint8Array): (BatchFailure | undefined)[] {
+function checkBothOrigins(bytes: Uint8Array): (BatchFailure | undefined)[] {
   return (['producer', 'log'] as const).map((origin) => checkBatch(bytes, 0, bytes.length, origin));
 }
 
 test('accepts valid batches', () => {
-  assert.deepEqual(verdicts(batch()), [undefined, undefined]);
-  assert.deepEqual(verdicts(batch({ ...idempotent, transactional: true, codec: 'zstd' })), [
+  assert.deepEqual(checkBothOrigins(batch()), [undefined, undefined]);
+  assert.deepEqual(checkBothOrigins(batch({ ...idempotent, transactional: true, codec: 'zstd' })), [
     undefined,
     undefined,
   ]);
-  assert.deepEqual(verdicts(batch({ ...idempotent, baseSequence: 2 ** 31 - 1 })), [undefined, undefined]);
+  assert.deepEqual(checkBothOrigins(batch({ ...idempotent, baseSequence: 2 ** 31 - 1 })), [undefined, undefined]);
 });
 
 const bad: readonly (readonly [string, Uint8Array, BatchFailure, BatchFailure | undefined])[] = [
-  ['magic 0', changed((bytes) => bytes.writeInt8(0, 16)), 'old-magic', 'old-magic'],
+  ['magic 0', modifiedBatch((bytes) => bytes.writeInt8(0, 16)), 'old-magic', 'old-magic'],
   ['magic 1, shorter than a header', Buffer.from([...new Uint8Array(16), 1, 0]), 'old-magic', 'old-magic'],
-  ['magic 3', changed((bytes) => bytes.writeInt8(3, 16)), 'unknown-magic', 'unknown-magic'],
-  ['magic -1', changed((bytes) => bytes.writeInt8(-1, 16)), 'unknown-magic', 'unknown-magic'],
+  ['magic 3', modifiedBatch((bytes) => bytes.writeInt8(3, 16)), 'unknown-magic', 'unknown-magic'],
+  ['magic -1', modifiedBatch((bytes) => bytes.writeInt8(-1, 16)), 'unknown-magic', 'unknown-magic'],
   [
     'length of 48',
-    changed((bytes) => bytes.writeInt32BE(48, 8)),
+    modifiedBatch((bytes) => bytes.writeInt32BE(48, 8)),
     'length-out-of-bounds',
     'length-out-of-bounds',
   ],
   [
     'length below 0',
-    changed((bytes) => bytes.writeInt32BE(-9, 8)),
+    modifiedBatch((bytes) => bytes.writeInt32BE(-9, 8)),
     'length-out-of-bounds',
     'length-out-of-bounds',
   ],
   ['length beyond the end', batch().subarray(0, -1), 'too-short', 'too-short'],
   ['a flipped bit', batch().fill(1, 70, 71), 'crc-mismatch', 'crc-mismatch'],
-  ['codec 5', changed((bytes) => bytes.writeInt16BE(5, 21)), 'unknown-codec', 'unknown-codec'],
+  ['codec 5', modifiedBatch((bytes) => bytes.writeInt16BE(5, 21)), 'unknown-codec', 'unknown-codec'],
   [
     '-1 records',
-    changed((bytes) => bytes.writeInt32BE(-1, 57)),
+    modifiedBatch((bytes) => bytes.writeInt32BE(-1, 57)),
     'negative-record-count',
     'negative-record-count',
   ],
   [
     'more records than offsets',
-    changed((bytes) => bytes.writeInt32BE(4, 57)),
+    modifiedBatch((bytes) => bytes.writeInt32BE(4, 57)),
     'offset-range',
     'offset-range',
   ],
-  ['last offset before base', changed((bytes) => bytes.writeInt32BE(-1, 23)), 'offset-range', 'offset-range'],
+  ['last offset before base', modifiedBatch((bytes) => bytes.writeInt32BE(-1, 23)), 'offset-range', 'offset-range'],
   [
     'base timestamp 2^53',
-    changed((bytes) => bytes.writeBigInt64BE(2n ** 53n, 27)),
+    modifiedBatch((bytes) => bytes.writeBigInt64BE(2n ** 53n, 27)),
     'unsafe-timestamp',
     'unsafe-int64',
   ],
   [
     'producer id 2^60',
-    changed((bytes) => bytes.writeBigInt64BE(2n ** 60n, 43)),
+    modifiedBatch((bytes) => bytes.writeBigInt64BE(2n ** 60n, 43)),
     'unsafe-int64',
     'unsafe-int64',
   ],
   // The remaining cases are invalid only when they come from a producer.
-  ['no records', changed((bytes) => bytes.writeInt32BE(0, 57)), 'no-records', undefined],
-  ['gaps', changed((bytes) => bytes.writeInt32BE(2, 57)), 'record-count-mismatch', undefined],
+  ['no records', modifiedBatch((bytes) => bytes.writeInt32BE(0, 57)), 'no-records', undefined],
+  ['gaps', modifiedBatch((bytes) => bytes.writeInt32BE(2, 57)), 'record-count-mismatch', undefined],
   ['control batch', batch({ ...idempotent, control: true, transactional: true }), 'control-batch', undefined],
   ['LogAppendTime', batch({ logAppendTime: 5 }), 'log-append-time', undefined],
   ['no sequence', batch({ ...idempotent, baseSequence: -1 }), 'missing-sequence', undefined],
@@ -94,7 +94,7 @@ const bad: readonly (readonly [string, Uint8Array, BatchFailure, BatchFailure | 
 
 for (const [name, bytes, fromProducer, inLog] of bad) {
   test(`${name}: ${fromProducer}`, () => {
-    assert.deepEqual(verdicts(bytes), [fromProducer, inLog]);
+    assert.deepEqual(checkBothOrigins(bytes), [fromProducer, inLog]);
     assert.ok(BATCH_FAILURE_ERRORS[fromProducer]);
   });
 }
@@ -102,9 +102,9 @@ for (const [name, bytes, fromProducer, inLog] of bad) {
 test('checks the base offset and max timestamp only for stored batches', () => {
   const bytes = batch();
   bytes.writeBigInt64BE(2n ** 53n - 2n, 0);
-  assert.deepEqual(verdicts(bytes), [undefined, 'unsafe-int64']);
-  const late = changed((header) => header.writeBigInt64BE(2n ** 53n, 35));
-  assert.deepEqual(verdicts(late), [undefined, 'unsafe-int64']);
+  assert.deepEqual(checkBothOrigins(bytes), [undefined, 'unsafe-int64']);
+  const late = modifiedBatch((header) => header.writeBigInt64BE(2n ** 53n, 35));
+  assert.deepEqual(checkBothOrigins(late), [undefined, 'unsafe-int64']);
 });
 
 test('checkBatchHeader skips only the CRC', () => {
@@ -149,14 +149,14 @@ test('returns a result for any input', () => {
   // Random headers with a valid length, magic and CRC reach the field checks.
   fc.assert(
     fc.property(fc.uint8Array({ minLength: 61, maxLength: 100 }), origin, (bytes, from) => {
-      const batch = changedHeader(bytes);
-      const verdict = checkBatch(batch, 0, batch.length, from);
-      assert.ok(verdict === undefined || verdict in BATCH_FAILURE_ERRORS);
+      const batch = withValidFraming(bytes);
+      const result = checkBatch(batch, 0, batch.length, from);
+      assert.ok(result === undefined || result in BATCH_FAILURE_ERRORS);
     }),
   );
 });
 
-function changedHeader(bytes: Uint8Array): Buffer {
+function withValidFraming(bytes: Uint8Array): Buffer {
   const header = Buffer.from(bytes);
   header.writeInt32BE(header.length - 12, 8);
   header.writeInt8(2, 16);

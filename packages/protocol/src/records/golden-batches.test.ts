@@ -46,7 +46,7 @@ function goldenBatches(): Golden[] {
 const golden = goldenBatches();
 
 /** Returns the `buildBatch` options that reproduce the batch. */
-function optionsOf(bytes: Uint8Array): BatchOptions & { records: NewRecord[] } {
+function toBatchOptions(bytes: Uint8Array): BatchOptions & { records: NewRecord[] } {
   const logAppendTime =
     batchTimestampType(bytes, 0) === 'LogAppendTime' ? batchMaxTimestamp(bytes, 0) : undefined;
   return {
@@ -77,7 +77,7 @@ for (const { name, bytes, dump } of golden) {
   });
 
   test(`rebuilds a batch with the same content: ${name}`, () => {
-    const rebuilt = buildBatch(optionsOf(bytes));
+    const rebuilt = buildBatch(toBatchOptions(bytes));
     assert.equal(checkBatch(rebuilt, 0, rebuilt.length, 'log'), undefined);
     assert.deepEqual(dumpBatch(rebuilt).slice(1), dump.slice(1));
     // With LogAppendTime, the reader does not see the original timestamps, so the rebuilt deltas differ.

@@ -54,7 +54,7 @@ test('nextTimestamp() reads offsets and timestamps without parsing the rest', ()
     fc.property(fc.array(newRecord, { maxLength: 20 }), codec, baseOffset, (records, codec, baseOffset) => {
       const cursor = openBatch(buildBatch({ records, codec, baseOffset }));
       const found: unknown[] = [];
-      while (cursor.nextTime()) found.push([cursor.offset, cursor.timestamp]);
+      while (cursor.nextTimestamp()) found.push([cursor.offset, cursor.timestamp]);
       assert.deepEqual(
         found,
         records.map(({ timestamp }, index) => [baseOffset + index, timestamp]),
@@ -64,7 +64,7 @@ test('nextTimestamp() reads offsets and timestamps without parsing the rest', ()
   const batch = buildBatch({ records: [{ timestamp: 7, value: null }] });
   batch[batch.length - 1] = 2;
   assert.throws(() => openBatch(batch).next(), RecordError, 'a header is missing');
-  assert.equal(openBatch(batch).nextTime(), true);
+  assert.equal(openBatch(batch).nextTimestamp(), true);
 });
 
 test('reads a compacted batch with offset gaps', () => {
@@ -135,7 +135,7 @@ test('rejects a batch that decompresses beyond the limit', async () => {
 });
 
 /** Builds a batch with these raw record bytes. */
-function batchOf(records: readonly number[], count: number): Uint8Array {
+function rawBatch(records: readonly number[], count: number): Uint8Array {
   const batch = Buffer.concat([buildBatch({ records: [] }), Uint8Array.from(records)]);
   batch.writeInt32BE(batch.length - 12, 8);
   batch.writeInt32BE(Math.max(count - 1, 0), 23);
@@ -149,7 +149,7 @@ function batchOf(records: readonly number[], count: number): Uint8Array {
 const smallest = [12, 0, 0, 0, 1, 1, 0];
 
 test('reads a minimal record', () => {
-  assert.equal([...readRecords(batchOf(smallest, 1))].length, 1);
+  assert.equal([...readRecords(rawBatch(smallest, 1))].length, 1);
 });
 
 const malformed: readonly (readonly [string, readonly number[], number])[] = [
@@ -182,13 +182,13 @@ const malformed: readonly (readonly [string, readonly number[], number])[] = [
 
 for (const [name, records, count] of malformed) {
   test(`RecordError: ${name}`, () => {
-    assert.throws(() => [...readRecords(batchOf(records, count))], RecordError);
+    assert.throws(() => [...readRecords(rawBatch(records, count))], RecordError);
   });
 }
 
 test('accepts non-minimal varints', () => {
   const padded = [0x8e, 0, 0, 0x80, 0, 0, 1, 1, 0];
-  assert.equal([...readRecords(batchOf(padded, 1))].length, 1);
+  assert.equal([...readRecords(rawBatch(padded, 1))].length, 1);
 });
 
 test('mutated records with a valid CRC decode or throw RecordError or CompressionError', () => {
@@ -200,12 +200,12 @@ test('mutated records with a valid CRC decode or throw RecordError or Compressio
       fc.array(mutation),
       fc.nat(4),
       (...drawn) => {
-        const [records, codec, mutations, cut] = drawn;
-        const whole = Buffer.from(buildBatch({ records, codec }));
-        const batch = whole.subarray(0, Math.max(whole.length - cut, RECORD_BATCH_OVERHEAD));
+        const [records, codec, mutations, truncation] = drawn;
+        const original = Buffer.from(buildBatch({ records, codec }));
+        const batch = original.subarray(0, Math.max(original.length - truncation, RECORD_BATCH_OVERHEAD));
         const size = batch.length - RECORD_BATCH_OVERHEAD;
-        for (const [place, byte] of mutations)
-          if (size > 0) batch[RECORD_BATCH_OVERHEAD + (place % size)] = byte;
+        for (const [position, byte] of mutations)
+          if (size > 0) batch[RECORD_BATCH_OVERHEAD + (position % size)] = byte;
         batch.writeInt32BE(batch.length - 12, 8);
         batch.writeUInt32BE(batchComputedCrc(batch, 0), 17);
         assert.equal(checkBatch(batch, 0, batch.length, 'producer'), undefined);

@@ -57,13 +57,13 @@ export class RecordCursor {
   readonly #baseTimestamp: number;
   /** With LogAppendTime, the timestamp of all records. */
   readonly #logAppendTime: number | undefined;
-  #read = 0;
+  #recordsRead = 0;
   /** The read position. */
   #at: number;
   /** The start of the current record. */
   #recordAt = 0;
   #recordEnd = 0;
-  #behindTimestamp = 0;
+  #afterTimestamp = 0;
   #keyAt = 0;
   #keySize = -1;
   #valueAt = 0;
@@ -102,7 +102,7 @@ export class RecordCursor {
     if (this.#valueSize > 0) this.#at += this.#valueSize;
     this.#skipHeaders(end);
     if (this.#at !== end) throw this.#error(`${end - this.#at} unexpected bytes after the last header`);
-    this.#read++;
+    this.#recordsRead++;
     return true;
   }
 
@@ -112,16 +112,16 @@ export class RecordCursor {
    *
    * @throws RecordError
    */
-  nextTime(): boolean {
+  nextTimestamp(): boolean {
     if (!this.#begin()) return false;
     this.#at = this.#recordEnd;
-    this.#read++;
+    this.#recordsRead++;
     return true;
   }
 
   /** Reads the next record through its offset delta. Returns false after the last record. */
   #begin(): boolean {
-    if (this.#read === this.#count) {
+    if (this.#recordsRead === this.#count) {
       if (this.#at !== this.#end) throw this.#error(`${this.#end - this.#at} unexpected bytes after the last record`);
       return false;
     }
@@ -134,11 +134,11 @@ export class RecordCursor {
     if (size === 0) throw this.#error('invalid record size 0');
     this.#at++;
     const timestamp = this.#baseTimestamp + this.#varlong(end);
-    this.#behindTimestamp = this.#at;
+    this.#afterTimestamp = this.#at;
     this.timestamp = this.#logAppendTime ?? timestamp;
     if (!Number.isSafeInteger(timestamp)) throw this.#error(`invalid timestamp ${timestamp}`);
     const offset = this.#baseOffset + this.#varint(end);
-    if (offset > this.#lastOffset || offset < this.#baseOffset || (this.#read > 0 && offset <= this.offset)) {
+    if (offset > this.#lastOffset || offset < this.#baseOffset || (this.#recordsRead > 0 && offset <= this.offset)) {
       throw this.#error(`invalid offset ${offset}`);
     }
     this.offset = offset;
@@ -169,8 +169,8 @@ export class RecordCursor {
   }
 
   /** The part of `raw` after the timestamp: offset delta, key, value and headers. */
-  get rawBehindTimestamp(): Uint8Array {
-    return this.#bytes.subarray(this.#behindTimestamp, this.#recordEnd);
+  get rawAfterTimestamp(): Uint8Array {
+    return this.#bytes.subarray(this.#afterTimestamp, this.#recordEnd);
   }
 
   get hasKey(): boolean {
@@ -206,9 +206,9 @@ export class RecordCursor {
   }
 
   /** Reads a field length and checks it against `end`. A negative length means null. */
-  #fieldSize(end: number, what: string): number {
+  #fieldSize(end: number, detail: string): number {
     const size = this.#varint(end);
-    if (size > end - this.#at) throw this.#error(`${what} length ${size} exceeds the remaining ${end - this.#at} bytes`);
+    if (size > end - this.#at) throw this.#error(`${detail} length ${size} exceeds the remaining ${end - this.#at} bytes`);
     return size;
   }
 
@@ -246,9 +246,9 @@ export class RecordCursor {
     return negative ? -magnitude - 1 : magnitude;
   }
 
-  #error(what: string): RecordError {
+  #error(detail: string): RecordError {
     return new RecordError(
-      `record ${this.#read} of ${this.#count} in the batch at offset ${this.#baseOffset}: ${what} at byte ${this.#at}`,
+      `record ${this.#recordsRead} of ${this.#count} in the batch at offset ${this.#baseOffset}: ${detail} at byte ${this.#at}`,
     );
   }
 }

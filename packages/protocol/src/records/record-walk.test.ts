@@ -20,14 +20,14 @@ import {
 } from './batch-header.ts';
 import { RecordError } from './record-error.ts';
 import { RecordCursor } from './record-reader.ts';
-import { RecordWalk, type RecordRules } from './record-walk.ts';
+import { RecordValidator, type RecordRules } from './record-walk.ts';
 import { buildBatch, type NewRecord } from './record-writer.ts';
 
-const ANYTHING: RecordRules = {
-  needsKey: false,
-  oldest: Number.NEGATIVE_INFINITY,
-  newest: Number.POSITIVE_INFINITY,
-  refuse: (index) => {
+const PERMISSIVE_RULES: RecordRules = {
+  requiresKey: false,
+  minAllowedTimestamp: Number.NEGATIVE_INFINITY,
+  maxAllowedTimestamp: Number.POSITIVE_INFINITY,
+  onViolation: (index) => {
     throw new RecordError(`record ${index}: the timestamp is not a safe integer`);
   },
 };
@@ -36,11 +36,11 @@ const ANYTHING: RecordRules = {
  * Validates the records in chunks of `chunkSize` bytes. Returns the max timestamp, or undefined if they are
  * rejected.
  */
-function walk(batch: Uint8Array, pieceSize = Infinity, rules = ANYTHING): number | undefined {
-  const records = new RecordWalk(batch, 0, rules);
+function validate(batch: Uint8Array, chunkSize = Infinity, rules = PERMISSIVE_RULES): number | undefined {
+  const records = new RecordValidator(batch, 0, rules);
   try {
-    for (let at = RECORD_BATCH_OVERHEAD; at < batch.length; at += pieceSize)
-      records.push(batch, at, Math.min(at + pieceSize, batch.length));
+    for (let at = RECORD_BATCH_OVERHEAD; at < batch.length; at += chunkSize)
+      records.push(batch, at, Math.min(at + chunkSize, batch.length));
     records.finish();
     return records.maxTimestamp;
   } catch (error) {
@@ -81,38 +81,38 @@ const records = array(
   }),
   { minLength: 1, maxLength: 12 },
 );
-const pieceSizes = constantFrom(1, 2, 3, 7, 50, 1000, Infinity);
+const chunkSizes = constantFrom(1, 2, 3, 7, 50, 1000, Infinity);
 
-function batchOf(list: readonly NewRecord[]): Uint8Array {
+function toBatch(list: readonly NewRecord[]): Uint8Array {
   return buildBatch({ records: list });
 }
 
 describe('RecordValidator', () => {
   it('accepts valid records in any chunk size and finds the max timestamp', () =>
     holds(
-      property(records, pieceSizes, (list, pieceSize) => {
+      property(records, chunkSizes, (list, chunkSize) => {
         const newest = Math.max(-1, ...list.map(({ timestamp }) => timestamp));
-        assert.equal(walk(batchOf(list), pieceSize), newest);
+        assert.equal(validate(toBatch(list), chunkSize), newest);
       }),
       { numRuns: 1000 },
     ));
 
   it('agrees with RecordCursor on mutated records', () => {
-    let refused = 0;
+    let rejected = 0;
     const changes = array(tuple(nat(10_000), integer({ min: 0, max: 255 })), { minLength: 1, maxLength: 3 });
     holds(
-      property(records, changes, pieceSizes, (list, changed, pieceSize) => {
-        const batch = batchOf(list);
+      property(records, changes, chunkSizes, (list, changed, chunkSize) => {
+        const batch = toBatch(list);
         const size = batch.length - RECORD_BATCH_OVERHEAD;
         // Mutate mostly near the start, where the varints are.
         for (const [at, byte] of changed) batch[RECORD_BATCH_OVERHEAD + (at % Math.min(size, 40))] = byte;
         const expected = read(batch);
-        if (expected === undefined) refused++;
-        assert.equal(walk(batch, pieceSize), expected);
+        if (expected === undefined) rejected++;
+        assert.equal(validate(batch, chunkSize), expected);
       }),
       { numRuns: 4000 },
     );
-    assert.ok(refused > 200, `${refused} were rejected`);
+    assert.ok(rejected > 200, `${rejected} were rejected`);
   });
 
   it('agrees with RecordCursor on arbitrary bytes', () =>
@@ -120,15 +120,15 @@ describe('RecordValidator', () => {
       property(
         uint8Array({ minLength: 1, maxLength: 60 }),
         nat(4),
-        pieceSizes,
-        (payload, count, pieceSize) => {
+        chunkSizes,
+        (payload, count, chunkSize) => {
           const batch = new Uint8Array(RECORD_BATCH_OVERHEAD + payload.length);
-          batch.set(batchOf([{ timestamp: 5 }]).subarray(0, RECORD_BATCH_OVERHEAD));
+          batch.set(toBatch([{ timestamp: 5 }]).subarray(0, RECORD_BATCH_OVERHEAD));
           batch.set(payload, RECORD_BATCH_OVERHEAD);
           const view = new DataView(batch.buffer);
           view.setInt32(BATCH_RECORD_COUNT_AT, count);
           view.setInt32(BATCH_LAST_OFFSET_DELTA_AT, Math.max(0, count - 1));
-          assert.equal(walk(batch, pieceSize), read(batch));
+          assert.equal(validate(batch, chunkSize), read(batch));
         },
       ),
       { numRuns: 4000 },
@@ -136,24 +136,24 @@ describe('RecordValidator', () => {
 
   it('rejects a batch with a wrong record count', () => {
     for (const count of [1, 3, 0x7fff_ffff]) {
-      const batch = batchOf([{ timestamp: 1 }, { timestamp: 2 }]);
+      const batch = toBatch([{ timestamp: 1 }, { timestamp: 2 }]);
       new DataView(batch.buffer, batch.byteOffset).setInt32(BATCH_RECORD_COUNT_AT, count);
-      assert.equal(walk(batch), undefined);
+      assert.equal(validate(batch), undefined);
     }
   });
 
   it('rejects offset gaps, which only compaction may create', () => {
     const list = [0, 2].map((offset) => ({ timestamp: 1, offset }));
-    assert.equal(walk(buildBatch({ records: list, lastOffset: 2 })), undefined);
+    assert.equal(validate(buildBatch({ records: list, lastOffset: 2 })), undefined);
   });
 
   it('reports records that violate a rule and accepts a missing timestamp', () => {
-    const broken: string[] = [];
+    const violations: string[] = [];
     const rules: RecordRules = {
-      needsKey: true,
-      oldest: 100,
-      newest: 200,
-      refuse: (index, why, timestamp) => broken.push(`${index} ${why} ${timestamp}`),
+      requiresKey: true,
+      minAllowedTimestamp: 100,
+      maxAllowedTimestamp: 200,
+      onViolation: (index, violation, timestamp) => violations.push(`${index} ${violation} ${timestamp}`),
     };
     const key = Buffer.from('k');
     const list: NewRecord[] = [
@@ -164,27 +164,27 @@ describe('RecordValidator', () => {
       { timestamp: -1, key },
       { timestamp: 99 },
     ];
-    for (const pieceSize of [1, Infinity]) {
-      assert.equal(walk(batchOf(list), pieceSize, rules), 201);
-      assert.deepEqual(broken.splice(0), ['1 too-old 99', '2 no-key 150', '3 too-new 201', '5 no-key 99']);
+    for (const chunkSize of [1, Infinity]) {
+      assert.equal(validate(toBatch(list), chunkSize, rules), 201);
+      assert.deepEqual(violations.splice(0), ['1 too-old 99', '2 no-key 150', '3 too-new 201', '5 no-key 99']);
     }
   });
 
   it('reports a timestamp that is not a safe integer, regardless of the rules', () => {
-    const broken: string[] = [];
-    const rules: RecordRules = { ...ANYTHING, refuse: (index, why) => broken.push(`${index} ${why}`) };
-    const batch = batchOf([{ timestamp: 10 }, { timestamp: 20 }]);
+    const violations: string[] = [];
+    const rules: RecordRules = { ...PERMISSIVE_RULES, onViolation: (index, violation) => violations.push(`${index} ${violation}`) };
+    const batch = toBatch([{ timestamp: 10 }, { timestamp: 20 }]);
     new DataView(batch.buffer, batch.byteOffset).setBigInt64(BATCH_BASE_TIMESTAMP_AT, 2n ** 53n - 5n);
-    walk(batch, Infinity, rules);
-    assert.deepEqual(broken.splice(0), ['1 too-new']);
+    validate(batch, Infinity, rules);
+    assert.deepEqual(violations.splice(0), ['1 too-new']);
     // Size, attributes, a 10-byte timestamp, offset, null key, null value and no headers.
     const record = [15, 0, ...Array<number>(9).fill(0xff), 0x01, 0, 1, 1, 0];
     const longest = Buffer.concat([
-      batchOf([{ timestamp: 10 }]).subarray(0, RECORD_BATCH_OVERHEAD),
+      toBatch([{ timestamp: 10 }]).subarray(0, RECORD_BATCH_OVERHEAD),
       Buffer.from([record.length * 2 - 2, ...record.slice(1)]),
     ]);
-    walk(longest, Infinity, rules);
-    assert.deepEqual(broken, ['0 too-old']);
+    validate(longest, Infinity, rules);
+    assert.deepEqual(violations, ['0 too-old']);
   });
 });
 
@@ -193,7 +193,7 @@ describe('the limits on headers', () => {
     value: null,
     headers: Array.from({ length: count }, () => ({ key: '', value: null })),
   });
-  const accepts = (list: readonly NewRecord[]): boolean => walk(buildBatch({ records: list })) !== undefined;
+  const accepts = (list: readonly NewRecord[]): boolean => validate(buildBatch({ records: list })) !== undefined;
   const full = withHeaders(65_536);
 
   it('rejects a record with more than 65,536 headers', () => {

@@ -16,21 +16,21 @@ import { RecordError } from './record-error.ts';
 import { MAX_RECORD_HEADERS } from './record-headers.ts';
 
 /** The reason why a well-formed record violates the rules. */
-export type RecordRefusal = 'no-key' | 'too-old' | 'too-new';
+export type RecordViolation = 'no-key' | 'too-old' | 'too-new';
 
 /** The rules that each record must meet. */
 export interface RecordRules {
-  readonly needsKey: boolean;
+  readonly requiresKey: boolean;
   /**
    * The allowed timestamp range, in ms. A missing timestamp (-1) is always allowed, and an unsafe integer
    * never is.
    */
-  readonly oldest: number;
-  readonly newest: number;
+  readonly minAllowedTimestamp: number;
+  readonly maxAllowedTimestamp: number;
   /** `max.decompressed.message.bytes`. A larger record body throws RecordError. Unlimited by default. */
   readonly maxRecordBytes?: number;
   /** Called for each record that violates a rule. `index` starts at 0. */
-  refuse(index: number, why: RecordRefusal, timestamp: number): void;
+  onViolation(index: number, violation: RecordViolation, timestamp: number): void;
 }
 
 /** One byte each for size, attributes, timestamp, offset, key length, value length and header count. */
@@ -48,14 +48,14 @@ const VALUE = 5;
 const HEADER_COUNT = 6;
 const HEADER_KEY = 7;
 const HEADER_VALUE = 8;
-const NOTHING = 9;
+const RECORD_END = 9;
 
 /** A record with fewer headers than this does not count towards MAX_BATCH_HEADERS, and may take the fast path. */
 const MANY_HEADERS = 64;
 /** Maximum total number of headers in the records of one batch that have MANY_HEADERS or more. */
 const MAX_BATCH_HEADERS = 1_048_576;
 
-const LOWEST_INT32 = -(2 ** 31);
+const MIN_INT32 = -(2 ** 31);
 /** The maximum encoded sizes of int32 and int64, in bytes. */
 const MAX_VARINT_SIZE = 5;
 const MAX_VARLONG_SIZE = 10;
@@ -63,7 +63,7 @@ const MAX_VARLONG_SIZE = 10;
  * Skips the headers at `at` and returns their end position. `zigzag` is their one-byte encoded count. Handles
  * only short keys and values. For anything else, returns a position other than `end`.
  */
-function behindHeaders(bytes: Uint8Array, at: number, end: number, zigzag: number): number {
+function skipHeaders(bytes: Uint8Array, at: number, end: number, zigzag: number): number {
   if (zigzag >= 0x80 || (zigzag & 1) === 1) return -1;
   // The zigzag count is twice the header count, which equals the number of keys plus values.
   for (let fields = zigzag; fields > 0; fields--) {
@@ -77,7 +77,7 @@ function behindHeaders(bytes: Uint8Array, at: number, end: number, zigzag: numbe
   return at;
 }
 
-export class RecordWalk {
+export class RecordValidator {
   readonly #count: number;
   readonly #baseTimestamp: number;
   readonly #rules: RecordRules;
@@ -99,7 +99,7 @@ export class RecordWalk {
   #timestamp = NO_TIMESTAMP;
   #hasKey = false;
   /** The state of the current varint: the number of bytes read, and the sign and magnitude so far. */
-  #digits = 0;
+  #varintBytes = 0;
   #negative = false;
   #magnitude = 0;
   #scale = 1;
@@ -110,8 +110,8 @@ export class RecordWalk {
     this.#baseTimestamp = batchBaseTimestamp(batch, at);
     this.#rules = rules;
     this.#maxRecordBytes = rules.maxRecordBytes ?? 2 ** 31 - 1;
-    this.#oldest = Math.max(rules.oldest, Number.MIN_SAFE_INTEGER);
-    this.#newest = Math.min(rules.newest, Number.MAX_SAFE_INTEGER);
+    this.#oldest = Math.max(rules.minAllowedTimestamp, Number.MIN_SAFE_INTEGER);
+    this.#newest = Math.min(rules.maxAllowedTimestamp, Number.MAX_SAFE_INTEGER);
   }
 
   /** The highest timestamp seen so far, in ms, or -1 if no record has one. */
@@ -126,12 +126,12 @@ export class RecordWalk {
    */
   push(bytes: Uint8Array, at: number, end: number): void {
     while (at < end) {
-      if (this.#next === SIZE && this.#digits === 0) {
-        at = this.#walkWhole(bytes, at, end);
+      if (this.#next === SIZE && this.#varintBytes === 0) {
+        at = this.#fastPath(bytes, at, end);
         if (at === end) return;
         if (this.#read === this.#count) throw this.#error('unexpected bytes after the last record');
       }
-      at = this.#step(bytes, at, end);
+      at = this.#slowPath(bytes, at, end);
     }
   }
 
@@ -152,16 +152,16 @@ export class RecordWalk {
    * continuation bit of each byte stays in the accumulated value, so a size comparison shows whether another
    * byte follows.
    */
-  #walkWhole(bytes: Uint8Array, at: number, end: number): number {
+  #fastPath(bytes: Uint8Array, at: number, end: number): number {
     const count = this.#count;
     // Compare timestamps as deltas from the base timestamp.
     const lowest = this.#oldest - this.#baseTimestamp;
     const highest = this.#newest - this.#baseTimestamp;
-    const { needsKey } = this.#rules;
+    const { requiresKey } = this.#rules;
     // Zigzag-encoded, like the size that it is compared with.
     const maxSize = Math.min(this.#maxRecordBytes, 0x7ff_ffff) * 2;
     let read = this.#read;
-    let newest = LOWEST_INT32;
+    let newest = MIN_INT32;
     while (read < count && end - at >= MIN_RECORD_SIZE) {
       let next = at;
       let size = bytes[next++]!;
@@ -189,7 +189,7 @@ export class RecordWalk {
       let key = bytes[next++]!;
       if (key >= 0x80) key = (key & 0x7f) | (bytes[next++]! << 7);
       if (key >= 0x4000) key = (key & 0x3fff) | (bytes[next++]! << 14);
-      if (key >= 0x20_0000 || (needsKey && (key & 1) === 1)) break;
+      if (key >= 0x20_0000 || (requiresKey && (key & 1) === 1)) break;
       if ((key & 1) === 0) next += key >> 1;
 
       if (next >= recordEnd) break;
@@ -202,20 +202,20 @@ export class RecordWalk {
 
       if (next >= recordEnd) break;
       const headers = bytes[next++]!;
-      if (headers !== 0) next = behindHeaders(bytes, next, recordEnd, headers);
+      if (headers !== 0) next = skipHeaders(bytes, next, recordEnd, headers);
       if (next !== recordEnd) break;
       if (timestamp > newest) newest = timestamp;
       at = recordEnd;
       read++;
     }
     this.#read = read;
-    if (newest > LOWEST_INT32)
+    if (newest > MIN_INT32)
       this.#maxTimestamp = Math.max(this.#maxTimestamp, this.#baseTimestamp + newest);
     return at;
   }
 
   /** Parses field by field up to the end of the record or the chunk, and returns that position. */
-  #step(bytes: Uint8Array, at: number, end: number): number {
+  #slowPath(bytes: Uint8Array, at: number, end: number): number {
     for (;;) {
       if (this.#skip > 0) {
         const skipped = Math.min(this.#skip, end - at);
@@ -225,7 +225,7 @@ export class RecordWalk {
       }
       // Complete a record as soon as its last byte is consumed. Any other state at the end of a chunk is
       // handled by the next chunk or by `finish`.
-      if (this.#skip === 0 && this.#next === NOTHING) {
+      if (this.#skip === 0 && this.#next === RECORD_END) {
         this.#endRecord();
         return at;
       }
@@ -234,13 +234,13 @@ export class RecordWalk {
       const byte = bytes[at++]!;
       this.#left--;
       if (this.#next === ATTRIBUTES) this.#next = TIMESTAMP;
-      else if (this.#digit(byte)) this.#field(this.#negative ? -this.#magnitude - 1 : this.#magnitude);
+      else if (this.#readVarintByte(byte)) this.#onField(this.#negative ? -this.#magnitude - 1 : this.#magnitude);
     }
   }
 
   /** Consumes one byte of a varint. Returns true if it was the last byte. */
-  #digit(byte: number): boolean {
-    if (this.#digits === 0) {
+  #readVarintByte(byte: number): boolean {
+    if (this.#varintBytes === 0) {
       this.#negative = (byte & 1) === 1;
       this.#magnitude = (byte & 0x7f) >> 1;
       this.#scale = 64;
@@ -248,20 +248,20 @@ export class RecordWalk {
       this.#magnitude += (byte & 0x7f) * this.#scale;
       this.#scale *= 128;
     }
-    this.#digits++;
+    this.#varintBytes++;
     const isLong = this.#next === TIMESTAMP;
     if (!isLong && this.#magnitude >= 2 ** 31) throw this.#error('a varint exceeds 32 bits');
     if (byte < 0x80) {
-      this.#digits = 0;
+      this.#varintBytes = 0;
       return true;
     }
-    if (this.#digits === (isLong ? MAX_VARLONG_SIZE : MAX_VARINT_SIZE))
-      throw this.#error(`a varint is longer than ${this.#digits} bytes`);
+    if (this.#varintBytes === (isLong ? MAX_VARLONG_SIZE : MAX_VARINT_SIZE))
+      throw this.#error(`a varint is longer than ${this.#varintBytes} bytes`);
     return false;
   }
 
   /** Handles the decoded varint of the current field. */
-  #field(value: number): void {
+  #onField(value: number): void {
     switch (this.#next) {
       case SIZE:
         if (value <= 0) throw this.#error(`its size is ${value}`);
@@ -302,7 +302,7 @@ export class RecordWalk {
         if (this.#batchHeaders > MAX_BATCH_HEADERS)
           throw this.#error(`the batch has more than ${MAX_BATCH_HEADERS} headers; send smaller batches`);
         this.#headers = value;
-        this.#next = value === 0 ? NOTHING : HEADER_KEY;
+        this.#next = value === 0 ? RECORD_END : HEADER_KEY;
         return;
       case HEADER_KEY:
         if (value < 0) throw this.#error('a header has a null key');
@@ -312,12 +312,12 @@ export class RecordWalk {
       default:
         this.#skipField(value, 'header value');
         this.#headers--;
-        this.#next = this.#headers === 0 ? NOTHING : HEADER_KEY;
+        this.#next = this.#headers === 0 ? RECORD_END : HEADER_KEY;
     }
   }
 
-  #skipField(size: number, what: string): void {
-    if (size > this.#left) throw this.#error(`its ${what} length ${size} exceeds the remaining ${this.#left} bytes`);
+  #skipField(size: number, detail: string): void {
+    if (size > this.#left) throw this.#error(`its ${detail} length ${size} exceeds the remaining ${this.#left} bytes`);
     this.#skip = Math.max(size, 0);
   }
 
@@ -328,13 +328,13 @@ export class RecordWalk {
     if (timestamp > this.#maxTimestamp) this.#maxTimestamp = timestamp;
     this.#read++;
     this.#next = SIZE;
-    if (this.#rules.needsKey && !this.#hasKey) this.#rules.refuse(index, 'no-key', timestamp);
+    if (this.#rules.requiresKey && !this.#hasKey) this.#rules.onViolation(index, 'no-key', timestamp);
     else if (timestamp === NO_TIMESTAMP) return;
-    else if (timestamp < this.#oldest) this.#rules.refuse(index, 'too-old', timestamp);
-    else if (timestamp > this.#newest) this.#rules.refuse(index, 'too-new', timestamp);
+    else if (timestamp < this.#oldest) this.#rules.onViolation(index, 'too-old', timestamp);
+    else if (timestamp > this.#newest) this.#rules.onViolation(index, 'too-new', timestamp);
   }
 
-  #error(what: string): RecordError {
-    return new RecordError(`record ${this.#read} of ${this.#count}: ${what}`);
+  #error(detail: string): RecordError {
+    return new RecordError(`record ${this.#read} of ${this.#count}: ${detail}`);
   }
 }

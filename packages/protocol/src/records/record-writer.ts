@@ -188,7 +188,7 @@ export class BatchBuilder {
       baseOffset: this.#baseOffset,
       sizeInBytes,
       leaderEpoch: options.leaderEpoch ?? NO_LEADER_EPOCH,
-      attributes: attributesOf(options, codec),
+      attributes: encodeAttributes(options, codec),
       lastOffsetDelta: (options.lastOffset ?? this.#lastOffset) - this.#baseOffset,
       baseTimestamp: this.#baseTimestamp,
       maxTimestamp: options.logAppendTime ?? options.maxTimestamp ?? this.#maxTimestamp,
@@ -230,7 +230,7 @@ export function buildBatch(options: BatchOptions & { readonly records: readonly 
   return builder.build();
 }
 
-function attributesOf(options: BatchOptions, codec: CodecName): number {
+function encodeAttributes(options: BatchOptions, codec: CodecName): number {
   return (
     codecId(codec) |
     (options.logAppendTime === undefined ? 0 : LOG_APPEND_TIME_FLAG) |
@@ -244,14 +244,14 @@ function checkDeltas(
   timestamp: number,
   timestampDelta: number,
   offsetDelta: number,
-  beyondLast: boolean,
+  isIncreasing: boolean,
 ): void {
   if (!Number.isSafeInteger(timestamp) || !Number.isSafeInteger(timestampDelta)) {
     throw new RangeError(
       `record timestamp ${timestamp} or its delta from the base timestamp is not a safe integer`,
     );
   }
-  if (!beyondLast || !Number.isInteger(offsetDelta) || offsetDelta > MAX_INT32) {
+  if (!isIncreasing || !Number.isInteger(offsetDelta) || offsetDelta > MAX_INT32) {
     throw new RangeError(`invalid offset delta ${offsetDelta}: offsets must increase and the delta must fit into an int32`);
   }
 }

@@ -13,13 +13,13 @@ function reference(value: number): number[] {
   return [...bytes, Number(zigzag)];
 }
 
-function written(write: (bytes: Uint8Array, at: number, value: number) => number, value: number): number[] {
+function encode(write: (bytes: Uint8Array, at: number, value: number) => number, value: number): number[] {
   const bytes = new Uint8Array(12);
   const end = write(bytes, 1, value);
   return [...bytes.subarray(1, end)];
 }
 
-const borders = [
+const boundaries = [
   0,
   -1,
   1,
@@ -37,9 +37,9 @@ const borders = [
   2 ** 30,
   -(2 ** 30) - 1,
 ];
-const int32Borders = [...borders, 2 ** 31 - 1, -(2 ** 31)];
-const safeBorders = [
-  ...int32Borders,
+const int32Boundaries = [...boundaries, 2 ** 31 - 1, -(2 ** 31)];
+const safeBoundaries = [
+  ...int32Boundaries,
   2 ** 31,
   2 ** 32,
   -(2 ** 40),
@@ -50,18 +50,18 @@ const safeBorders = [
 
 test('encodes boundary and random varints like the reference', () => {
   const check = (value: number) => {
-    assert.deepEqual(written(writeVarint, value), reference(value), String(value));
+    assert.deepEqual(encode(writeVarint, value), reference(value), String(value));
     assert.equal(varintSize(value), reference(value).length, String(value));
   };
-  for (const value of int32Borders) check(value);
+  for (const value of int32Boundaries) check(value);
   fc.assert(fc.property(fc.integer(), check));
 });
 
 test('encodes boundary and random varlongs like the reference', () => {
   const check = (value: number) => {
-    assert.deepEqual(written(writeVarlong, value), reference(value), String(value));
+    assert.deepEqual(encode(writeVarlong, value), reference(value), String(value));
     assert.equal(varlongSize(value), reference(value).length, String(value));
   };
-  for (const value of safeBorders) check(value);
+  for (const value of safeBoundaries) check(value);
   fc.assert(fc.property(fc.maxSafeInteger(), check));
 });

@@ -8,8 +8,8 @@
 /** The maximum encoded size of a varint, in bytes. */
 export const MAX_VARINT_SIZE = 5;
 
-const LOWEST_SHORT = -(2 ** 30);
-const HIGHEST_SHORT = 2 ** 30 - 1;
+const MIN_FAST_VARLONG = -(2 ** 30);
+const MAX_FAST_VARLONG = 2 ** 30 - 1;
 
 export function varintSize(value: number): number {
   const zigzag = ((value << 1) ^ (value >> 31)) >>> 0;
@@ -20,7 +20,7 @@ export function varintSize(value: number): number {
 }
 
 export function varlongSize(value: number): number {
-  if (value >= LOWEST_SHORT && value <= HIGHEST_SHORT) return varintSize(value);
+  if (value >= MIN_FAST_VARLONG && value <= MAX_FAST_VARLONG) return varintSize(value);
   let rest = Math.floor((value < 0 ? -value - 1 : value) / 64);
   let size = 1;
   for (; rest > 0; rest = Math.floor(rest / 128)) size++;
@@ -40,7 +40,7 @@ export function writeVarint(bytes: Uint8Array, at: number, value: number): numbe
 
 /** Writes a safe integer and returns the end position. */
 export function writeVarlong(bytes: Uint8Array, at: number, value: number): number {
-  if (value >= LOWEST_SHORT && value <= HIGHEST_SHORT) return writeVarint(bytes, at, value);
+  if (value >= MIN_FAST_VARLONG && value <= MAX_FAST_VARLONG) return writeVarint(bytes, at, value);
   const magnitude = value < 0 ? -value - 1 : value;
   let byte = (magnitude % 64) * 2 + (value < 0 ? 1 : 0);
   let rest = Math.floor(magnitude / 64);

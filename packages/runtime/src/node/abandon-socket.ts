@@ -4,19 +4,19 @@
 import type net from 'node:net';
 
 /** Destroys the socket if `signal` is aborted before the socket closes or the returned function is called. */
-export function abandonWith(socket: net.Socket, signal: AbortSignal | undefined): () => void {
+export function destroyOnAbort(socket: net.Socket, signal: AbortSignal | undefined): () => void {
   if (signal === undefined) {
     return () => {};
   }
-  const abandon = (): void => {
+  const onAbort = (): void => {
     socket.destroy(new Error('the connection attempt was aborted'));
   };
-  const settled = (): void => signal.removeEventListener('abort', abandon);
+  const removeListener = (): void => signal.removeEventListener('abort', onAbort);
   if (signal.aborted) {
-    abandon();
+    onAbort();
   } else {
-    signal.addEventListener('abort', abandon, { once: true });
-    socket.once('close', settled);
+    signal.addEventListener('abort', onAbort, { once: true });
+    socket.once('close', removeListener);
   }
-  return settled;
+  return removeListener;
 }

@@ -3,28 +3,28 @@ import { describe, it } from 'node:test';
 
 import { ObjectStoreError, type ObjectStoreErrorCode } from '../object-store.ts';
 import { SimulatedScheduler } from '../simulated/simulated-scheduler.ts';
-import { attempt } from './attempts.ts';
+import { withRetries } from './attempts.ts';
 
 const failure = (code: ObjectStoreErrorCode, message = 'request failed'): Promise<never> =>
   Promise.reject(new ObjectStoreError(code, message));
 
-describe('attempts', () => {
+describe('withRetries', () => {
   it('retries with exponential backoff and jitter while the store is unavailable', async () => {
-    const pauses = new Set<number>();
+    const backoffs = new Set<number>();
     for (let seed = 0; seed < 50; seed++) {
-      const { clock, random, run } = world(seed);
-      const at: number[] = [];
-      const limits = { clock, random, action: 'Cannot read', attempts: 4, timeLimitMs: 1000 };
-      const work = attempt(limits, () => {
-        at.push(clock.monotonic());
-        return at.length < 4 ? failure('UNAVAILABLE') : Promise.resolve('done');
+      const { clock, random, run } = createFixture(seed);
+      const startTimes: number[] = [];
+      const options = { clock, random, action: 'Cannot read', maxAttempts: 4, timeoutMs: 1000 };
+      const work = withRetries(options, () => {
+        startTimes.push(clock.monotonic());
+        return startTimes.length < 4 ? failure('UNAVAILABLE') : Promise.resolve('done');
       });
       assert.equal(await run(work), 'done');
-      const [first = 0, second = 0, third = 0, fourth = 0] = at;
+      const [first = 0, second = 0, third = 0, fourth = 0] = startTimes;
       assert.ok(second - first <= 100 && third - second <= 200 && fourth - third <= 400);
-      pauses.add(fourth - third);
+      backoffs.add(fourth - third);
     }
-    assert.ok(Math.max(...pauses) > 200 && pauses.size > 20, 'the backoff must grow and vary');
+    assert.ok(Math.max(...backoffs) > 200 && backoffs.size > 20, 'the backoff must grow and vary');
   });
 
   it('throws the last error, or the first non-retriable error', async () => {
@@ -34,9 +34,9 @@ describe('attempts', () => {
       ['EXISTS', 1],
       ['NOT_FOUND', 1],
     ] as const) {
-      const { clock, random, run } = world(1);
+      const { clock, random, run } = createFixture(1);
       let count = 0;
-      const work = attempt({ clock, random, action: 'Cannot read', attempts: 3, timeLimitMs: 1000 }, () =>
+      const work = withRetries({ clock, random, action: 'Cannot read', maxAttempts: 3, timeoutMs: 1000 }, () =>
         failure(code, `number ${(count += 1)}`),
       );
       await assert.rejects(run(work), { code, message: `number ${expected}` });
@@ -44,10 +44,10 @@ describe('attempts', () => {
   });
 
   it('times out and aborts an attempt that ignores the signal', async () => {
-    const { clock, random, run } = world(1);
+    const { clock, random, run } = createFixture(1);
     const signals: AbortSignal[] = [];
-    const work = attempt(
-      { clock, random, action: 'Cannot read', attempts: 2, timeLimitMs: 1000 },
+    const work = withRetries(
+      { clock, random, action: 'Cannot read', maxAttempts: 2, timeoutMs: 1000 },
       (signal) => {
         signals.push(signal);
         return new Promise<never>(() => {});
@@ -62,9 +62,9 @@ describe('attempts', () => {
   });
 
   it('cancels its timer on success', async () => {
-    const { clock, random, run } = world(1);
+    const { clock, random, run } = createFixture(1);
     await run(
-      attempt({ clock, random, action: 'Cannot read', attempts: 1, timeLimitMs: 1000 }, () =>
+      withRetries({ clock, random, action: 'Cannot read', maxAttempts: 1, timeoutMs: 1000 }, () =>
         Promise.resolve(),
       ),
     );
@@ -72,7 +72,7 @@ describe('attempts', () => {
   });
 });
 
-function world(seed: number): Pick<SimulatedScheduler, 'clock' | 'random'> & {
+function createFixture(seed: number): Pick<SimulatedScheduler, 'clock' | 'random'> & {
   run: <T>(work: Promise<T>) => Promise<T>;
 } {
   const scheduler = SimulatedScheduler.fromSeed(seed);

@@ -8,17 +8,17 @@ import type { Clock } from '../clock.ts';
 import { ObjectStoreError } from '../object-store.ts';
 import type { Random } from '../random.ts';
 
-const FIRST_PAUSE_MS = 100;
+const INITIAL_BACKOFF_MS = 100;
 
-export interface AttemptLimits {
+export interface RetryOptions {
   readonly clock: Clock;
   readonly random: Random;
   /** The prefix of the error message, for example `Cannot read a`. */
   readonly action: string;
   /** The maximum number of attempts. Use 1 for a request that must not be repeated. */
-  readonly attempts: number;
+  readonly maxAttempts: number;
   /** The timeout of each attempt. */
-  readonly timeLimitMs: number;
+  readonly timeoutMs: number;
 }
 
 /**
@@ -27,32 +27,32 @@ export interface AttemptLimits {
  * @param work performs one attempt. It should stop soon after the signal is aborted, but is not awaited then.
  * @throws ObjectStoreError from the last attempt
  */
-export async function attempt<T>(
-  limits: AttemptLimits,
+export async function withRetries<T>(
+  options: RetryOptions,
   work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
-  const { clock, random, attempts } = limits;
-  for (let number = 1; ; number++) {
+  const { clock, random, maxAttempts } = options;
+  for (let attemptNumber = 1; ; attemptNumber++) {
     try {
-      return await inTime(limits, work);
+      return await withTimeout(options, work);
     } catch (error) {
-      const again = error instanceof ObjectStoreError && error.code === 'UNAVAILABLE' && number < attempts;
-      if (!again) throw error;
+      const shouldRetry = error instanceof ObjectStoreError && error.code === 'UNAVAILABLE' && attemptNumber < maxAttempts;
+      if (!shouldRetry) throw error;
     }
     await new Promise<void>((resolve) => {
-      clock.setTimer(random.integer(FIRST_PAUSE_MS * 2 ** (number - 1) + 1), resolve);
+      clock.setTimer(random.integer(INITIAL_BACKOFF_MS * 2 ** (attemptNumber - 1) + 1), resolve);
     });
   }
 }
 
-function inTime<T>(
-  { clock, action, timeLimitMs }: AttemptLimits,
+function withTimeout<T>(
+  { clock, action, timeoutMs }: RetryOptions,
   work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
   return new Promise((resolve, reject) => {
     const controller = new AbortController();
-    const timer = clock.setTimer(timeLimitMs, () => {
-      reject(new ObjectStoreError('UNAVAILABLE', `${action}: no response within ${timeLimitMs} ms`));
+    const timer = clock.setTimer(timeoutMs, () => {
+      reject(new ObjectStoreError('UNAVAILABLE', `${action}: no response within ${timeoutMs} ms`));
       controller.abort();
     });
     work(controller.signal)

@@ -10,20 +10,20 @@ const HEAD = 'HTTP/1.1 206 Partial Content\r\nContent-Type: x\r\nContent-Length:
 let server: net.Server;
 let reads: DirectReads;
 let connections = 0;
-let asked: string[] = [];
+let requests: string[] = [];
 /** The chunks that the server writes in response to each request. */
-let answer: (string | Buffer)[] = [];
+let response: (string | Buffer)[] = [];
 
 beforeEach(async () => {
-  [connections, asked] = [0, []];
+  [connections, requests] = [0, []];
   server = net.createServer({ noDelay: true }, (socket) => {
     connections += 1;
     socket.on('error', () => {});
     socket.on('data', (request) => {
-      asked.push(request.toString());
+      requests.push(request.toString());
       void (async () => {
-        for (const piece of answer) {
-          socket.write(piece);
+        for (const chunk of response) {
+          socket.write(chunk);
           await new Promise(setImmediate);
         }
       })();
@@ -42,31 +42,31 @@ afterEach(() => {
   server.close();
 });
 
-const get = async (room = 10, signal = new AbortController().signal): Promise<string | undefined> => {
-  const found = await reads.get('GET /a HTTP/1.1\r\nhost: x', Buffer.alloc(room, '.'), signal);
+const get = async (capacity = 10, signal = new AbortController().signal): Promise<string | undefined> => {
+  const found = await reads.get('GET /a HTTP/1.1\r\nhost: x', Buffer.alloc(capacity, '.'), signal);
   return found && Buffer.from(found).toString();
 };
 
 it('reads consecutive responses on one connection, regardless of chunk boundaries', async () => {
-  const whole = `${HEAD}6\r\nETag: 1\r\n\r\nabcdef`;
-  for (const pieces of [
-    [whole],
-    whole.split(''),
-    [whole.slice(0, -2), 'ef'],
-    [whole.slice(0, 60), whole.slice(60)],
+  const complete = `${HEAD}6\r\nETag: 1\r\n\r\nabcdef`;
+  for (const chunks of [
+    [complete],
+    complete.split(''),
+    [complete.slice(0, -2), 'ef'],
+    [complete.slice(0, 60), complete.slice(60)],
   ]) {
-    answer = pieces;
+    response = chunks;
     assert.equal(await get(), 'abcdef');
   }
-  answer = [`${HEAD}0\r\n\r\n`];
+  response = [`${HEAD}0\r\n\r\n`];
   assert.equal(await get(), '');
   assert.equal(connections, 1);
-  assert.equal(asked[0], 'GET /a HTTP/1.1\r\nhost: x\r\n\r\n');
+  assert.equal(requests[0], 'GET /a HTTP/1.1\r\nhost: x\r\n\r\n');
 });
 
 it('reads a large body directly into the destination buffer', async () => {
   const large = Buffer.alloc(3_000_000, 'abcdefg');
-  answer = [`${HEAD}${large.length}\r\n\r\n`, large];
+  response = [`${HEAD}${large.length}\r\n\r\n`, large];
   const into = new Uint8Array(large.length);
   const found = await reads.get('GET / HTTP/1.1', into, new AbortController().signal);
   assert.equal(found?.buffer, into.buffer);
@@ -74,7 +74,7 @@ it('reads a large body directly into the destination buffer', async () => {
 });
 
 it('returns undefined and reconnects after a response that is not a well-formed 206', async () => {
-  const odd = [
+  const unsupported = [
     `HTTP/1.1 404 Not Found\r\nContent-Length: 1\r\n\r\nx`,
     `HTTP/1.1 200 OK\r\nContent-Length: 1\r\n\r\nx`,
     `HTTP/1.1 206 Partial Content\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n`,
@@ -82,17 +82,17 @@ it('returns undefined and reconnects after a response that is not a well-formed 
     `${HEAD}2\r\n\r\nabc`,
     `HTTP/1.1 206 ${'x'.repeat(9000)}`,
   ];
-  for (const each of odd) {
-    answer = [each];
+  for (const each of unsupported) {
+    response = [each];
     assert.equal(await get(), undefined, each.slice(0, 80));
   }
-  assert.equal(connections, odd.length);
-  answer = [`${HEAD}2\r\nConnection: close\r\n\r\nab`];
-  assert.deepEqual([await get(), await get(), connections], ['ab', 'ab', odd.length + 2]);
+  assert.equal(connections, unsupported.length);
+  response = [`${HEAD}2\r\nConnection: close\r\n\r\nab`];
+  assert.deepEqual([await get(), await get(), connections], ['ab', 'ab', unsupported.length + 2]);
 });
 
 it('returns undefined if the request is aborted or the server is unreachable', async () => {
-  answer = [`${HEAD}5\r\n\r\nab`];
+  response = [`${HEAD}5\r\n\r\nab`];
   const controller = new AbortController();
   const into = Buffer.alloc(5, '.');
   const found = reads.get('GET / HTTP/1.1', into, controller.signal);

@@ -14,8 +14,8 @@ const MAX_CONNECTIONS = 64;
 const MAX_HEAD_BYTES = 8 * 1024;
 
 const PARTIAL_CONTENT = /^HTTP\/1\.1 206 /;
-const LENGTH = /\r\ncontent-length: *(\d+) *\r\n/i;
-const IS_LAST = /\r\nconnection: *close\b/i;
+const CONTENT_LENGTH = /\r\ncontent-length: *(\d+) *\r\n/i;
+const CONNECTION_CLOSE = /\r\nconnection: *close\b/i;
 
 export class DirectReads {
   readonly #dialer: Dialer;
@@ -38,10 +38,10 @@ export class DirectReads {
   async get(head: string, into: Uint8Array, signal: AbortSignal): Promise<Uint8Array | undefined> {
     const idle = this.#connections.find(({ isIdle }) => isIdle);
     if (idle !== undefined) return idle.get(head, into, signal);
-    const made = await this.#connect(signal);
-    if (made === undefined) return undefined;
-    this.#connections = [...this.#connections.filter(({ isOver }) => !isOver), made];
-    return made.get(head, into, signal);
+    const created = await this.#connect(signal);
+    if (created === undefined) return undefined;
+    this.#connections = [...this.#connections.filter(({ isClosed }) => !isClosed), created];
+    return created.get(head, into, signal);
   }
 
   close(): void {
@@ -49,17 +49,17 @@ export class DirectReads {
   }
 
   async #connect(signal: AbortSignal): Promise<ReadingConnection | undefined> {
-    const open = this.#connections.filter(({ isOver }) => !isOver).length;
+    const open = this.#connections.filter(({ isClosed }) => !isClosed).length;
     if (open + this.#connecting >= MAX_CONNECTIONS) return undefined;
     this.#connecting += 1;
-    let made: ReadingConnection | undefined;
+    let created: ReadingConnection | undefined;
     try {
       await this.#dialer.connect(
         this.#address,
-        (connection) => (made = new ReadingConnection(connection)),
+        (connection) => (created = new ReadingConnection(connection)),
         signal,
       );
-      return made;
+      return created;
     } catch {
       return undefined;
     } finally {
@@ -70,27 +70,27 @@ export class DirectReads {
 
 class ReadingConnection implements ConnectionHandler {
   readonly #connection: Connection;
-  #answer: Answer | undefined;
+  #response: ResponseParser | undefined;
   #done: (bytes: Uint8Array | undefined) => void = () => {};
-  isOver = false;
+  isClosed = false;
 
   constructor(connection: Connection) {
     this.#connection = connection;
   }
 
   get isIdle(): boolean {
-    return !this.isOver && this.#answer === undefined;
+    return !this.isClosed && this.#response === undefined;
   }
 
   get(head: string, into: Uint8Array, signal: AbortSignal): Promise<Uint8Array | undefined> {
-    if (this.isOver || signal.aborted) return Promise.resolve(undefined);
+    if (this.isClosed || signal.aborted) return Promise.resolve(undefined);
     return new Promise((resolve) => {
-      const giveUp = (): void => this.end();
-      signal.addEventListener('abort', giveUp, { once: true });
-      this.#answer = new Answer(into);
+      const onAbort = (): void => this.end();
+      signal.addEventListener('abort', onAbort, { once: true });
+      this.#response = new ResponseParser(into);
       this.#done = (bytes) => {
-        signal.removeEventListener('abort', giveUp);
-        this.#answer = undefined;
+        signal.removeEventListener('abort', onAbort);
+        this.#response = undefined;
         resolve(bytes);
       };
       this.#connection.write([Buffer.from(`${head}\r\n\r\n`, 'latin1')]);
@@ -99,21 +99,21 @@ class ReadingConnection implements ConnectionHandler {
 
   /** Closes the connection. A pending request resolves to undefined. */
   end(): void {
-    this.isOver = true;
+    this.isClosed = true;
     this.#connection.destroy();
     this.#done(undefined);
   }
 
-  room(): Uint8Array | undefined {
-    return this.#answer?.room;
+  readBuffer(): Uint8Array | undefined {
+    return this.#response?.readBuffer;
   }
 
   data(bytes: Uint8Array): void {
-    const answer = this.#answer;
-    const state = answer?.take(bytes);
+    const response = this.#response;
+    const state = response?.parse(bytes);
     if (state === 'more') return;
-    if (state === 'whole') this.#done(answer?.body);
-    if (state !== 'whole' || answer?.isLast === true) this.end();
+    if (state === 'complete') this.#done(response?.body);
+    if (state !== 'complete' || response?.closesConnection === true) this.end();
   }
 
   drain(): void {}
@@ -123,7 +123,7 @@ class ReadingConnection implements ConnectionHandler {
   }
 }
 
-class Answer {
+class ResponseParser {
   readonly #into: Uint8Array;
   #head = '';
   /** The length of the body. Undefined until the headers are complete. */
@@ -136,7 +136,7 @@ class Answer {
   }
 
   /** The part of the destination that the body has not filled yet. */
-  get room(): Uint8Array | undefined {
+  get readBuffer(): Uint8Array | undefined {
     return this.#length === undefined ? undefined : this.#into.subarray(this.#received, this.#length);
   }
 
@@ -145,27 +145,27 @@ class Answer {
   }
 
   /** Whether the server closes the connection after this response. */
-  get isLast(): boolean {
-    return IS_LAST.test(this.#head);
+  get closesConnection(): boolean {
+    return CONNECTION_CLOSE.test(this.#head);
   }
 
-  take(bytes: Uint8Array): 'more' | 'whole' | 'unreadable' {
+  parse(bytes: Uint8Array): 'more' | 'complete' | 'unsupported' {
     let body = bytes;
     if (this.#length === undefined) {
       const before = this.#head.length;
       const text = Buffer.from(bytes.buffer, bytes.byteOffset, Math.min(bytes.length, MAX_HEAD_BYTES));
       this.#head += text.toString('latin1');
       const end = this.#head.indexOf('\r\n\r\n');
-      if (end === -1) return this.#head.length < MAX_HEAD_BYTES ? 'more' : 'unreadable';
+      if (end === -1) return this.#head.length < MAX_HEAD_BYTES ? 'more' : 'unsupported';
       this.#head = this.#head.slice(0, end + 2);
-      if (!PARTIAL_CONTENT.test(this.#head)) return 'unreadable';
-      this.#length = Number(LENGTH.exec(this.#head)?.[1] ?? Infinity);
+      if (!PARTIAL_CONTENT.test(this.#head)) return 'unsupported';
+      this.#length = Number(CONTENT_LENGTH.exec(this.#head)?.[1] ?? Infinity);
       body = bytes.subarray(end + 4 - before);
     }
-    if (this.#length > this.#into.length || this.#received + body.length > this.#length) return 'unreadable';
+    if (this.#length > this.#into.length || this.#received + body.length > this.#length) return 'unsupported';
     // Bytes that were read directly into the destination need no copy.
     if (body.buffer !== this.#into.buffer) this.#into.set(body, this.#received);
     this.#received += body.length;
-    return this.#received < this.#length ? 'more' : 'whole';
+    return this.#received < this.#length ? 'more' : 'complete';
   }
 }

@@ -42,14 +42,14 @@ it('converts a synchronous exception into a DiskError', () =>
 
 it('retries after EMFILE and ENFILE', async (context) => {
   context.mock.timers.enable({ apis: ['setTimeout'] });
-  const answers = ['EMFILE', 'ENFILE', undefined];
+  const errorCodes = ['EMFILE', 'ENFILE', undefined];
   const opened = diskCall<number>('/some/file', 'open', (done) => {
-    const code = answers.shift();
+    const code = errorCodes.shift();
     if (code === undefined) done(null, 7);
     else done(Object.assign(new Error(code), { code }), 0);
   });
   context.mock.timers.tick(100);
   context.mock.timers.tick(100);
   assert.equal(await opened, 7);
-  assert.deepEqual(answers, []);
+  assert.deepEqual(errorCodes, []);
 });

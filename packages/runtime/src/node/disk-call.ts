@@ -10,7 +10,7 @@ import { DiskError, type DiskErrorCode } from '../disk.ts';
 type Call<T> = (done: (error: NodeJS.ErrnoException | null, result: T) => void) => void;
 
 /** The retry interval after EMFILE or ENFILE. */
-const FILES_RETRY_MS = 20;
+const TOO_MANY_FILES_RETRY_MS = 20;
 
 /** Runs one node:fs call. `action` completes the error message "Cannot ...". */
 export function diskCall<T>(path: string, action: string, call: Call<T>): Promise<T> {
@@ -22,7 +22,7 @@ export function diskCall<T>(path: string, action: string, call: Call<T>): Promis
         } else if (error.code === 'EINTR' || error.code === 'EAGAIN') {
           setImmediate(attempt);
         } else if (error.code === 'EMFILE' || error.code === 'ENFILE') {
-          setTimeout(attempt, FILES_RETRY_MS);
+          setTimeout(attempt, TOO_MANY_FILES_RETRY_MS);
         } else {
           reject(diskError(path, action, error));
         }
@@ -42,13 +42,13 @@ export function diskError(path: string, action: string, cause: unknown): DiskErr
   if (cause instanceof DiskError) {
     return cause;
   }
-  const errno = errnoOf(cause);
+  const errno = getErrno(cause);
   const reason = errno === undefined ? String(cause) : `${EXPLANATIONS[errno] ?? 'failed'} (${errno})`;
   return new DiskError(diskErrorCode(errno), path, `Cannot ${action} ${path}: ${reason}`, { cause });
 }
 
 /** Returns the system error code, such as `ENOSPC`, or undefined if the error has none. */
-export function errnoOf(error: unknown): string | undefined {
+export function getErrno(error: unknown): string | undefined {
   const code = error instanceof Error ? (error as NodeJS.ErrnoException).code : undefined;
   return typeof code === 'string' ? code : undefined;
 }

@@ -9,19 +9,19 @@ export class CertificateError extends Error {
   override readonly name = 'CertificateError';
 }
 
-interface StoreSettings {
+interface StoreConfig {
   readonly location: string | undefined;
   readonly password: string | undefined;
 }
 
-export interface Keystore extends StoreSettings {
+export interface Keystore extends StoreConfig {
   /** The certificate chain and the key as PEM text, if there is no file. */
   readonly chain?: string | undefined;
   readonly key?: string | undefined;
   readonly keyPassword: string | undefined;
 }
 
-export interface Truststore extends StoreSettings {
+export interface Truststore extends StoreConfig {
   /** PEM text, if there is no file. */
   readonly certificates?: string | undefined;
 }
@@ -51,14 +51,14 @@ export async function loadKeystore(
   loadJks: LoadJks,
 ): Promise<SecureContextOptions> {
   const { password, keyPassword } = store;
-  if (file !== undefined && formatOf(file) === 'PKCS12') {
+  if (file !== undefined && detectFormat(file) === 'PKCS12') {
     if (parsePKCS12 === undefined)
       return { pfx: Buffer.from(file), ...(password === undefined ? {} : { passphrase: password }) };
     const { key, chain } = readPkcs12(store, file);
     if (key === undefined) throw new CertificateError(`${describe(store)} contains no private key.`);
     return { key: key.export({ type: 'pkcs8', format: 'pem' }), cert: chain.join('') };
   }
-  if (file !== undefined && formatOf(file) === 'JKS') {
+  if (file !== undefined && detectFormat(file) === 'JKS') {
     const entry = (await readJavaStore(store, file, loadJks, keyPassword)).find(
       ({ key }) => key !== undefined,
     );
@@ -86,7 +86,7 @@ export async function loadTruststore(
 ): Promise<string | undefined> {
   if (file === undefined && store.certificates === undefined) return undefined;
   const ca = normalizePem(
-    file === undefined ? (store.certificates ?? '') : await trustedIn(store, file, loadJks),
+    file === undefined ? (store.certificates ?? '') : await readTrustedCertificates(store, file, loadJks),
   );
   // Node would fall back to the system's CAs.
   if (!ca.includes(PEM_CERTIFICATE))
@@ -95,8 +95,8 @@ export async function loadTruststore(
 }
 
 /** Java trusts a store's certificate entries and the first certificate of each key entry. */
-async function trustedIn(store: StoreSettings, file: Uint8Array, loadJks: LoadJks): Promise<string> {
-  const format = formatOf(file);
+async function readTrustedCertificates(store: StoreConfig, file: Uint8Array, loadJks: LoadJks): Promise<string> {
+  const format = detectFormat(file);
   if (format === 'PEM') return Buffer.from(file).toString('latin1');
   if (format === 'PKCS12' && parsePKCS12 !== undefined) {
     try {
@@ -113,7 +113,7 @@ async function trustedIn(store: StoreSettings, file: Uint8Array, loadJks: LoadJk
 }
 
 /** Java also detects the format from the content, whatever `ssl.keystore.type` says. */
-function formatOf(file: Uint8Array): 'PEM' | 'PKCS12' | 'JKS' {
+function detectFormat(file: Uint8Array): 'PEM' | 'PKCS12' | 'JKS' {
   if (file.length < 4) return 'PEM';
   if (Buffer.from(file).readUInt32BE() === JKS_MAGIC) return 'JKS';
   return file[0] === 0x30 ? 'PKCS12' : 'PEM';
@@ -142,12 +142,12 @@ const { parsePKCS12 } = crypto as {
 };
 
 /** Splits the store's certificates into the key's chain, leaf first, and all others. */
-function readPkcs12(store: StoreSettings, file: Uint8Array) {
+function readPkcs12(store: StoreConfig, file: Uint8Array) {
   let parsed: Pkcs12;
   try {
     parsed = parsePKCS12!(file, { passphrase: store.password });
   } catch (error) {
-    throw unusable(store, error);
+    throw toCertificateError(store, error);
   }
   const others = [...parsed.additionalCertificates];
   const chain = parsed.certificate === null ? [] : [parsed.certificate];
@@ -160,7 +160,7 @@ function readPkcs12(store: StoreSettings, file: Uint8Array) {
 }
 
 /** Returns the entries of a Java keystore as PEM. */
-async function readJavaStore(store: StoreSettings, file: Uint8Array, loadJks: LoadJks, keyPassword?: string) {
+async function readJavaStore(store: StoreConfig, file: Uint8Array, loadJks: LoadJks, keyPassword?: string) {
   const { default: jks } = await loadJks();
   try {
     return Object.values(jks.toPem(Buffer.from(file), store.password ?? '', keyPassword));
@@ -172,7 +172,7 @@ async function readJavaStore(store: StoreSettings, file: Uint8Array, loadJks: Lo
 }
 
 /** Converts an OpenSSL error about a store into an actionable CertificateError. */
-export function unusable(store: StoreSettings, error: unknown): CertificateError {
+export function toCertificateError(store: StoreConfig, error: unknown): CertificateError {
   const { code, message } = error as NodeJS.ErrnoException;
   if (code !== 'ERR_CRYPTO_UNSUPPORTED_OPERATION')
     return new CertificateError(`${describe(store)} cannot be used: ${message}`);
@@ -183,4 +183,4 @@ export function unusable(store: StoreSettings, error: unknown): CertificateError
   );
 }
 
-const describe = (store: StoreSettings): string => store.location ?? 'The inline PEM config';
+const describe = (store: StoreConfig): string => store.location ?? 'The inline PEM config';

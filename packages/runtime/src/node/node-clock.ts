@@ -8,21 +8,21 @@
 import type { Clock, Timer } from '../clock.ts';
 
 /** setTimeout fires immediately for delays above the signed 32-bit range, so longer delays are split. */
-const LONGEST_TIMEOUT_MS = 0x7fffffff;
+const MAX_TIMEOUT_MS = 0x7fffffff;
 
 export interface NodeClockOptions {
   /**
    * Whether pending timers keep the process alive. Clients need this, because only a timer is pending during
    * a reconnect backoff. Defaults to false.
    */
-  readonly holdsProcess?: boolean;
+  readonly keepAlive?: boolean;
 }
 
 export class NodeClock implements Clock {
-  readonly #holdsProcess: boolean;
+  readonly #keepAlive: boolean;
 
-  constructor({ holdsProcess = false }: NodeClockOptions = {}) {
-    this.#holdsProcess = holdsProcess;
+  constructor({ keepAlive = false }: NodeClockOptions = {}) {
+    this.#keepAlive = keepAlive;
   }
 
   now(): number {
@@ -34,7 +34,7 @@ export class NodeClock implements Clock {
   }
 
   setTimer(delayMs: number, callback: () => void): Timer {
-    return new NodeTimer(delayMs, callback, this.#holdsProcess);
+    return new NodeTimer(delayMs, callback, this.#keepAlive);
   }
 
   defer(callback: () => void): void {
@@ -44,25 +44,25 @@ export class NodeClock implements Clock {
 
 class NodeTimer implements Timer {
   readonly #callback: () => void;
-  readonly #holdsProcess: boolean;
+  readonly #keepAlive: boolean;
   #timeout: NodeJS.Timeout | undefined;
 
-  constructor(delayMs: number, callback: () => void, holdsProcess: boolean) {
+  constructor(delayMs: number, callback: () => void, keepAlive: boolean) {
     this.#callback = callback;
-    this.#holdsProcess = holdsProcess;
+    this.#keepAlive = keepAlive;
     this.#arm(Number.isNaN(delayMs) ? 0 : delayMs);
   }
 
   #arm(delayMs: number): void {
-    const piece = Math.min(delayMs, LONGEST_TIMEOUT_MS);
+    const stepMs = Math.min(delayMs, MAX_TIMEOUT_MS);
     this.#timeout = setTimeout(() => {
-      if (delayMs > piece) {
-        this.#arm(delayMs - piece);
+      if (delayMs > stepMs) {
+        this.#arm(delayMs - stepMs);
       } else {
         this.#callback();
       }
-    }, piece);
-    if (!this.#holdsProcess) {
+    }, stepMs);
+    if (!this.#keepAlive) {
       this.#timeout.unref();
     }
   }

@@ -6,10 +6,10 @@
 
 import type net from 'node:net';
 
-import type { Address, Connection, ConnectionHandler, SecuredPeer } from '../network.ts';
-import { PiecewiseWrites } from './piecewise-writes.ts';
+import type { Address, Connection, ConnectionHandler, TlsPeer } from '../network.ts';
+import { ChunkedWriter } from './piecewise-writes.ts';
 
-interface SocketInside {
+interface SocketInternals {
   readonly encrypted?: boolean;
   /** The bytes passed to the handle, and how many of those the kernel has not accepted yet. */
   readonly _handle?: { readonly bytesWritten?: number; readonly writeQueueSize?: number } | null;
@@ -18,7 +18,7 @@ interface SocketInside {
 export class NodeConnection implements Connection {
   /** Undefined until the connection is open and `accept` or `open` has returned. */
   handler: ConnectionHandler | undefined;
-  secured: SecuredPeer | undefined;
+  tlsPeer: TlsPeer | undefined;
   #socket!: net.Socket;
   #remote: Address = { host: '', port: 0 };
   #local: Address = { host: '', port: 0 };
@@ -26,17 +26,17 @@ export class NodeConnection implements Connection {
   #ended = false;
   #written = 0;
   /** Set only for TLS sockets. */
-  #pieces: PiecewiseWrites | undefined;
+  #chunkedWriter: ChunkedWriter | undefined;
 
   attach(socket: net.Socket): void {
     this.#socket = socket;
-    if ((socket as unknown as SocketInside).encrypted === true) {
-      this.#pieces = new PiecewiseWrites(socket);
+    if ((socket as unknown as SocketInternals).encrypted === true) {
+      this.#chunkedWriter = new ChunkedWriter(socket);
       socket.on('data', (bytes: Uint8Array) => this.received(bytes));
     }
     // Read the addresses now, because they are unavailable after the socket closes.
-    this.#remote = { host: plainHost(socket.remoteAddress), port: socket.remotePort ?? 0 };
-    this.#local = { host: plainHost(socket.localAddress), port: socket.localPort ?? 0 };
+    this.#remote = { host: normalizeHost(socket.remoteAddress), port: socket.remotePort ?? 0 };
+    this.#local = { host: normalizeHost(socket.localAddress), port: socket.localPort ?? 0 };
     socket.on('drain', () => this.handler?.drain());
     socket.on('error', (error) => {
       this.#error ??= error;
@@ -48,10 +48,10 @@ export class NodeConnection implements Connection {
   onread(shared: Uint8Array): net.OnReadOpts {
     return {
       // Node calls this before the first read and after each read.
-      buffer: () => (this.#holdsBack ? shared : (this.handler?.room?.() ?? shared)),
+      buffer: () => (this.#mustQueue ? shared : (this.handler?.readBuffer?.() ?? shared)),
       callback: (count, filled) => {
         const bytes = filled.subarray(0, count);
-        if (this.#holdsBack) return this.#socket.push(Buffer.from(bytes));
+        if (this.#mustQueue) return this.#socket.push(Buffer.from(bytes));
         this.received(bytes);
         return true;
       },
@@ -63,8 +63,8 @@ export class NodeConnection implements Connection {
    * in the meantime. That data goes into the read queue of the socket, which emits it as `data` events before
    * `end`.
    */
-  get #holdsBack(): boolean {
-    return this.#pieces !== undefined && (this.#socket.isPaused() || this.#socket.readableLength > 0);
+  get #mustQueue(): boolean {
+    return this.#chunkedWriter !== undefined && (this.#socket.isPaused() || this.#socket.readableLength > 0);
   }
 
   received(bytes: Uint8Array): void {
@@ -81,16 +81,16 @@ export class NodeConnection implements Connection {
     return this.#local;
   }
 
-  get unsent(): number {
-    if (this.#pieces !== undefined) return this.#pieces.unsent;
+  get unsentBytes(): number {
+    if (this.#chunkedWriter !== undefined) return this.#chunkedWriter.unsentBytes;
     const { writableLength } = this.#socket;
     if (writableLength === 0) return 0;
     // Node counts a write as unsent until all of it has been sent. The handle of a plain socket knows how
     // much the kernel has accepted, but it is undocumented and slow to query.
-    const { _handle: handle } = this.#socket as unknown as SocketInside;
-    const taken = handle?.bytesWritten;
-    const waiting = handle?.writeQueueSize;
-    return taken === undefined || waiting === undefined ? writableLength : this.#written - taken + waiting;
+    const { _handle: handle } = this.#socket as unknown as SocketInternals;
+    const submitted = handle?.bytesWritten;
+    const queued = handle?.writeQueueSize;
+    return submitted === undefined || queued === undefined ? writableLength : this.#written - submitted + queued;
   }
 
   write(buffers: readonly Uint8Array[], sent?: () => void): boolean {
@@ -99,7 +99,7 @@ export class NodeConnection implements Connection {
       sent?.();
       return socket.writable;
     }
-    if (this.#pieces !== undefined) return this.#pieces.write(buffers, sent);
+    if (this.#chunkedWriter !== undefined) return this.#chunkedWriter.write(buffers, sent);
     // Node invokes the callback both when the buffer has been sent and when the connection fails.
     for (const buffer of buffers) this.#written += buffer.length;
     const last = buffers.length - 1;
@@ -107,14 +107,14 @@ export class NodeConnection implements Connection {
       return socket.write(buffers[0]!, sent);
     }
     // Corked writes are sent in a single writev call.
-    let room = true;
+    let canWriteMore = true;
     socket.cork();
     for (let i = 0; i < last; i++) {
       socket.write(buffers[i]!);
     }
-    room = socket.write(buffers[last]!, sent);
+    canWriteMore = socket.write(buffers[last]!, sent);
     socket.uncork();
-    return room;
+    return canWriteMore;
   }
 
   pause(): void {
@@ -132,8 +132,8 @@ export class NodeConnection implements Connection {
     // Read and discard any further data. Closing a socket with unread bytes sends a TCP reset, which can
     // overtake our last write.
     this.#socket.resume();
-    if (this.#pieces === undefined) this.#socket.destroySoon();
-    else this.#pieces.end();
+    if (this.#chunkedWriter === undefined) this.#socket.destroySoon();
+    else this.#chunkedWriter.end();
   }
 
   destroy(error?: Error): void {
@@ -143,6 +143,6 @@ export class NodeConnection implements Connection {
 }
 
 /** Converts an IPv4-mapped IPv6 address to IPv4. */
-function plainHost(address: string | undefined): string {
+function normalizeHost(address: string | undefined): string {
   return address?.replace(/^::ffff:(?=\d+\.)/, '') ?? '';
 }

@@ -8,9 +8,9 @@
 import fs from 'node:fs';
 
 import type { Disk, DiskEntry, DiskFile, DiskLock, OpenOptions } from '../disk.ts';
-import { diskCall, diskError, errnoOf } from './disk-call.ts';
+import { diskCall, diskError, getErrno } from './disk-call.ts';
 import { NodeFile } from './node-file.ts';
-import { takeNodeLock, takeSharedNodeLock } from './node-lock.ts';
+import { acquireNodeLock, acquireSharedNodeLock } from './node-lock.ts';
 
 const OPEN_FLAGS: Readonly<Record<OpenOptions['mode'], number>> = {
   read: fs.constants.O_RDONLY,
@@ -40,7 +40,7 @@ export class NodeDisk implements Disk {
     const entries = await diskCall<fs.Dirent[]>(path, 'list', (done) => {
       fs.readdir(path, { withFileTypes: true }, done);
     });
-    return entries.map((entry) => ({ name: entry.name, kind: kindOf(entry) }));
+    return entries.map((entry) => ({ name: entry.name, kind: getEntryKind(entry) }));
   }
 
   async exists(path: string): Promise<boolean> {
@@ -48,7 +48,7 @@ export class NodeDisk implements Disk {
       await diskCall(path, 'stat', (done) => fs.stat(path, done));
       return true;
     } catch (error) {
-      const errno = errnoOf((error as Error).cause);
+      const errno = getErrno((error as Error).cause);
       if (errno === 'ENOENT' || errno === 'ENOTDIR') {
         return false;
       }
@@ -74,7 +74,7 @@ export class NodeDisk implements Disk {
     try {
       await diskCall(path, 'remove', (done) => fs.unlink(path, (error) => done(error, undefined)));
     } catch (error) {
-      if (errnoOf((error as Error).cause) !== 'ENOENT') {
+      if (getErrno((error as Error).cause) !== 'ENOENT') {
         throw error;
       }
     }
@@ -104,9 +104,9 @@ export class NodeDisk implements Disk {
     return { free: stats.bavail * stats.bsize, total: stats.blocks * stats.bsize };
   }
 
-  async lock(path: string, options?: { readonly patience?: number }): Promise<DiskLock> {
+  async lock(path: string, options?: { readonly timeoutMs?: number }): Promise<DiskLock> {
     try {
-      return await takeNodeLock(path, options?.patience);
+      return await acquireNodeLock(path, options?.timeoutMs);
     } catch (error) {
       throw diskError(path, 'lock', error);
     }
@@ -114,14 +114,14 @@ export class NodeDisk implements Disk {
 
   async lockShared(path: string): Promise<DiskLock> {
     try {
-      return await takeSharedNodeLock(path);
+      return await acquireSharedNodeLock(path);
     } catch (error) {
       throw diskError(path, 'lock', error);
     }
   }
 }
 
-function kindOf(entry: fs.Dirent): DiskEntry['kind'] {
+function getEntryKind(entry: fs.Dirent): DiskEntry['kind'] {
   if (entry.isFile()) {
     return 'file';
   }

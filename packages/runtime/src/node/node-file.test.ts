@@ -7,17 +7,17 @@ import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 
 import { DiskError } from '../disk.ts';
-import { MAX_BUFFERS_PER_WRITE, MIN_PART_BYTES, NodeFile, cutIntoParts, type Writev } from './node-file.ts';
+import { MAX_BUFFERS_PER_WRITE, MIN_PART_BYTES, NodeFile, splitIntoParts, type Writev } from './node-file.ts';
 
-let folder = '';
+let directory = '';
 before(() => {
-  folder = fs.mkdtempSync(join(tmpdir(), 'moldau-file-'));
+  directory = fs.mkdtempSync(join(tmpdir(), 'moldau-file-'));
 });
-after(() => fs.rmSync(folder, { recursive: true, force: true }));
+after(() => fs.rmSync(directory, { recursive: true, force: true }));
 
 /** Runs `work` on a file that uses `writev`, and returns the resulting content. */
 async function contentAfter(writev: Writev, work: (file: NodeFile) => Promise<void>): Promise<string> {
-  const path = join(folder, 'file');
+  const path = join(directory, 'file');
   const file = new NodeFile(path, fs.openSync(path, 'w+'), 'write', writev);
   try {
     await work(file);
@@ -51,10 +51,10 @@ describe('a short write', () => {
   it('is retried after EINTR and EAGAIN', async () => {
     const errors = ['EINTR', 'EAGAIN'];
     const content = await contentAfter(
-      (fd, given, position, done) => {
+      (fd, chunks, position, done) => {
         const code = errors.pop();
         if (code === undefined) {
-          fs.writev(fd, given, position, done);
+          fs.writev(fd, chunks, position, done);
         } else {
           done(Object.assign(new Error(code), { code }), 0);
         }
@@ -77,9 +77,9 @@ describe('a short write', () => {
 it('passes at most IOV_MAX buffers to each writev call', async () => {
   const counts: number[] = [];
   const content = await contentAfter(
-    (fd, given, position, done) => {
-      counts.push(given.length);
-      fs.writev(fd, given, position, done);
+    (fd, chunks, position, done) => {
+      counts.push(chunks.length);
+      fs.writev(fd, chunks, position, done);
     },
     (file) => file.write(new Array<Buffer>(2 * MAX_BUFFERS_PER_WRITE + 1).fill(Buffer.from('x')), 0),
   );
@@ -90,12 +90,12 @@ it('passes at most IOV_MAX buffers to each writev call', async () => {
 it('restores the file size when allocate runs out of space', async () => {
   let calls = 0;
   const content = await contentAfter(
-    (fd, given, position, done) => {
+    (fd, chunks, position, done) => {
       calls += 1;
       if (calls === 3) {
         done(Object.assign(new Error('full'), { code: 'ENOSPC' }), 0);
       } else {
-        fs.writev(fd, given, position, done);
+        fs.writev(fd, chunks, position, done);
       }
     },
     async (file) => {
@@ -110,7 +110,7 @@ it('restores the file size when allocate runs out of space', async () => {
 });
 
 it('reserves real blocks', { skip: process.platform === 'win32' }, async () => {
-  const path = join(folder, 'allocated');
+  const path = join(directory, 'allocated');
   const file = new NodeFile(path, fs.openSync(path, 'w+'), 'write');
   await file.allocate(3 << 20);
   await file.close();
@@ -123,10 +123,10 @@ it(
   async () => {
     const flags: number[] = [];
     await contentAfter(
-      (fd, given, position, done) => {
+      (fd, chunks, position, done) => {
         const [, octal] = /flags:\s*(\d+)/.exec(fs.readFileSync(`/proc/self/fdinfo/${fd}`, 'utf8'))!;
         flags.push(Number.parseInt(octal!, 8) & fs.constants.O_DSYNC);
-        fs.writev(fd, given, position, done);
+        fs.writev(fd, chunks, position, done);
       },
       async (file) => {
         await file.write([Buffer.from('a')], 0);
@@ -139,8 +139,8 @@ it(
 
 it('keeps the descriptor open until in-flight calls complete', async () => {
   const content = await contentAfter(
-    (fd, given, position, done) => {
-      setImmediate(() => setImmediate(() => fs.writev(fd, given, position, done)));
+    (fd, chunks, position, done) => {
+      setImmediate(() => setImmediate(() => fs.writev(fd, chunks, position, done)));
     },
     async (file) => {
       const write = file.write([Buffer.from('late')], 0);
@@ -163,7 +163,7 @@ it('splits a large durable write into consecutive parts and does not split a sma
     [MB, 0, MB, 0],
   ]) {
     const buffers = sizes.map((size: number) => new Uint8Array(size));
-    const parts = cutIntoParts(buffers, 100);
+    const parts = splitIntoParts(buffers, 100);
     let at = 100;
     for (const part of parts) {
       assert.equal(part.position, at);
@@ -178,7 +178,7 @@ it('splits a large durable write into consecutive parts and does not split a sma
     if (at - 100 < 2 * MIN_PART_BYTES) assert.equal(parts.length, 1);
   }
   assert.equal(
-    cutIntoParts(
+    splitIntoParts(
       Array.from({ length: 8 }, () => new Uint8Array(MB)),
       0,
     ).length,
@@ -187,23 +187,23 @@ it('splits a large durable write into consecutive parts and does not split a sma
 });
 
 it('reports a failed part only after all parts have finished', async () => {
-  const path = join(folder, 'parts');
-  let under = 0;
-  const writev: Writev = (fd, given, position, done) => {
-    under += 1;
+  const path = join(directory, 'parts');
+  let inFlight = 0;
+  const writev: Writev = (fd, chunks, position, done) => {
+    inFlight += 1;
     if (position === 0) {
-      under -= 1;
+      inFlight -= 1;
       done(Object.assign(new Error('no'), { code: 'ENOSPC' }), 0);
       return;
     }
-    fs.writev(fd, given, position, (error, written) => {
-      under -= 1;
+    fs.writev(fd, chunks, position, (error, written) => {
+      inFlight -= 1;
       done(error, written);
     });
   };
   const file = new NodeFile(path, fs.openSync(path, 'w+'), 'write', writev);
   const buffers = Array.from({ length: 4 }, () => new Uint8Array(MIN_PART_BYTES));
   await assert.rejects(file.writeDurably(buffers, 0), (error: DiskError) => error.code === 'NO_SPACE');
-  assert.equal(under, 0);
+  assert.equal(inFlight, 0);
   await file.close();
 });

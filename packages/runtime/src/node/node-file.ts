@@ -53,9 +53,9 @@ export class NodeFile implements DiskFile {
   /**
    * The O_DSYNC descriptor, opened by the first `writeDurably`. Resolves to undefined if it is unavailable.
    */
-  #durable: Promise<number | undefined> | undefined;
+  #durableFd: Promise<number | undefined> | undefined;
   #inFlight = 0;
-  #idle: (() => void) | undefined;
+  #onIdle: (() => void) | undefined;
   #closed: Promise<void> | undefined;
 
   constructor(path: string, fd: number, access: NodeFileAccess, writev: Writev = fs.writev) {
@@ -66,34 +66,34 @@ export class NodeFile implements DiskFile {
   }
 
   read(target: Uint8Array, position: number): Promise<number> {
-    return this.#use('read', async () => {
-      let got = 0;
-      while (got < target.length) {
+    return this.#track('read', async () => {
+      let bytesRead = 0;
+      while (bytesRead < target.length) {
         const count = await diskCall<number>(this.path, 'read', (done) => {
-          fs.read(this.#fd, target, got, target.length - got, position + got, done);
+          fs.read(this.#fd, target, bytesRead, target.length - bytesRead, position + bytesRead, done);
         });
         if (count === 0) {
           break;
         }
-        got += count;
+        bytesRead += count;
       }
-      return got;
+      return bytesRead;
     });
   }
 
   write(buffers: readonly Uint8Array[], position: number): Promise<void> {
-    return this.#use('write', () => this.#writeAll(this.#fd, buffers, position));
+    return this.#track('write', () => this.#writeAll(this.#fd, buffers, position));
   }
 
   writeDurably(buffers: readonly Uint8Array[], position: number): Promise<void> {
-    return this.#use('write', async () => {
-      this.#durable ??= this.#openDurable();
-      const durable = await this.#durable;
-      if (durable === undefined) {
+    return this.#track('write', async () => {
+      this.#durableFd ??= this.#openDurable();
+      const durableFd = await this.#durableFd;
+      if (durableFd === undefined) {
         await this.#writeAll(this.#fd, buffers, position);
         await this.#fdatasync();
       } else {
-        await this.#writeInParts(durable, buffers, position);
+        await this.#writeInParts(durableFd, buffers, position);
       }
     });
   }
@@ -103,27 +103,27 @@ export class NodeFile implements DiskFile {
    * waits for the device. Settles only after all parts have finished, even if one fails.
    */
   async #writeInParts(fd: number, buffers: readonly Uint8Array[], position: number): Promise<void> {
-    const parts = cutIntoParts(buffers, position);
+    const parts = splitIntoParts(buffers, position);
     if (parts.length === 1) {
       await this.#writeAll(fd, buffers, position);
       return;
     }
-    const ends = await Promise.allSettled(
+    const results = await Promise.allSettled(
       parts.map((part) => this.#writeAll(fd, part.buffers, part.position)),
     );
-    for (const end of ends) {
-      if (end.status === 'rejected') {
-        throw end.reason;
+    for (const result of results) {
+      if (result.status === 'rejected') {
+        throw result.reason;
       }
     }
   }
 
   sync(): Promise<void> {
-    return this.#use('sync', () => this.#fdatasync());
+    return this.#track('sync', () => this.#fdatasync());
   }
 
   truncate(size: number): Promise<void> {
-    return this.#use('truncate', async () => {
+    return this.#track('truncate', async () => {
       await diskCall(this.path, 'truncate', (done) =>
         fs.ftruncate(this.#fd, size, (error) => done(error, undefined)),
       );
@@ -140,15 +140,15 @@ export class NodeFile implements DiskFile {
    * original file size is restored.
    */
   allocate(size: number): Promise<void> {
-    return this.#use('allocate', async () => {
+    return this.#track('allocate', async () => {
       const oldSize = await this.#fstat();
       if (oldSize >= size) {
         return;
       }
       const zeros = new Uint8Array(Math.min(ALLOCATION_CHUNK_BYTES, size - oldSize));
       try {
-        for (let at = oldSize; at < size; at += zeros.length) {
-          await this.#writeAll(this.#fd, [zeros.subarray(0, size - at)], at);
+        for (let cursor = oldSize; cursor < size; cursor += zeros.length) {
+          await this.#writeAll(this.#fd, [zeros.subarray(0, size - cursor)], cursor);
           // Sync after each chunk, so that a concurrent durable write waits for at most one chunk.
           await this.#fdatasync();
         }
@@ -163,7 +163,7 @@ export class NodeFile implements DiskFile {
   }
 
   size(): Promise<number> {
-    return this.#use('size', () => this.#fstat());
+    return this.#track('size', () => this.#fstat());
   }
 
   /** Waits for in-flight calls, then closes the file. Idempotent. */
@@ -175,13 +175,13 @@ export class NodeFile implements DiskFile {
   async #close(): Promise<void> {
     if (this.#inFlight > 0) {
       await new Promise<void>((resolve) => {
-        this.#idle = resolve;
+        this.#onIdle = resolve;
       });
     }
-    const durable = await this.#durable;
-    if (durable !== undefined) {
+    const durableFd = await this.#durableFd;
+    if (durableFd !== undefined) {
       await diskCall(this.path, 'close', (done) =>
-        fs.close(durable, (error) => done(error ?? null, undefined)),
+        fs.close(durableFd, (error) => done(error ?? null, undefined)),
       );
     }
     await diskCall(this.path, 'close', (done) =>
@@ -189,9 +189,9 @@ export class NodeFile implements DiskFile {
     );
   }
 
-  async #use<T>(what: string, work: () => Promise<T>): Promise<T> {
+  async #track<T>(action: string, work: () => Promise<T>): Promise<T> {
     if (this.#closed !== undefined) {
-      throw new DiskError('OTHER', this.path, `Cannot ${what} ${this.path}: the file has been closed`);
+      throw new DiskError('OTHER', this.path, `Cannot ${action} ${this.path}: the file has been closed`);
     }
     this.#inFlight += 1;
     try {
@@ -199,7 +199,7 @@ export class NodeFile implements DiskFile {
     } finally {
       this.#inFlight -= 1;
       if (this.#inFlight === 0) {
-        this.#idle?.();
+        this.#onIdle?.();
       }
     }
   }
@@ -232,10 +232,10 @@ export class NodeFile implements DiskFile {
   async #writeAll(fd: number, buffers: readonly Uint8Array[], position: number): Promise<void> {
     assert(Number.isSafeInteger(position) && position >= 0, `invalid position ${position} in ${this.path}`);
     let batch = writeBatch(buffers, 0, 0);
-    let at = position;
+    let cursor = position;
     while (batch.byteLength > 0) {
       const parts = batch.parts;
-      const written = await diskCall<number>(this.path, 'write', (done) => this.#writev(fd, parts, at, done));
+      const written = await diskCall<number>(this.path, 'write', (done) => this.#writev(fd, parts, cursor, done));
       if (written === 0) {
         throw new DiskError(
           'IO',
@@ -243,7 +243,7 @@ export class NodeFile implements DiskFile {
           `Cannot write ${this.path}: writev wrote 0 bytes without reporting an error`,
         );
       }
-      at += written;
+      cursor += written;
       batch = nextBatch(buffers, batch, written);
     }
   }
@@ -255,7 +255,7 @@ interface Part {
 }
 
 /** Splits a write into consecutive parts of similar size. A small write remains one part. */
-export function cutIntoParts(buffers: readonly Uint8Array[], position: number): Part[] {
+export function splitIntoParts(buffers: readonly Uint8Array[], position: number): Part[] {
   let total = 0;
   for (const buffer of buffers) {
     total += buffer.length;
@@ -267,13 +267,13 @@ export function cutIntoParts(buffers: readonly Uint8Array[], position: number): 
   const parts: Part[] = [];
   let from = 0;
   let start = position;
-  let at = position;
+  let cursor = position;
   for (const [index, buffer] of buffers.entries()) {
-    at += buffer.length;
-    if (at - position >= (total * (parts.length + 1)) / count) {
+    cursor += buffer.length;
+    if (cursor - position >= (total * (parts.length + 1)) / count) {
       parts.push({ buffers: buffers.slice(from, index + 1), position: start });
       from = index + 1;
-      start = at;
+      start = cursor;
     }
   }
   if (from < buffers.length) {
@@ -306,9 +306,9 @@ function writeBatch(buffers: readonly Uint8Array[], index: number, offset: numbe
   }
   const parts: Uint8Array[] = [];
   let byteLength = 0;
-  for (let at = index; at < buffers.length && parts.length < MAX_BUFFERS_PER_WRITE; at++) {
-    const buffer = buffers[at]!;
-    const from = at === index ? offset : 0;
+  for (let cursor = index; cursor < buffers.length && parts.length < MAX_BUFFERS_PER_WRITE; cursor++) {
+    const buffer = buffers[cursor]!;
+    const from = cursor === index ? offset : 0;
     const part = buffer.subarray(from, Math.min(buffer.length, from + MAX_BYTES_PER_WRITE - byteLength));
     if (part.length > 0) {
       parts.push(part);
@@ -324,14 +324,14 @@ function writeBatch(buffers: readonly Uint8Array[], index: number, offset: numbe
 /** Returns the next batch after `written` bytes of `batch` have been written. */
 function nextBatch(buffers: readonly Uint8Array[], batch: WriteBatch, written: number): WriteBatch {
   let { index, offset } = batch;
-  let left = written;
+  let remaining = written;
   while (index < buffers.length) {
     const rest = buffers[index]!.length - offset;
-    if (left < rest) {
-      offset += left;
+    if (remaining < rest) {
+      offset += remaining;
       break;
     }
-    left -= rest;
+    remaining -= rest;
     index += 1;
     offset = 0;
   }

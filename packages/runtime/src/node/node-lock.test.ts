@@ -25,36 +25,36 @@ const HOLDER = `
 
 const MODULE = new URL('node-disk.ts', import.meta.url).href;
 
-function holder(path: string): { child: ChildProcess; said: Promise<string> } {
+function spawnHolder(path: string): { child: ChildProcess; output: Promise<string> } {
   const child = spawn(process.execPath, ['--input-type=module', '-e', HOLDER, MODULE, path], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
-  const said = once(child.stdout, 'data').then(([text]) => String(text).trim());
-  return { child, said };
+  const output = once(child.stdout, 'data').then(([text]) => String(text).trim());
+  return { child, output };
 }
 
 describe('the inter-process lock', () => {
-  let folder = '';
+  let directory = '';
   const children: ChildProcess[] = [];
   before(() => {
-    folder = fs.mkdtempSync(join(tmpdir(), 'moldau-lock-'));
+    directory = fs.mkdtempSync(join(tmpdir(), 'moldau-lock-'));
   });
   after(() => {
     for (const child of children) {
       child.kill('SIGKILL');
     }
-    fs.rmSync(folder, { recursive: true, force: true });
+    fs.rmSync(directory, { recursive: true, force: true });
   });
 
   it('is granted to one of several racing processes, names the holder, and is released on SIGKILL', async () => {
-    const path = join(folder, 'lock');
+    const path = join(directory, 'lock');
     const disk = new NodeDisk();
-    const holders = [holder(path), holder(path), holder(path)];
+    const holders = [spawnHolder(path), spawnHolder(path), spawnHolder(path)];
     children.push(...holders.map(({ child }) => child));
-    const said = await Promise.all(holders.map((one) => one.said));
-    assert.deepEqual([...said].sort(), ['LOCKED', 'LOCKED', 'held']);
+    const output = await Promise.all(holders.map((contender) => contender.output));
+    assert.deepEqual([...output].sort(), ['LOCKED', 'LOCKED', 'held']);
 
-    const winner = holders[said.indexOf('held')]!.child;
+    const winner = holders[output.indexOf('held')]!.child;
     await assert.rejects(disk.lock(path), (error) => {
       assert.ok(error instanceof DiskError && error.code === 'LOCKED');
       // The winner may not have written the owner file yet, but no other process can be named in it.
@@ -66,6 +66,6 @@ describe('the inter-process lock', () => {
     await once(winner, 'exit');
     const lock = await disk.lock(path);
     await lock.release();
-    assert.deepEqual(fs.readdirSync(folder), ['lock']);
+    assert.deepEqual(fs.readdirSync(directory), ['lock']);
   });
 });

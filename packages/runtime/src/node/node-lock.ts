@@ -28,11 +28,11 @@ const SQLITE_BUSY = 5;
  * How long to wait for the lock. SQLite takes a shared lock first, so two processes that start together can
  * briefly block each other. Without a wait, both would fail.
  */
-const PATIENCE_MS = 500;
+const LOCK_TIMEOUT_MS = 500;
 
 const PRIMARY_RESULT_CODE = 0xff;
 
-export async function takeNodeLock(path: string, patience = PATIENCE_MS): Promise<DiskLock> {
+export async function acquireNodeLock(path: string, timeoutMs = LOCK_TIMEOUT_MS): Promise<DiskLock> {
   // Create the file here, so that a missing directory or permission gives a specific error instead of
   // SQLite's "unable to open". The `wx` flag avoids opening an existing file, because closing it would
   // release a lock that this process holds.
@@ -47,7 +47,7 @@ export async function takeNodeLock(path: string, patience = PATIENCE_MS): Promis
     database = new DatabaseSync(path);
     // Keep the journal in memory. SQLite would otherwise create a journal file for page 1 of the empty
     // database.
-    database.exec(`PRAGMA busy_timeout = ${patience}; PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE`);
+    database.exec(`PRAGMA busy_timeout = ${timeoutMs}; PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE`);
   } catch (error) {
     database?.close();
     throw await lockError(path, error);
@@ -59,7 +59,7 @@ export async function takeNodeLock(path: string, patience = PATIENCE_MS): Promis
  * Acquires a shared lock without writing to the file. This prevents a stopped Kafka from starting while its
  * log directory is being copied.
  */
-export async function takeSharedNodeLock(path: string): Promise<DiskLock> {
+export async function acquireSharedNodeLock(path: string): Promise<DiskLock> {
   // Open the file first, so that a missing or unreadable file gives a specific error.
   const fd = await diskCall<number>(path, 'open', (done) => fs.open(path, fs.constants.O_RDONLY, done));
   await diskCall(path, 'close', (done) => fs.close(fd, (error) => done(error ?? null, undefined)));
@@ -68,7 +68,7 @@ export async function takeSharedNodeLock(path: string): Promise<DiskLock> {
   try {
     database = new DatabaseSync(path, { readOnly: true });
     // The first read acquires the shared lock of SQLite, which is held while the transaction stays open.
-    database.exec(`PRAGMA busy_timeout = ${PATIENCE_MS}; BEGIN; SELECT count(*) FROM sqlite_schema`);
+    database.exec(`PRAGMA busy_timeout = ${LOCK_TIMEOUT_MS}; BEGIN; SELECT count(*) FROM sqlite_schema`);
   } catch (error) {
     database?.close();
     throw await lockError(path, error);

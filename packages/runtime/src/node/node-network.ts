@@ -27,13 +27,13 @@ import type {
   ListenerTls,
   Network,
 } from '../network.ts';
-import { abandonWith } from './abandon-socket.ts';
+import { destroyOnAbort } from './abandon-socket.ts';
 import { NodeConnection } from './node-connection.ts';
 import { NodeTlsNetwork } from './node-tls-network.ts';
-import { secure } from './secure-socket.ts';
+import { upgradeToTls } from './secure-socket.ts';
 
 const SHARED_READ_BUFFER_BYTES = 256 * 1024;
-const OWN_READ_BUFFER_BYTES = 64 * 1024;
+const PRIVATE_READ_BUFFER_BYTES = 64 * 1024;
 
 /** The idle time after which TCP keep-alive probes start, to detect dead peers. */
 const KEEP_ALIVE_MS = 60_000;
@@ -54,8 +54,8 @@ export class NodeNetwork implements Network {
   ): Promise<Listener> {
     const server = net.createServer({ ...SOCKET_OPTIONS, pauseOnConnect: true }, (socket) => {
       const connection = new NodeConnection();
-      if (tls === undefined) connection.attach(takeOver(socket, connection, this.#readBuffer()));
-      else secure(socket, connection, tls);
+      if (tls === undefined) connection.attach(adoptHandle(socket, connection, this.#readBuffer()));
+      else upgradeToTls(socket, connection, tls);
       const handler = accept(connection);
       if (handler === undefined) {
         connection.destroy();
@@ -83,10 +83,10 @@ export class NodeNetwork implements Network {
       const connection = new NodeConnection();
       const onread = connection.onread(this.#readBuffer());
       const socket = net.connect({ host: address.host, port: address.port, ...SOCKET_OPTIONS, onread });
-      const settled = abandonWith(socket, signal);
+      const removeAbortListener = destroyOnAbort(socket, signal);
       socket.once('error', reject);
       socket.once('connect', () => {
-        settled();
+        removeAbortListener();
         socket.off('error', reject);
         connection.attach(socket);
         connection.handler = open(connection);
@@ -95,7 +95,7 @@ export class NodeNetwork implements Network {
     });
   }
 
-  secured(context: () => SecureContext): Dialer {
+  tlsDialer(context: () => SecureContext): Dialer {
     return {
       connect: (address, open, signal) => {
         const options = { secureContext: context(), rejectUnauthorized: false };
@@ -105,20 +105,20 @@ export class NodeNetwork implements Network {
   }
 
   #readBuffer(): Uint8Array {
-    return this.#sharedBuffer ?? Buffer.allocUnsafeSlow(OWN_READ_BUFFER_BYTES);
+    return this.#sharedBuffer ?? Buffer.allocUnsafeSlow(PRIVATE_READ_BUFFER_BYTES);
   }
 }
 
 /** Moves the handle of an accepted, paused socket to a new socket that reads into `buffer`. */
-function takeOver(accepted: net.Socket, connection: NodeConnection, buffer: Uint8Array): net.Socket {
-  const holder = accepted as unknown as { _handle?: object | null };
-  const handle = holder._handle;
+function adoptHandle(accepted: net.Socket, connection: NodeConnection, buffer: Uint8Array): net.Socket {
+  const internals = accepted as unknown as { _handle?: object | null };
+  const handle = internals._handle;
   if (typeof handle !== 'object' || handle === null || !('useUserBuffer' in handle)) {
     accepted.on('data', (bytes: Uint8Array) => connection.received(bytes));
     accepted.resume();
     return accepted;
   }
-  holder._handle = null;
+  internals._handle = null;
   const options = { handle, onread: connection.onread(buffer) };
   return new net.Socket(options as unknown as net.SocketConstructorOpts);
 }

@@ -11,13 +11,13 @@ import type * as Crypto from 'node:crypto';
 import type { Random } from '../random.ts';
 
 /** The largest `bound` that Random allows. */
-const LARGEST_BOUND = 2 ** 32;
+const MAX_BOUND = 2 ** 32;
 
 const crypto = (): typeof Crypto => process.getBuiltinModule('node:crypto');
 
 function checkBound(bound: number): void {
   assert(
-    Number.isSafeInteger(bound) && bound > 0 && bound <= LARGEST_BOUND,
+    Number.isSafeInteger(bound) && bound > 0 && bound <= MAX_BOUND,
     `bound ${bound} is not in 1..2^32`,
   );
 }

@@ -11,9 +11,9 @@ import net from 'node:net';
 import type tls from 'node:tls';
 
 import type { Address, Connection, ConnectionHandler, Dialer } from '../network.ts';
-import { abandonWith } from './abandon-socket.ts';
+import { destroyOnAbort } from './abandon-socket.ts';
 import { NodeConnection } from './node-connection.ts';
-import { securedPeer } from './secure-socket.ts';
+import { createTlsPeer } from './secure-socket.ts';
 import { TLS_RECORD_BYTES } from './server-tls-socket.ts';
 
 /** The connection options of node:tls, without the target address. */
@@ -52,13 +52,13 @@ export class NodeTlsNetwork implements Dialer {
       } as tls.ConnectionOptions);
       socket.setNoDelay(true);
       socket.setKeepAlive(true, KEEP_ALIVE_MS);
-      const settled = abandonWith(socket, signal);
+      const removeAbortListener = destroyOnAbort(socket, signal);
       socket.once('error', reject);
       socket.once('secureConnect', () => {
-        settled();
+        removeAbortListener();
         socket.off('error', reject);
         connection.attach(socket);
-        connection.secured = securedPeer(socket, undefined);
+        connection.tlsPeer = createTlsPeer(socket, undefined);
         connection.handler = open(connection);
         resolve(connection);
       });

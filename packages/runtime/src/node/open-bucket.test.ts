@@ -13,9 +13,9 @@ import { type BucketOptions, openBucket } from './open-bucket.ts';
 
 /** The long timeout allows for a heavily loaded machine. */
 const runtime = {
-  clock: new NodeClock({ holdsProcess: true }),
+  clock: new NodeClock({ keepAlive: true }),
   random: new NodeRandom(),
-  timeLimitMs: 60_000,
+  timeoutMs: 60_000,
 };
 const credentials = { accessKeyId: 'id', secretAccessKey: 'secret' };
 const real = await testBucket('open', true);
@@ -35,22 +35,22 @@ describe('a bucket on a real S3 server', { skip: real.missing }, () => {
   it('stores objects under its prefix and reads them in full or by range', async () => {
     const store = await open({ bucket: `${real.options.bucket}/some/where` });
     const all = await open();
-    const pieces = Array.from({ length: 300 }, (_, i) => Buffer.alloc(i * 100, i));
-    const whole = Buffer.concat(pieces);
-    await store.put('x/1', pieces);
+    const chunks = Array.from({ length: 300 }, (_, i) => Buffer.alloc(i * 100, i));
+    const expected = Buffer.concat(chunks);
+    await store.put('x/1', chunks);
     await store.put('x/2', []);
-    assert.ok(whole.equals(await store.get('x/1')));
+    assert.ok(expected.equals(await store.get('x/1')));
     assert.ok(
-      whole.subarray(70_000, 90_000).equals(await store.get('x/1', { start: 70_000, length: 20_000 })),
+      expected.subarray(70_000, 90_000).equals(await store.get('x/1', { start: 70_000, length: 20_000 })),
     );
-    assert.ok(whole.subarray(-5).equals(await store.get('x/1', { start: whole.length - 5, length: 100 })));
-    assert.equal((await store.get('x/1', { start: whole.length, length: 1 })).length, 0);
+    assert.ok(expected.subarray(-5).equals(await store.get('x/1', { start: expected.length - 5, length: 100 })));
+    assert.equal((await store.get('x/1', { start: expected.length, length: 1 })).length, 0);
     assert.equal((await store.get('x/2')).length, 0);
     assert.deepEqual(await store.list('x/', 'x/1'), [{ key: 'x/2', bytes: 0 }]);
     assert.equal((await all.list('some/')).length, 2);
     await assert.rejects(store.get('x/3'), { code: 'NOT_FOUND' });
-    await assert.rejects(store.put('x/1', [], { onlyNew: true }), { code: 'EXISTS' });
-    await store.put('x/3', [Buffer.from('new')], { onlyNew: true });
+    await assert.rejects(store.put('x/1', [], { ifAbsent: true }), { code: 'EXISTS' });
+    await store.put('x/3', [Buffer.from('new')], { ifAbsent: true });
     await store.remove(['x/1', 'x/2', 'x/3', 'x/4']);
     assert.deepEqual(await store.list(''), []);
     await store.remove([]);
@@ -89,7 +89,7 @@ describe('opening a bucket', () => {
 
   beforeEach(async () => {
     server = await ScriptedS3.start();
-    server.answer = () => ({ status: 200, body: '<ListBucketResult/>' });
+    server.respond = () => ({ status: 200, body: '<ListBucketResult/>' });
     process.env['AWS_EC2_METADATA_DISABLED'] = 'true';
   });
   afterEach(async () => {
@@ -98,7 +98,7 @@ describe('opening a bucket', () => {
   });
 
   it('follows a redirect to the region of the bucket', async () => {
-    server.answer = (_, number) =>
+    server.respond = (_, number) =>
       number === 0
         ? s3Error(301, 'PermanentRedirect', { headers: { 'x-amz-bucket-region': 'eu-west-3' } })
         : { status: 200, body: '<ListBucketResult/>' };
@@ -112,7 +112,7 @@ describe('opening a bucket', () => {
   });
 
   it('fails if the bucket is missing and cannot be created', async () => {
-    server.answer = ({ method }) =>
+    server.respond = ({ method }) =>
       method === 'GET' ? s3Error(404, 'NoSuchBucket') : s3Error(403, 'AccessDenied');
     await assert.rejects(open(), {
       code: 'REFUSED',
@@ -122,8 +122,8 @@ describe('opening a bucket', () => {
   });
 
   it('does not create a bucket that must already exist', async () => {
-    server.answer = () => s3Error(404, 'NoSuchBucket');
-    await assert.rejects(open({ isInUse: true }), { code: 'REFUSED', message: /no such bucket.*Check the bucket name/ });
+    server.respond = () => s3Error(404, 'NoSuchBucket');
+    await assert.rejects(open({ mustExist: true }), { code: 'REFUSED', message: /no such bucket.*Check the bucket name/ });
     assert.deepEqual(
       server.requests.map(({ method }) => method),
       ['GET'],
@@ -184,14 +184,14 @@ describe('opening a bucket', () => {
     };
     write('old');
     const store = await open({ credentials: undefined });
-    server.answer = ({ headers }) =>
+    server.respond = ({ headers }) =>
       headers.authorization?.includes('=new/')
         ? { status: 200, body: '<ListBucketResult/>' }
         : s3Error(400, 'ExpiredToken');
     write('new');
     await store.list('');
     // A long-lived key was rotated and the old key was disabled.
-    server.answer = ({ headers }) =>
+    server.respond = ({ headers }) =>
       headers.authorization?.includes('=newer/')
         ? { status: 200, body: '<ListBucketResult/>' }
         : s3Error(403, 'InvalidAccessKeyId');
@@ -203,18 +203,18 @@ describe('opening a bucket', () => {
   });
 
   it('uses the container role and refreshes expired credentials', async () => {
-    let given = 0;
-    server.answer = ({ url }) => {
+    let issued = 0;
+    server.respond = ({ url }) => {
       if (!url.startsWith('/role')) return { status: 200, body: '<ListBucketResult/>' };
-      given += 1;
-      const Expiration = new Date(Date.now() + (given === 1 ? -1000 : 3_600_000)).toISOString();
-      const body = { AccessKeyId: `role${given}`, SecretAccessKey: 'x', Token: 'token', Expiration };
+      issued += 1;
+      const Expiration = new Date(Date.now() + (issued === 1 ? -1000 : 3_600_000)).toISOString();
+      const body = { AccessKeyId: `role${issued}`, SecretAccessKey: 'x', Token: 'token', Expiration };
       return { status: 200, headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
     };
-    const nowhere = { AWS_SHARED_CREDENTIALS_FILE: '/nowhere', AWS_CONFIG_FILE: '/nowhere' };
+    const missingFiles = { AWS_SHARED_CREDENTIALS_FILE: '/nowhere', AWS_CONFIG_FILE: '/nowhere' };
     process.env = {
       ...process.env,
-      ...nowhere,
+      ...missingFiles,
       AWS_CONTAINER_CREDENTIALS_FULL_URI: `${server.endpoint}/role`,
     };
     const store = await open({ credentials: undefined });
@@ -223,6 +223,6 @@ describe('opening a bucket', () => {
     const last = server.requests.at(-1)!.headers;
     assert.match(last.authorization!, /Credential=role2\//);
     assert.equal(last['x-amz-security-token'], 'token');
-    assert.equal(given, 2);
+    assert.equal(issued, 2);
   });
 });

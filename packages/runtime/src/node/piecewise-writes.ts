@@ -9,17 +9,17 @@
 import type net from 'node:net';
 
 /** The amount that Node passes to the operating system at a time. */
-const PIECE_BYTES = 128 * 1024;
+const CHUNK_BYTES = 128 * 1024;
 
-interface Waiting {
+interface QueuedWrite {
   readonly bytes: Uint8Array;
-  readonly sent: (() => void) | undefined;
+  readonly onSent: (() => void) | undefined;
 }
 
-export class PiecewiseWrites {
+export class ChunkedWriter {
   readonly #socket: net.Socket;
-  #waiting: Waiting[] = [];
-  #waitingBytes = 0;
+  #queue: QueuedWrite[] = [];
+  #queuedBytes = 0;
   /** Whether a chunk is in flight. */
   #busy = false;
   #ending = false;
@@ -28,20 +28,20 @@ export class PiecewiseWrites {
     this.#socket = socket;
   }
 
-  get unsent(): number {
-    return this.#waitingBytes + this.#socket.writableLength;
+  get unsentBytes(): number {
+    return this.#queuedBytes + this.#socket.writableLength;
   }
 
   /** Returns false if the caller should wait for the socket to drain. */
-  write(buffers: readonly Uint8Array[], sent: (() => void) | undefined): boolean {
+  write(buffers: readonly Uint8Array[], onSent: (() => void) | undefined): boolean {
     if (this.#ending) {
-      sent?.();
+      onSent?.();
       return false;
     }
     const last = buffers.length - 1;
     for (const [index, bytes] of buffers.entries()) {
-      this.#waitingBytes += bytes.length;
-      this.#waiting.push({ bytes, sent: index === last ? sent : undefined });
+      this.#queuedBytes += bytes.length;
+      this.#queue.push({ bytes, onSent: index === last ? onSent : undefined });
     }
     if (!this.#busy) this.#next();
     return !this.#socket.writableNeedDrain;
@@ -55,8 +55,8 @@ export class PiecewiseWrites {
 
   #next(): void {
     const socket = this.#socket;
-    const piece = this.#takePiece();
-    const last = piece.pop();
+    const chunk = this.#takeChunk();
+    const last = chunk.pop();
     this.#busy = last !== undefined;
     if (last === undefined) {
       if (this.#ending) socket.destroySoon();
@@ -65,27 +65,27 @@ export class PiecewiseWrites {
     // Corked writes are encrypted together. Node calls back both when they are sent and when the connection
     // fails.
     socket.cork();
-    for (const { bytes, sent } of piece) socket.write(bytes, sent);
+    for (const { bytes, onSent } of chunk) socket.write(bytes, onSent);
     socket.write(last.bytes, () => {
-      last.sent?.();
+      last.onSent?.();
       this.#next();
     });
     socket.uncork();
   }
 
-  #takePiece(): Waiting[] {
-    let room = PIECE_BYTES;
-    let whole = 0;
-    while (whole < this.#waiting.length && this.#waiting[whole]!.bytes.length <= room)
-      room -= this.#waiting[whole++]!.bytes.length;
-    const piece = this.#waiting.splice(0, whole);
-    const [next] = this.#waiting;
-    if (next !== undefined && room > 0) {
-      piece.push({ bytes: next.bytes.subarray(0, room), sent: undefined });
-      this.#waiting[0] = { bytes: next.bytes.subarray(room), sent: next.sent };
-      room = 0;
+  #takeChunk(): QueuedWrite[] {
+    let remaining = CHUNK_BYTES;
+    let completeWrites = 0;
+    while (completeWrites < this.#queue.length && this.#queue[completeWrites]!.bytes.length <= remaining)
+      remaining -= this.#queue[completeWrites++]!.bytes.length;
+    const chunk = this.#queue.splice(0, completeWrites);
+    const [next] = this.#queue;
+    if (next !== undefined && remaining > 0) {
+      chunk.push({ bytes: next.bytes.subarray(0, remaining), onSent: undefined });
+      this.#queue[0] = { bytes: next.bytes.subarray(remaining), onSent: next.onSent };
+      remaining = 0;
     }
-    this.#waitingBytes -= PIECE_BYTES - room;
-    return piece;
+    this.#queuedBytes -= CHUNK_BYTES - remaining;
+    return chunk;
   }
 }

@@ -2,13 +2,13 @@
 import { readFile } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
 
-const LIMIT_MS = 10_000;
+const TIMEOUT_MS = 10_000;
 const MAX_BYTES = 1024 * 1024;
 
 /** @throws Error if the URL cannot be read or the response exceeds 1 MiB */
 export async function readUrl(url: string): Promise<string> {
   if (url.startsWith('file:')) return await readFile(fileURLToPath(url), 'utf8');
-  const response = await fetch(url, { signal: AbortSignal.timeout(LIMIT_MS) });
+  const response = await fetch(url, { signal: AbortSignal.timeout(TIMEOUT_MS) });
   if (!response.ok || response.body === null) throw new Error(`the server responded with HTTP ${response.status}`);
   const chunks: Uint8Array[] = [];
   let bytes = 0;

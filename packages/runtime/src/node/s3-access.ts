@@ -32,13 +32,13 @@ export interface RequestToSign {
 
 export class S3Signer {
   readonly #region: string;
-  readonly #given: S3Credentials | undefined;
+  readonly #staticCredentials: S3Credentials | undefined;
   #signer: SignatureV4;
-  #hadSome = false;
+  #hadCredentials = false;
 
   constructor(region: string, credentials: S3Credentials | undefined) {
     this.#region = region;
-    this.#given = credentials;
+    this.#staticCredentials = credentials;
     this.#signer = this.#newSigner();
   }
 
@@ -51,20 +51,20 @@ export class S3Signer {
   async sign(request: RequestToSign, nowMs: number): Promise<Record<string, string>> {
     try {
       const signed = await this.#signer.sign(request, { signingDate: new Date(nowMs) });
-      this.#hadSome = true;
+      this.#hadCredentials = true;
       return signed.headers;
     } catch (error) {
-      this.lookAgain();
+      this.reloadCredentials();
       // The message from the library lists the sources that it tried and contains no secrets.
       throw new ObjectStoreError(
-        this.#hadSome ? 'UNAVAILABLE' : 'REFUSED',
+        this.#hadCredentials ? 'UNAVAILABLE' : 'REFUSED',
         `no credentials were found (${(error as Error).message}). Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, name a profile in AWS_PROFILE, or give this machine a role`,
       );
     }
   }
 
   /** Discards the cached credentials, so that the next request resolves them again. */
-  lookAgain(): void {
+  reloadCredentials(): void {
     this.#signer = this.#newSigner();
   }
 
@@ -72,7 +72,7 @@ export class S3Signer {
     return new SignatureV4({
       service: 's3',
       region: this.#region,
-      credentials: this.#given ?? defaultProvider({ ignoreCache: true }),
+      credentials: this.#staticCredentials ?? defaultProvider({ ignoreCache: true }),
       sha256: Sha256,
       uriEscapePath: false,
     });
@@ -80,15 +80,15 @@ export class S3Signer {
 }
 
 /** Returns the endpoint and region from the environment or the AWS profile. */
-export async function configuredS3(): Promise<{ endpoint: string | undefined; region: string | undefined }> {
+export async function loadS3Config(): Promise<{ endpoint: string | undefined; region: string | undefined }> {
   const [endpoint, region] = await Promise.all([
-    configured(['AWS_ENDPOINT_URL_S3', 'AWS_ENDPOINT_URL'], 'endpoint_url'),
-    configured(['AWS_REGION', 'AWS_DEFAULT_REGION'], 'region'),
+    loadConfigValue(['AWS_ENDPOINT_URL_S3', 'AWS_ENDPOINT_URL'], 'endpoint_url'),
+    loadConfigValue(['AWS_REGION', 'AWS_DEFAULT_REGION'], 'region'),
   ]);
   return { endpoint, region };
 }
 
-async function configured(variables: readonly string[], entry: string): Promise<string | undefined> {
+async function loadConfigValue(variables: readonly string[], entry: string): Promise<string | undefined> {
   const value = await loadConfig(
     {
       environmentVariableSelector: (environment) =>

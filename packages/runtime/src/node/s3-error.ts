@@ -1,10 +1,10 @@
 // Parses S3 XML responses and maps S3 errors to ObjectStoreError codes.
 
 import { ObjectStoreError, type ObjectStoreErrorCode } from '../object-store.ts';
-import { textIn } from './s3-xml.ts';
+import { findText } from './s3-xml.ts';
 
 /** Errors that are mapped by their S3 error code. All others are mapped by HTTP status. */
-const BY_NAME: Readonly<Record<string, ObjectStoreErrorCode>> = {
+const CODE_BY_S3_CODE: Readonly<Record<string, ObjectStoreErrorCode>> = {
   NoSuchBucket: 'REFUSED',
   // Two conditional writes conflicted. In these two cases, the winner is unknown.
   ConditionalRequestConflict: 'UNAVAILABLE',
@@ -18,30 +18,30 @@ const BY_NAME: Readonly<Record<string, ObjectStoreErrorCode>> = {
 };
 
 const TOO_MANY_REQUESTS = 429;
-const SERVER_ERRORS = 500;
+const FIRST_SERVER_ERROR = 500;
 
 export class S3Error extends ObjectStoreError {
   readonly status: number;
   /** The S3 error code. Empty if the response has none. */
-  readonly s3Name: string;
+  readonly s3Code: string;
   /** The region of the bucket, if the response names one. */
   readonly region: string | undefined;
 
   /** @param body the response body: S3 XML, or arbitrary text from a proxy */
   constructor(action: string, status: number, body: string, region: string | undefined) {
-    const name = textIn(body, 'Code') ?? '';
-    const reason = [`HTTP ${status}`, name, textIn(body, 'Message') ?? ''].join(' ').trim();
-    super(codeOf(status, name), `${action}: ${reason}`);
+    const name = findText(body, 'Code') ?? '';
+    const reason = [`HTTP ${status}`, name, findText(body, 'Message') ?? ''].join(' ').trim();
+    super(toErrorCode(status, name), `${action}: ${reason}`);
     this.status = status;
-    this.s3Name = name;
-    this.region = region ?? textIn(body, 'Region');
+    this.s3Code = name;
+    this.region = region ?? findText(body, 'Region');
   }
 }
 
-function codeOf(status: number, name: string): ObjectStoreErrorCode {
-  const known = BY_NAME[name];
+function toErrorCode(status: number, name: string): ObjectStoreErrorCode {
+  const known = CODE_BY_S3_CODE[name];
   if (known !== undefined) return known;
   if (status === 404) return 'NOT_FOUND';
   if (status === 412) return 'EXISTS';
-  return status === TOO_MANY_REQUESTS || status >= SERVER_ERRORS ? 'UNAVAILABLE' : 'REFUSED';
+  return status === TOO_MANY_REQUESTS || status >= FIRST_SERVER_ERROR ? 'UNAVAILABLE' : 'REFUSED';
 }

@@ -7,36 +7,36 @@ import { crc32 } from 'node:zlib';
 import type { Clock, Timer } from '../clock.ts';
 import { SeededRandom } from '../simulated/seeded-random.ts';
 import { SimulatedClock } from '../simulated/simulated-clock.ts';
-import { s3Error, type ScriptedAnswer, ScriptedS3 } from '../testing/scripted-s3.ts';
+import { s3Error, type ScriptedResponse, ScriptedS3 } from '../testing/scripted-s3.ts';
 import { S3ObjectStore } from './s3-object-store.ts';
-import { S3Requests } from './s3-requests.ts';
+import { S3Client } from './s3-requests.ts';
 
-const LIMIT_MS = 5000;
+const TIMEOUT_MS = 5000;
 const SECRET = 'the-secret-key';
 
 /** Backoff timers fire immediately. Timeouts fire only when the test calls `expire`. */
-class PatientClock extends SimulatedClock {
-  #limits: (() => void)[] = [];
+class ManualTimeoutClock extends SimulatedClock {
+  #timeouts: (() => void)[] = [];
 
   override setTimer(delayMs: number, callback: () => void): Timer {
-    if (delayMs >= LIMIT_MS) this.#limits.push(callback);
+    if (delayMs >= TIMEOUT_MS) this.#timeouts.push(callback);
     else setImmediate(callback);
-    return { cancel: () => (this.#limits = this.#limits.filter((each) => each !== callback)) };
+    return { cancel: () => (this.#timeouts = this.#timeouts.filter((each) => each !== callback)) };
   }
 
   expire(): void {
-    for (const callback of this.#limits.splice(0)) callback();
+    for (const callback of this.#timeouts.splice(0)) callback();
   }
 }
 
 describe('S3ObjectStore', () => {
   let server: ScriptedS3;
   let store: S3ObjectStore;
-  const clock = new PatientClock();
+  const clock = new ManualTimeoutClock();
 
   beforeEach(async () => {
     server = await ScriptedS3.start();
-    store = storeAt(server.endpoint, clock);
+    store = createStore(server.endpoint, clock);
   });
   afterEach(async () => {
     store.close();
@@ -67,7 +67,7 @@ describe('S3ObjectStore', () => {
   });
 
   it('resends the complete body on each retry', async () => {
-    server.answer = (_, number) => (number < 2 ? s3Error(503, 'SlowDown') : { status: 200 });
+    server.respond = (_, number) => (number < 2 ? s3Error(503, 'SlowDown') : { status: 200 });
     await store.put('a', [Buffer.from('one'), Buffer.from('two')]);
     assert.deepEqual(
       server.requests.map(({ body }) => body.toString()),
@@ -82,8 +82,8 @@ describe('S3ObjectStore', () => {
       [503, 'SlowDown', 'UNAVAILABLE'],
     ] as const) {
       server.requests.length = 0;
-      server.answer = () => s3Error(status, name);
-      await assert.rejects(store.put('a', [], { onlyNew: true }), { code });
+      server.respond = () => s3Error(status, name);
+      await assert.rejects(store.put('a', [], { ifAbsent: true }), { code });
       assert.deepEqual(
         server.requests.map(({ headers }) => headers['if-none-match']),
         ['*'],
@@ -92,23 +92,23 @@ describe('S3ObjectStore', () => {
   });
 
   it('times out if the server sends no response or an incomplete one', async () => {
-    const half: ScriptedAnswer = (response) =>
+    const half: ScriptedResponse = (response) =>
       response.writeHead(200, { 'content-length': 10 }).write('half');
-    for (const answer of [undefined, half]) {
-      server.answer = () => {
+    for (const response of [undefined, half]) {
+      server.respond = () => {
         setImmediate(() => setTimeout(() => clock.expire()));
-        return answer;
+        return response;
       };
       await assert.rejects(store.get('a'), {
         code: 'UNAVAILABLE',
-        message: `Cannot read a from s3://bucket/prefix: no response within ${LIMIT_MS} ms`,
+        message: `Cannot read a from s3://bucket/prefix: no response within ${TIMEOUT_MS} ms`,
       });
     }
     assert.equal(server.requests.length, 6, 'three attempts per request');
   });
 
   it('retries when the response is truncated', async () => {
-    server.answer = (_, number) => (response) => {
+    server.respond = (_, number) => (response) => {
       response.writeHead(200, { 'content-length': 5 });
       if (number === 0) response.write('ab', () => response.destroy());
       else response.end('abcde');
@@ -118,27 +118,27 @@ describe('S3ObjectStore', () => {
   });
 
   it('reads a range and returns no bytes for a range past the end', async () => {
-    server.answer = () => ({ status: 206, body: 'cd' });
+    server.respond = () => ({ status: 206, body: 'cd' });
     assert.equal(Buffer.from(await store.get('a', { start: 2, length: 2 })).toString(), 'cd');
     assert.equal(server.requests[0]!.headers.range, 'bytes=2-3');
     const into = new Uint8Array(2);
     const found = await store.get('a', { start: 2, length: 2, into });
     assert.deepEqual([found.buffer, Buffer.from(into).toString()], [into.buffer, 'cd']);
-    server.answer = () => s3Error(416, 'InvalidRange');
+    server.respond = () => s3Error(416, 'InvalidRange');
     assert.equal((await store.get('a', { start: 9, length: 2 })).length, 0);
   });
 
   it('handles per-key errors in a delete response', async () => {
-    const answer = (code: string): string =>
+    const response = (code: string): string =>
       `<DeleteResult><Error><Key>prefix/b</Key><Code>${code}</Code><Message>no</Message></Error></DeleteResult>`;
-    server.answer = () => ({ status: 200, body: answer('AccessDenied') });
+    server.respond = () => ({ status: 200, body: response('AccessDenied') });
     await assert.rejects(store.remove(['a', 'b']), {
       code: 'REFUSED',
       message: /remove 2 objects from .*prefix\/b: AccessDenied/,
     });
-    server.answer = (_, number) => ({
+    server.respond = (_, number) => ({
       status: 200,
-      body: number === 1 ? answer('InternalError') : '<DeleteResult/>',
+      body: number === 1 ? response('InternalError') : '<DeleteResult/>',
     });
     await store.remove(['a', 'b']);
     assert.equal(server.requests.length, 3);
@@ -146,7 +146,7 @@ describe('S3ObjectStore', () => {
 
   it('does not retry an authentication error or leak credentials', async () => {
     const details = '<AWSAccessKeyId>the-key-id</AWSAccessKeyId><StringToSign>AWS4 to sign</StringToSign>';
-    server.answer = () => s3Error(403, 'SignatureDoesNotMatch', { details });
+    server.respond = () => s3Error(403, 'SignatureDoesNotMatch', { details });
     await assert.rejects(store.put('a', [Buffer.from('x')]), (error) => {
       assert.deepEqual((error as { code: string }).code, 'REFUSED');
       const shown = inspect(error, { depth: 10, showHidden: true });
@@ -158,18 +158,18 @@ describe('S3ObjectStore', () => {
   });
 
   it('signs with the time of the server after RequestTimeTooSkewed', async () => {
-    const theirs = new Date('2031-05-06T07:08:09Z');
-    server.answer = ({ headers }) =>
+    const serverTime = new Date('2031-05-06T07:08:09Z');
+    server.respond = ({ headers }) =>
       headers['x-amz-date'] === '20310506T070809Z'
         ? { status: 200, body: 'a' }
-        : s3Error(403, 'RequestTimeTooSkewed', { headers: { date: theirs.toUTCString() } });
+        : s3Error(403, 'RequestTimeTooSkewed', { headers: { date: serverTime.toUTCString() } });
     assert.equal(Buffer.from(await store.get('a')).toString(), 'a');
     await store.get('a');
     assert.equal(server.requests.length, 3);
   });
 
   it('suggests http:// when the endpoint does not support TLS', async () => {
-    const secure = storeAt(server.endpoint.replace('http:', 'https:'), clock);
+    const secure = createStore(server.endpoint.replace('http:', 'https:'), clock);
     await assert.rejects(secure.get('a'), {
       code: 'UNAVAILABLE',
       message:
@@ -179,7 +179,7 @@ describe('S3ObjectStore', () => {
   });
 
   it('reports UNAVAILABLE for a proxy error or a closed port', async () => {
-    server.answer = () => ({
+    server.respond = () => ({
       status: 502,
       headers: { 'content-type': 'text/html' },
       body: '<html><p>Bad gateway',
@@ -194,9 +194,9 @@ describe('S3ObjectStore', () => {
   });
 });
 
-function storeAt(endpoint: string, clock: Clock): S3ObjectStore {
+function createStore(endpoint: string, clock: Clock): S3ObjectStore {
   const credentials = { accessKeyId: 'the-key-id', secretAccessKey: SECRET };
   const options = { clock, random: new SeededRandom(1), credentials };
-  const requests = new S3Requests(new URL('/bucket', endpoint), 'us-east-1', options);
+  const requests = new S3Client(new URL('/bucket', endpoint), 'us-east-1', options);
   return new S3ObjectStore(requests, { name: 's3://bucket/prefix', prefix: 'prefix/' });
 }

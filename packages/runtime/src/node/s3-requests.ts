@@ -15,7 +15,7 @@ import { text } from 'node:stream/consumers';
 import type { Clock } from '../clock.ts';
 import { ObjectStoreError } from '../object-store.ts';
 import type { Random } from '../random.ts';
-import { attempt } from './attempts.ts';
+import { withRetries } from './attempts.ts';
 import { DirectReads } from './direct-reads.ts';
 import { NodeNetwork } from './node-network.ts';
 import { NodeTlsNetwork } from './node-tls-network.ts';
@@ -25,15 +25,15 @@ import { S3Error } from './s3-error.ts';
 /** Further requests wait for a free connection. The wait counts toward their timeout. */
 const MAX_CONNECTIONS = 64;
 
-const ATTEMPTS = 3;
+const MAX_ATTEMPTS = 3;
 
-const DEFAULT_TIME_LIMIT_MS = 5000;
+const DEFAULT_TIMEOUT_MS = 5000;
 
 /** The minimum expected throughput, 1 MB/s. The timeout grows with the body size at this rate. */
-const BYTES_A_MS = 1000;
+const MIN_BYTES_PER_MS = 1000;
 
 /** Errors after which credentials are reloaded, because they may have been rotated. */
-const CREDENTIALS_REFUSED: ReadonlySet<string> = new Set([
+const CREDENTIAL_ERRORS: ReadonlySet<string> = new Set([
   'ExpiredToken',
   'InvalidAccessKeyId',
   'SignatureDoesNotMatch',
@@ -45,7 +45,7 @@ export interface S3Options {
   /** Defaults to the standard AWS credential chain. */
   readonly credentials?: S3Credentials | undefined;
   /** The timeout of each attempt, plus 1 second per MB transferred. Defaults to 5,000 ms. */
-  readonly timeLimitMs?: number | undefined;
+  readonly timeoutMs?: number | undefined;
 }
 
 export interface S3Request {
@@ -60,10 +60,10 @@ export interface S3Request {
   /** The number of bytes sent or requested. */
   readonly bytes?: number;
   /** Disables retries. */
-  readonly once?: boolean;
+  readonly noRetry?: boolean;
 }
 
-export class S3Requests {
+export class S3Client {
   readonly #base: URL;
   readonly #options: S3Options;
   readonly #signer: S3Signer;
@@ -72,7 +72,7 @@ export class S3Requests {
   /**
    * The server time minus the local time. S3 rejects signatures whose timestamp is off by several minutes.
    */
-  #aheadMs = 0;
+  #clockSkewMs = 0;
 
   /** @param base the URL of the bucket */
   constructor(base: URL, region: string, options: S3Options) {
@@ -84,7 +84,7 @@ export class S3Requests {
     const isSecure = base.protocol === 'https:';
     const port = Number(base.port === '' ? (isSecure ? 443 : 80) : base.port);
     const dialer = isSecure ? new NodeTlsNetwork() : new NodeNetwork();
-    this.#reads = new DirectReads(dialer, { host: hostOf(base), port });
+    this.#reads = new DirectReads(dialer, { host: bareHostname(base), port });
   }
 
   /**
@@ -93,8 +93,8 @@ export class S3Requests {
    * @param read consumes the entire response. It is called only for a successful response.
    * @throws ObjectStoreError, which is an S3Error if the server responded
    */
-  send<T>(request: S3Request, read: (answer: IncomingMessage) => Promise<T>): Promise<T> {
-    return this.#retry(request, (action, signal) => this.#ask(request, action, signal, read));
+  send<T>(request: S3Request, read: (response: IncomingMessage) => Promise<T>): Promise<T> {
+    return this.#retry(request, (action, signal) => this.#sendOnce(request, action, signal, read));
   }
 
   /**
@@ -103,34 +103,34 @@ export class S3Requests {
   sendInto(
     request: S3Request,
     into: Uint8Array,
-    read: (answer: IncomingMessage) => Promise<Uint8Array>,
+    read: (response: IncomingMessage) => Promise<Uint8Array>,
   ): Promise<Uint8Array> {
     return this.#retry(request, async (action, signal) => {
       const { path, headers } = await this.#signed(request);
       const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}`);
       const head = [`GET ${path} HTTP/1.1`, ...lines].join('\r\n');
-      return (await this.#reads.get(head, into, signal)) ?? (await this.#ask(request, action, signal, read));
+      return (await this.#reads.get(head, into, signal)) ?? (await this.#sendOnce(request, action, signal, read));
     });
   }
 
   #retry<T>(request: S3Request, work: (action: string, signal: AbortSignal) => Promise<T>): Promise<T> {
-    const { clock, random, timeLimitMs = DEFAULT_TIME_LIMIT_MS } = this.#options;
+    const { clock, random, timeoutMs = DEFAULT_TIMEOUT_MS } = this.#options;
     const action = `Cannot ${request.action}`;
-    const limits = {
+    const retryOptions = {
       clock,
       random,
       action,
-      attempts: request.once === true ? 1 : ATTEMPTS,
-      timeLimitMs: timeLimitMs + Math.ceil((request.bytes ?? 0) / BYTES_A_MS),
+      maxAttempts: request.noRetry === true ? 1 : MAX_ATTEMPTS,
+      timeoutMs: timeoutMs + Math.ceil((request.bytes ?? 0) / MIN_BYTES_PER_MS),
     };
-    return attempt(limits, async (signal) => {
+    return withRetries(retryOptions, async (signal) => {
       try {
         return await work(action, signal);
       } catch (error) {
         if (error instanceof S3Error) throw error;
         if (error instanceof ObjectStoreError)
           throw new ObjectStoreError(error.code, `${action}: ${error.message}`);
-        throw new ObjectStoreError('UNAVAILABLE', `${action}: ${reasonOf(error as NodeJS.ErrnoException)}`);
+        throw new ObjectStoreError('UNAVAILABLE', `${action}: ${describeNetworkError(error as NodeJS.ErrnoException)}`);
       }
     });
   }
@@ -141,32 +141,32 @@ export class S3Requests {
     this.#reads.close();
   }
 
-  async #ask<T>(
+  async #sendOnce<T>(
     request: S3Request,
     action: string,
     signal: AbortSignal,
-    read: (answer: IncomingMessage) => Promise<T>,
+    read: (response: IncomingMessage) => Promise<T>,
   ): Promise<T> {
-    const answer = await this.#exchange(request, signal);
-    const { statusCode = 0, headers } = answer;
-    if (statusCode < 300) return read(answer);
+    const response = await this.#exchange(request, signal);
+    const { statusCode = 0, headers } = response;
+    if (statusCode < 300) return read(response);
     const region = headers['x-amz-bucket-region'];
-    const refusal = new S3Error(
+    const error = new S3Error(
       action,
       statusCode,
-      await text(answer),
+      await text(response),
       region === undefined ? undefined : String(region),
     );
-    this.#learnFrom(refusal, headers.date);
-    throw refusal;
+    this.#adjustAfterError(error, headers.date);
+    throw error;
   }
 
   /** Reloads credentials or corrects the clock skew for the next request. */
-  #learnFrom({ s3Name }: S3Error, date: string | undefined): void {
-    if (CREDENTIALS_REFUSED.has(s3Name)) this.#signer.lookAgain();
-    if (s3Name !== 'RequestTimeTooSkewed') return;
-    const theirs = Date.parse(date ?? '');
-    if (!Number.isNaN(theirs)) this.#aheadMs = theirs - this.#options.clock.now();
+  #adjustAfterError({ s3Code }: S3Error, date: string | undefined): void {
+    if (CREDENTIAL_ERRORS.has(s3Code)) this.#signer.reloadCredentials();
+    if (s3Code !== 'RequestTimeTooSkewed') return;
+    const serverTime = Date.parse(date ?? '');
+    if (!Number.isNaN(serverTime)) this.#clockSkewMs = serverTime - this.#options.clock.now();
   }
 
   async #signed(request: S3Request): Promise<{ path: string; headers: Record<string, string> }> {
@@ -175,7 +175,7 @@ export class S3Requests {
     const path = key === undefined ? pathname : `${pathname.replace(/\/$/, '')}/${encodeKey(key)}`;
     const headers = { host, 'x-amz-content-sha256': 'UNSIGNED-PAYLOAD', ...request.headers };
     const toSign = { method, protocol, hostname, path, query, headers };
-    const signed = await this.#signer.sign(toSign, this.#options.clock.now() + this.#aheadMs);
+    const signed = await this.#signer.sign(toSign, this.#options.clock.now() + this.#clockSkewMs);
     const search = new URLSearchParams(query).toString().replaceAll('+', '%20');
     return { path: search === '' ? path : `${path}?${search}`, headers: signed };
   }
@@ -186,30 +186,30 @@ export class S3Requests {
     const options: RequestOptions = {
       method,
       protocol,
-      hostname: hostOf(this.#base),
+      hostname: bareHostname(this.#base),
       ...(await this.#signed(request)),
       agent: this.#agent,
       signal,
       ...(port === '' ? {} : { port }),
     };
     return new Promise((resolve, reject) => {
-      const sending = (protocol === 'https:' ? https : http).request(options, resolve);
-      sending.on('error', reject);
-      sending.cork();
-      for (const piece of body) sending.write(piece);
-      sending.uncork();
-      sending.end();
+      const outgoing = (protocol === 'https:' ? https : http).request(options, resolve);
+      outgoing.on('error', reject);
+      outgoing.cork();
+      for (const chunk of body) outgoing.write(chunk);
+      outgoing.uncork();
+      outgoing.end();
     });
   }
 }
 
 /** Returns the host name, without the brackets around an IPv6 address. */
-function hostOf({ hostname }: URL): string {
+function bareHostname({ hostname }: URL): string {
   return hostname.replace(/^\[(.*)\]$/, '$1');
 }
 
 /** Describes a network error. */
-function reasonOf({ code, message }: NodeJS.ErrnoException): string {
+function describeNetworkError({ code, message }: NodeJS.ErrnoException): string {
   // The OpenSSL message for this case only refers to OpenSSL source files.
   if (code === 'EPROTO') return 'the endpoint does not support TLS. Check whether it should be http:// instead of https://.';
   // The error has no message if several addresses were tried.

@@ -6,20 +6,20 @@ import { connect } from 'node:net';
 import { Duplex } from 'node:stream';
 import { test } from 'node:test';
 import { connect as connectSecurely, createSecureContext } from 'node:tls';
-import { testAuthority } from '../testing/test-certificates.ts';
+import { createTestCa } from '../testing/test-certificates.ts';
 import { NodeNetwork } from './node-network.ts';
 
-const authority = testAuthority();
-const options = { skip: authority === undefined && 'needs openssl', timeout: 30_000 };
+const ca = createTestCa();
+const options = { skip: ca === undefined && 'needs openssl', timeout: 30_000 };
 
 /**
  * Writes raw bytes to the TCP socket after the handshake. Returns the error with which the listener closes
  * the connection.
  */
-async function endOf(bytesOf: (secret: Buffer) => Buffer): Promise<string> {
-  const context = createSecureContext(authority!.sign('/CN=server'));
-  const ended = Promise.withResolvers<Error | undefined>();
-  const handler = { data: () => {}, drain: () => {}, closed: ended.resolve };
+async function closeReasonAfter(buildBytes: (secret: Buffer) => Buffer): Promise<string> {
+  const context = createSecureContext(ca!.sign('/CN=server'));
+  const closed = Promise.withResolvers<Error | undefined>();
+  const handler = { data: () => {}, drain: () => {}, closed: closed.resolve };
   const tls = { context: () => context, clientAuth: 'none' } as const;
   const listener = await new NodeNetwork().listen({ host: '127.0.0.1', port: 0 }, () => handler, tls);
   const raw = connect(listener.address).on('error', () => {});
@@ -35,8 +35,8 @@ async function endOf(bytesOf: (secret: Buffer) => Buffer): Promise<string> {
     (line) => (secret ||= /^CLIENT_TRAFFIC_SECRET_0 \w+ (\w+)/.exec(String(line))?.[1] ?? ''),
   );
   await once(client, 'session');
-  raw.pause().write(bytesOf(Buffer.from(secret, 'hex')));
-  const error = await ended.promise;
+  raw.pause().write(buildBytes(Buffer.from(secret, 'hex')));
+  const error = await closed.promise;
   raw.destroy();
   await listener.close();
   return error?.message ?? '';
@@ -61,9 +61,9 @@ function keyUpdates(first: Buffer, count: number): Buffer {
 }
 
 test('closes the connection on data that cannot be decrypted', options, async () => {
-  assert.match(await endOf(() => Buffer.alloc(1000, 23)), /SSL/);
+  assert.match(await closeReasonAfter(() => Buffer.alloc(1000, 23)), /SSL/);
 });
 
 test('closes the connection on a KeyUpdate flood', options, async () => {
-  assert.match(await endOf((secret) => keyUpdates(secret, 500)), /too many TLS key updates/);
+  assert.match(await closeReasonAfter((secret) => keyUpdates(secret, 500)), /too many TLS key updates/);
 });

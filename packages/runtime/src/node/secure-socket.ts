@@ -7,23 +7,23 @@
 // one, is verified.
 import type net from 'node:net';
 import type tls from 'node:tls';
-import type { ListenerTls, SecuredPeer } from '../network.ts';
+import type { ListenerTls, TlsPeer } from '../network.ts';
 import type { NodeConnection } from './node-connection.ts';
-import { serverTlsSocket } from './server-tls-socket.ts';
+import { createServerTlsSocket } from './server-tls-socket.ts';
 
 const BINDING_LABEL = 'EXPORTER-Channel-Binding';
 const BINDING_BYTES = 32;
 /** The fatal TLS alert "unexpected message". */
-const ALERT = Buffer.from([21, 3, 3, 0, 2, 2, 10]);
+const UNEXPECTED_MESSAGE_ALERT = Buffer.from([21, 3, 3, 0, 2, 2, 10]);
 /**
  * A connection may update its keys this many times, plus once per BYTES_PER_KEY_UPDATE of traffic. Real
  * clients update keys once in several gigabytes.
  */
-const FREE_KEYS = 100;
-const BYTES_OF_KEY = 16 * 1024;
+const BASE_KEY_UPDATES = 100;
+const BYTES_PER_KEY_UPDATE = 16 * 1024;
 
-export function secure(accepted: net.Socket, connection: NodeConnection, options: ListenerTls): void {
-  const socket = serverTlsSocket(accepted, connection, {
+export function upgradeToTls(accepted: net.Socket, connection: NodeConnection, options: ListenerTls): void {
+  const socket = createServerTlsSocket(accepted, connection, {
     isServer: true,
     secureContext: options.context(),
     requestCert: options.clientAuth !== 'none',
@@ -34,18 +34,18 @@ export function secure(accepted: net.Socket, connection: NodeConnection, options
   // OpenSSL does not respond to a plaintext client, which would retry forever. Send the same alert as Kafka,
   // which clients recognize and report.
   socket.on('_tlsError', (error: NodeJS.ErrnoException) => {
-    if (error.code === 'ERR_SSL_WRONG_VERSION_NUMBER') accepted.write(ALERT);
+    if (error.code === 'ERR_SSL_WRONG_VERSION_NUMBER') accepted.write(UNEXPECTED_MESSAGE_ALERT);
     // After the handshake, Node would keep reading and buffer everything that it cannot decrypt.
     connection.destroy(error);
   });
   socket.on('secure', () => {
     const certificate = options.clientAuth === 'none' ? undefined : socket.getPeerX509Certificate();
-    const problem = certificate === undefined ? null : (handleOf(socket)?.verifyError() ?? null);
-    if (problem !== null) {
-      connection.destroy(new Error(`the client's certificate is not trusted: ${problem.message}`));
+    const verifyError = certificate === undefined ? null : (getTlsHandle(socket)?.verifyError() ?? null);
+    if (verifyError !== null) {
+      connection.destroy(new Error(`the client's certificate is not trusted: ${verifyError.message}`));
       return;
     }
-    connection.secured = securedPeer(socket, certificate?.raw);
+    connection.tlsPeer = createTlsPeer(socket, certificate?.raw);
     limitKeyUpdates(socket, connection);
   });
 }
@@ -56,18 +56,18 @@ export function secure(accepted: net.Socket, connection: NodeConnection, options
  * `keylog` events, so we count those without reading them.
  */
 function limitKeyUpdates(socket: tls.TLSSocket, connection: NodeConnection): void {
-  let keys = 0;
+  let keyUpdates = 0;
   socket.on('keylog', () => {
-    keys += 1;
-    if (keys > FREE_KEYS + (socket.bytesRead + socket.bytesWritten) / BYTES_OF_KEY)
+    keyUpdates += 1;
+    if (keyUpdates > BASE_KEY_UPDATES + (socket.bytesRead + socket.bytesWritten) / BYTES_PER_KEY_UPDATE)
       connection.destroy(new Error('the client sent too many TLS key updates'));
   });
-  handleOf(socket)?.enableKeylogCallback?.();
+  getTlsHandle(socket)?.enableKeylogCallback?.();
 }
 
-export const securedPeer = (socket: tls.TLSSocket, certificate: Uint8Array | undefined): SecuredPeer => ({
+export const createTlsPeer = (socket: tls.TLSSocket, certificate: Uint8Array | undefined): TlsPeer => ({
   certificate,
-  binding: () => socket.exportKeyingMaterial(BINDING_BYTES, BINDING_LABEL, Buffer.alloc(0)),
+  channelBinding: () => socket.exportKeyingMaterial(BINDING_BYTES, BINDING_LABEL, Buffer.alloc(0)),
 });
 
 /** The undocumented handle methods that tls.Server also uses. */
@@ -76,7 +76,7 @@ interface TlsHandle {
   enableKeylogCallback?(): void;
 }
 
-function handleOf(socket: tls.TLSSocket): TlsHandle | null {
+function getTlsHandle(socket: tls.TLSSocket): TlsHandle | null {
   const { _handle: handle } = socket as unknown as { _handle: TlsHandle | null };
   return handle;
 }

@@ -12,20 +12,20 @@ import type { NodeConnection } from './node-connection.ts';
 /** The maximum size of a TLS record. */
 export const TLS_RECORD_BYTES = 16 * 1024;
 
-interface Options extends tls.TLSSocketOptions {
+interface ReadingSocketOptions extends tls.TLSSocketOptions {
   readonly onread: net.OnReadOpts;
   readonly accepted: net.Socket & { readonly _handle?: object };
 }
 
-interface Inside extends tls.TLSSocket {
-  readonly _tlsOptions: Options;
+interface TlsSocketInternals extends tls.TLSSocket {
+  readonly _tlsOptions: ReadingSocketOptions;
   _wrapHandle(wrap: net.Socket, handle: object | undefined, isBeingWritten: boolean): unknown;
   _init(socket: net.Socket, wrap: net.Socket): void;
 }
 
 interface SocketClass {
-  new (socket: undefined, options: Options): Inside;
-  readonly prototype: Partial<Inside>;
+  new (socket: undefined, options: ReadingSocketOptions): TlsSocketInternals;
+  readonly prototype: Partial<TlsSocketInternals>;
 }
 
 /** Created on first use, because node:tls is slow to load. */
@@ -36,7 +36,7 @@ let ReadingSocket: SocketClass | undefined;
  *
  * @param accepted a socket that has not been read from or written to
  */
-export function serverTlsSocket(
+export function createServerTlsSocket(
   accepted: net.Socket,
   connection: NodeConnection,
   options: tls.TLSSocketOptions,

@@ -18,14 +18,14 @@ describe('SimulatedClock', () => {
   it('runs timers by due time and creation order, followed by deferred callbacks', () => {
     const clock = new SimulatedClock();
     const log: string[] = [];
-    const note = (name: string) => () => log.push(`${name}@${clock.monotonic()}`);
-    clock.setTimer(5, note('a'));
-    clock.setTimer(3, note('b'));
-    clock.setTimer(5, note('c'));
-    clock.defer(note('d'));
-    clock.setTimer(0, note('e'));
-    clock.setTimer(-1, note('f'));
-    clock.setTimer(6, note('late'));
+    const record = (name: string) => () => log.push(`${name}@${clock.monotonic()}`);
+    clock.setTimer(5, record('a'));
+    clock.setTimer(3, record('b'));
+    clock.setTimer(5, record('c'));
+    clock.defer(record('d'));
+    clock.setTimer(0, record('e'));
+    clock.setTimer(-1, record('f'));
+    clock.setTimer(6, record('late'));
     clock.advance(5);
     assert.deepEqual(log, ['e@0', 'f@0', 'd@0', 'b@3', 'a@5', 'c@5']);
     assert.equal(clock.nextDue, 6);
@@ -61,16 +61,16 @@ describe('SimulatedClock', () => {
 
   it('drops only the timers of a killed process', () => {
     const clock = new SimulatedClock();
-    const one = clock.forProcess();
-    const other = clock.forProcess();
+    const killed = clock.forProcess();
+    const survivor = clock.forProcess();
     const log: string[] = [];
-    one.setTimer(1, () => log.push('one'));
-    one.defer(() => log.push('one deferred'));
-    other.setTimer(1, () => log.push('other'));
-    one.kill();
+    killed.setTimer(1, () => log.push('one'));
+    killed.defer(() => log.push('one deferred'));
+    survivor.setTimer(1, () => log.push('other'));
+    killed.kill();
     clock.advance(2);
     assert.deepEqual(log, ['other']);
-    assert.deepEqual([one.now(), one.monotonic()], [clock.now(), clock.monotonic()]);
+    assert.deepEqual([killed.now(), killed.monotonic()], [clock.now(), clock.monotonic()]);
   });
 
   it('runs timers in the same order as a sorted list', () =>
@@ -95,12 +95,12 @@ it('advances time for an arbitrarily small positive delay', () => {
   const clock = new SimulatedClock();
   clock.advance(8802.56);
   const deadline = clock.monotonic() + 1.8e-12;
-  let looks = 0;
-  const look = (): void => {
-    looks += 1;
-    if (clock.monotonic() < deadline) clock.setTimer(deadline - clock.monotonic(), look);
+  let polls = 0;
+  const poll = (): void => {
+    polls += 1;
+    if (clock.monotonic() < deadline) clock.setTimer(deadline - clock.monotonic(), poll);
   };
-  look();
+  poll();
   clock.advance(1);
-  assert.equal(looks, 2);
+  assert.equal(polls, 2);
 });

@@ -21,7 +21,7 @@ import type { Clock, Timer } from '../clock.ts';
 /** 2026-01-01T00:00:00Z, an arbitrary fixed start time. */
 const DEFAULT_START_MS = 1_767_225_600_000;
 
-const MICROSECONDS = 1000;
+const MICROS_PER_MS = 1000;
 
 export interface SimulatedClockOptions {
   /** The initial value of `now()`, in milliseconds since the Unix epoch. */
@@ -41,17 +41,17 @@ export class SimulatedClock implements Clock {
   }
 
   now(): number {
-    return Math.floor(this.#wallOffsetMs + this.#elapsed / MICROSECONDS);
+    return Math.floor(this.#wallOffsetMs + this.#elapsed / MICROS_PER_MS);
   }
 
   monotonic(): number {
-    return this.#elapsed / MICROSECONDS;
+    return this.#elapsed / MICROS_PER_MS;
   }
 
   setTimer(delayMs: number, callback: () => void): Timer {
     // Wait at least 1 microsecond. Otherwise a deadline that is only a rounding error away would cause an
     // infinite loop.
-    const delay = delayMs > 0 ? Math.max(1, Math.round(delayMs * MICROSECONDS)) : 0;
+    const delay = delayMs > 0 ? Math.max(1, Math.round(delayMs * MICROS_PER_MS)) : 0;
     const timer = new SimulatedTimer(this.#elapsed + delay, this.#created++, callback);
     this.#timers.push(timer);
     return timer;
@@ -68,7 +68,7 @@ export class SimulatedClock implements Clock {
       while (this.runOne()) {
         // runOne() does the work.
       }
-    } while (this.moveOn(end));
+    } while (this.advanceToNextTimer(end));
   }
 
   /**
@@ -96,8 +96,8 @@ export class SimulatedClock implements Clock {
    * Advances to the next timer or to the monotonic time `endMs`, whichever comes first. Returns false if no
    * timer is due by `endMs`.
    */
-  moveOn(endMs: number): boolean {
-    const end = Math.round(endMs * MICROSECONDS);
+  advanceToNextTimer(endMs: number): boolean {
+    const end = Math.round(endMs * MICROS_PER_MS);
     assert(end >= this.#elapsed, `time cannot go back to ${endMs} ms`);
     const due = this.#timers.first()?.due ?? Infinity;
     this.#elapsed = Math.max(this.#elapsed, Math.min(due, end));
@@ -106,13 +106,13 @@ export class SimulatedClock implements Clock {
 
   /** The number of pending timers and deferred callbacks. */
   get pending(): number {
-    return this.#deferred.length + this.#timers.live();
+    return this.#deferred.length + this.#timers.countActive();
   }
 
   /** The monotonic time of the next timer, or undefined if no timer is pending. */
   get nextDue(): number | undefined {
     const due = this.#timers.first()?.due;
-    return due === undefined ? undefined : due / MICROSECONDS;
+    return due === undefined ? undefined : due / MICROS_PER_MS;
   }
 
   /**
@@ -126,27 +126,27 @@ export class SimulatedClock implements Clock {
 
 /** The clock of one simulated process. None of its callbacks run after `kill`. */
 export class SimulatedProcessClock implements Clock {
-  readonly #world: SimulatedClock;
+  readonly #parent: SimulatedClock;
   #alive = true;
 
-  constructor(world: SimulatedClock) {
-    this.#world = world;
+  constructor(parent: SimulatedClock) {
+    this.#parent = parent;
   }
 
   now(): number {
-    return this.#world.now();
+    return this.#parent.now();
   }
 
   monotonic(): number {
-    return this.#world.monotonic();
+    return this.#parent.monotonic();
   }
 
   setTimer(delayMs: number, callback: () => void): Timer {
-    return this.#world.setTimer(delayMs, () => this.#run(callback));
+    return this.#parent.setTimer(delayMs, () => this.#run(callback));
   }
 
   defer(callback: () => void): void {
-    this.#world.defer(() => this.#run(callback));
+    this.#parent.defer(() => this.#run(callback));
   }
 
   kill(): void {
@@ -201,7 +201,7 @@ class TimerHeap {
     return this.#heap[0];
   }
 
-  live(): number {
+  countActive(): number {
     return this.#heap.filter((timer) => !timer.cancelled).length;
   }
 

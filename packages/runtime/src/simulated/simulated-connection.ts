@@ -22,7 +22,7 @@ export class SimulatedConnection implements Connection {
   #handler: ConnectionHandler | undefined;
   #paused = false;
   #ending = false;
-  #over = false;
+  #isClosed = false;
   #error: Error | undefined;
   #wantsDrain = false;
 
@@ -38,18 +38,18 @@ export class SimulatedConnection implements Connection {
     client: Address,
     server: Address,
   ): [SimulatedConnection, SimulatedConnection] {
-    const one = new SimulatedConnection(wire, client, server);
-    const other = new SimulatedConnection(wire, server, client);
-    one.#connectTo(other);
-    other.#connectTo(one);
-    return [one, other];
+    const clientEnd = new SimulatedConnection(wire, client, server);
+    const serverEnd = new SimulatedConnection(wire, server, client);
+    clientEnd.#connectTo(serverEnd);
+    serverEnd.#connectTo(clientEnd);
+    return [clientEnd, serverEnd];
   }
 
   #connectTo(peer: SimulatedConnection): void {
     this.#peer = peer;
     this.#outgoing = new SimulatedPipe(this.#wire.random, {
       travel: (arrive) => this.#wire.travel(arrive),
-      ready: () => peer.#handler !== undefined && !peer.#over && (!peer.#paused || peer.#ending),
+      ready: () => peer.#handler !== undefined && !peer.#isClosed && (!peer.#paused || peer.#ending),
       receive: (bytes) => peer.#receive(bytes),
       receiveEnd: () => peer.#finish(undefined),
       allSent: () => this.#allSent(),
@@ -59,30 +59,30 @@ export class SimulatedConnection implements Connection {
   /** Sets the handler and immediately delivers any data that has already arrived. */
   open(handler: ConnectionHandler): void {
     this.#handler = handler;
-    if (this.#over) {
+    if (this.#isClosed) {
       this.#wire.soon(() => handler.closed(this.#error));
     } else {
       this.#peer.#outgoing.deliver();
     }
   }
 
-  get over(): boolean {
-    return this.#over;
+  get isClosed(): boolean {
+    return this.#isClosed;
   }
 
-  get unsent(): number {
-    return this.#outgoing.unsent;
+  get unsentBytes(): number {
+    return this.#outgoing.unsentBytes;
   }
 
   write(buffers: readonly Uint8Array[], sent?: () => void): boolean {
-    if (this.#over || this.#ending) {
+    if (this.#isClosed || this.#ending) {
       sent?.();
       return false;
     }
     this.#outgoing.write(buffers, sent);
-    const room = this.unsent < HIGH_WATER_BYTES;
-    this.#wantsDrain ||= !room;
-    return room;
+    const canWriteMore = this.unsentBytes < HIGH_WATER_BYTES;
+    this.#wantsDrain ||= !canWriteMore;
+    return canWriteMore;
   }
 
   pause(): void {
@@ -98,25 +98,25 @@ export class SimulatedConnection implements Connection {
   }
 
   end(): void {
-    if (this.#over || this.#ending) {
+    if (this.#isClosed || this.#ending) {
       return;
     }
     this.#ending = true;
     this.#outgoing.end();
     // Discard data that arrived while the connection was paused.
     this.#wire.soon(() => this.#peer.#outgoing.deliver());
-    if (this.unsent === 0) {
+    if (this.unsentBytes === 0) {
       this.#wire.soon(() => this.#finish(undefined));
     }
   }
 
   destroy(error?: Error): void {
-    if (this.#over) {
+    if (this.#isClosed) {
       return;
     }
     this.#ending = true;
     const reset = this.#wire.random.integer(2) === 0;
-    this.#outgoing.abandon(!reset);
+    this.#outgoing.abort(!reset);
     if (reset) {
       this.#wire.travel(() => this.#peer.reset());
     }
@@ -129,8 +129,8 @@ export class SimulatedConnection implements Connection {
   }
 
   /** Simulates a crash of the process at this end. Its handler receives no further callbacks. */
-  vanish(): void {
-    this.#over = true;
+  crash(): void {
+    this.#isClosed = true;
     this.#outgoing.close();
     this.#wire.travel(() => this.#peer.reset());
   }
@@ -143,20 +143,20 @@ export class SimulatedConnection implements Connection {
     if (this.#ending) {
       return;
     }
-    const room = this.#handler?.room?.();
-    if (room === undefined || room.length < bytes.length) {
+    const readBuffer = this.#handler?.readBuffer?.();
+    if (readBuffer === undefined || readBuffer.length < bytes.length) {
       this.#handler?.data(bytes);
       return;
     }
-    room.set(bytes);
-    this.#handler?.data(room.subarray(0, bytes.length));
+    readBuffer.set(bytes);
+    this.#handler?.data(readBuffer.subarray(0, bytes.length));
   }
 
   #allSent(): void {
     if (this.#wantsDrain) {
       this.#wantsDrain = false;
       this.#wire.soon(() => {
-        if (!this.#over && !this.#ending) {
+        if (!this.#isClosed && !this.#ending) {
           this.#handler?.drain();
         }
       });
@@ -167,17 +167,17 @@ export class SimulatedConnection implements Connection {
   }
 
   #finish(error: Error | undefined): void {
-    if (this.#over) {
+    if (this.#isClosed) {
       return;
     }
-    this.#over = true;
+    this.#isClosed = true;
     this.#error = error;
     // Discard incoming bytes. Bytes that this end has already sent are still delivered.
     this.#peer.#outgoing.close();
     if (!this.#ending) {
-      this.#outgoing.abandon(error === undefined);
+      this.#outgoing.abort(error === undefined);
     }
-    this.#wire.forget(this);
+    this.#wire.onClosed(this);
     this.#handler?.closed(error);
   }
 }

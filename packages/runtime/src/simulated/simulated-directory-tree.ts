@@ -44,7 +44,7 @@ interface Operation {
   readonly changes: readonly EntryChange[];
 }
 
-interface Place {
+interface ResolvedEntry {
   readonly directory: DirectoryNode;
   readonly name: string;
   readonly node: TreeNode | undefined;
@@ -57,7 +57,7 @@ export class SimulatedDirectoryTree {
   /** Returns the node at `path`, or undefined if there is none. */
   find(path: string): TreeNode | undefined {
     let node: TreeNode | undefined = this.#root;
-    for (const name of namesOf(path)) {
+    for (const name of splitPath(path)) {
       node = node?.kind === 'directory' ? node.entries.get(name) : undefined;
     }
     return node;
@@ -76,7 +76,7 @@ export class SimulatedDirectoryTree {
   }
 
   createFile(path: string): FileNode {
-    const { directory, name } = this.#place(path, 'open');
+    const { directory, name } = this.#resolve(path, 'open');
     const node: FileNode = { kind: 'file', content: new SimulatedFileContent(), references: 0 };
     this.#change(directory, [{ directory, name, node }]);
     return node;
@@ -84,7 +84,7 @@ export class SimulatedDirectoryTree {
 
   makeDirectory(path: string): void {
     let directory = this.#root;
-    for (const name of namesOf(path)) {
+    for (const name of splitPath(path)) {
       let node = directory.entries.get(name);
       if (node === undefined) {
         node = newDirectory();
@@ -103,8 +103,8 @@ export class SimulatedDirectoryTree {
 
   rename(from: string, to: string): void {
     const action = `rename to ${to}:`;
-    const source = this.#place(from, action);
-    const target = this.#place(to, action);
+    const source = this.#resolve(from, action);
+    const target = this.#resolve(to, action);
     const node = source.node;
     if (node === undefined) {
       throw notFound(from, action);
@@ -139,7 +139,7 @@ export class SimulatedDirectoryTree {
     if (node === undefined) {
       throw notFound(from, action);
     }
-    const target = this.#place(to, action);
+    const target = this.#resolve(to, action);
     if (node.kind === 'directory' || target.node !== undefined) {
       throw new DiskError('OTHER', from, `Cannot ${action} ${from}: the source is a directory or the target exists`);
     }
@@ -155,7 +155,7 @@ export class SimulatedDirectoryTree {
     if (node.kind === 'directory') {
       throw new DiskError('OTHER', path, `Cannot remove ${path}: it is a directory`);
     }
-    const { directory, name } = this.#place(path, 'remove');
+    const { directory, name } = this.#resolve(path, 'remove');
     this.#change(directory, [{ directory, name, node: undefined }]);
   }
 
@@ -170,14 +170,14 @@ export class SimulatedDirectoryTree {
         this.removeTree(`${path}/${name}`);
       }
     }
-    const { directory, name } = this.#place(path, 'remove');
+    const { directory, name } = this.#resolve(path, 'remove');
     this.#change(directory, [{ directory, name, node: undefined }]);
   }
 
   /** Makes the pending operations of this directory durable. */
   sync(directory: DirectoryNode): void {
-    const own = new Set(this.#pending.filter((operation) => operation.directory === directory));
-    this.#makeDurable(withEarlierOnSameEntry(this.#pending, own));
+    const synced = new Set(this.#pending.filter((operation) => operation.directory === directory));
+    this.#makeDurable(withEarlierOnSameEntry(this.#pending, synced));
   }
 
   /**
@@ -185,8 +185,8 @@ export class SimulatedDirectoryTree {
    * files.
    */
   powerCut(random: SeededRandom): FileNode[] {
-    const drawn = drawSurvivors(this.#pending, random);
-    this.#makeDurable(withEarlierOnSameEntry(this.#pending, new Set(drawn)));
+    const survivors = pickSurvivors(this.#pending, random);
+    this.#makeDurable(withEarlierOnSameEntry(this.#pending, new Set(survivors)));
     this.#pending = [];
     return this.#restoreDurable(random);
   }
@@ -239,8 +239,8 @@ export class SimulatedDirectoryTree {
     return [...files];
   }
 
-  #place(path: string, action: string): Place {
-    const names = namesOf(path);
+  #resolve(path: string, action: string): ResolvedEntry {
+    const names = splitPath(path);
     const name = names.pop();
     if (name === undefined) {
       throw new DiskError('OTHER', path, `Cannot ${action} ${path}: it is the root directory`);
@@ -265,7 +265,7 @@ export class SimulatedDirectoryTree {
 }
 
 /** Picks a random subset of the operations, with a bias toward all, none or a prefix. */
-function drawSurvivors(operations: readonly Operation[], random: SeededRandom): readonly Operation[] {
+function pickSurvivors(operations: readonly Operation[], random: SeededRandom): readonly Operation[] {
   switch (random.integer(6)) {
     case 0:
       return [];
@@ -328,7 +328,7 @@ function notFound(path: string, action: string): DiskError {
 }
 
 /** Splits a path into its components. Relative paths start at the root. */
-function namesOf(path: string): string[] {
+function splitPath(path: string): string[] {
   const names: string[] = [];
   for (const name of path.split('/')) {
     if (name === '..') {

@@ -9,17 +9,17 @@ import type { Disk, DiskFile } from '../disk.ts';
 import { SeededRandom } from './seeded-random.ts';
 import { SimulatedDisk } from './simulated-disk.ts';
 import { SECTOR_BYTES } from './simulated-file-content.ts';
-import { SimulatedScheduler, settle } from './simulated-scheduler.ts';
+import { SimulatedScheduler, flushMicrotasks } from './simulated-scheduler.ts';
 
 const SEEDS = Array.from({ length: 300 }, (_, seed) => seed);
 
 describe('a power cut', () => {
   it('may keep, lose, tear or reorder unsynced writes', async () => {
-    const outcomes = await outcomesOf(async (disk) => {
-      const file = await synced(disk, '/f', fill(1, 2 * SECTOR_BYTES));
+    const outcomes = await collectOutcomes(async (disk) => {
+      const file = await createSyncedFile(disk, '/f', fill(1, 2 * SECTOR_BYTES));
       await file.write([fill(2, 2 * SECTOR_BYTES)], 0);
       await file.write([fill(3, SECTOR_BYTES)], SECTOR_BYTES);
-    }, contentOf('/f'));
+    }, describeContent('/f'));
     assert.deepEqual(outcomes, [
       '1*512 1*512',
       '1*512 2*512',
@@ -31,19 +31,19 @@ describe('a power cut', () => {
   });
 
   it('preserves the order of writes within a sector', async () => {
-    const outcomes = await outcomesOf(async (disk) => {
-      const file = await synced(disk, '/f', fill(0, 20));
+    const outcomes = await collectOutcomes(async (disk) => {
+      const file = await createSyncedFile(disk, '/f', fill(0, 20));
       await file.write([fill(1, 10)], 0);
       await file.write([fill(2, 10)], 10);
-    }, contentOf('/f'));
+    }, describeContent('/f'));
     assert.deepEqual(outcomes, ['0*20', '1*10 0*10', '1*10 2*10']);
   });
 
   it('tears a write across sectors, not within one', async () => {
-    const outcomes = await outcomesOf(async (disk) => {
-      const file = await synced(disk, '/f', fill(0, 1024));
+    const outcomes = await collectOutcomes(async (disk) => {
+      const file = await createSyncedFile(disk, '/f', fill(0, 1024));
       await file.write([fill(1, 300)], 400);
-    }, contentOf('/f'));
+    }, describeContent('/f'));
     assert.deepEqual(outcomes, [
       '0*400 1*112 0*512',
       '0*400 1*112 1*188 0*324',
@@ -53,17 +53,17 @@ describe('a power cut', () => {
   });
 
   it('may undo a size change, or keep the size without the data', async () => {
-    const appended = await outcomesOf(async (disk) => {
-      const file = await synced(disk, '/f', fill(1, 512));
+    const appended = await collectOutcomes(async (disk) => {
+      const file = await createSyncedFile(disk, '/f', fill(1, 512));
       await file.write([fill(2, 512)], 512);
-    }, contentOf('/f'));
+    }, describeContent('/f'));
     assert.deepEqual(appended, ['1*512', '1*512 0*512', '1*512 2*512']);
 
-    const truncated = await outcomesOf(async (disk) => {
-      const file = await synced(disk, '/f', fill(1, 1024));
+    const truncated = await collectOutcomes(async (disk) => {
+      const file = await createSyncedFile(disk, '/f', fill(1, 1024));
       await file.truncate(100);
       await file.truncate(600);
-    }, contentOf('/f'));
+    }, describeContent('/f'));
     assert.deepEqual(truncated, ['1*100', '1*100 0*412 0*88', '1*512 1*512']);
   });
 
@@ -74,7 +74,7 @@ describe('a power cut', () => {
       const disk = new SimulatedDisk({ scheduler });
       await scheduler.run(
         (async () => {
-          const file = await synced(disk, '/f', fill(0, 1024));
+          const file = await createSyncedFile(disk, '/f', fill(0, 1024));
           await file.write([fill(1, 512)], 0);
           const sync = file.sync();
           await file.write([fill(2, 512)], 512);
@@ -82,17 +82,17 @@ describe('a power cut', () => {
         })(),
       );
       disk.powerCut();
-      outcomes.add(await scheduler.run(contentOf('/f')(disk.restart())));
+      outcomes.add(await scheduler.run(describeContent('/f')(disk.restart())));
     }
     assert.deepEqual([...outcomes].sort(), ['1*512 0*512', '1*512 2*512']);
   });
 
   it('preserves a durable write, but may lose unsynced writes to other sectors', async () => {
-    const outcomes = await outcomesOf(async (disk) => {
-      const file = await synced(disk, '/f', fill(0, 3 * 512));
+    const outcomes = await collectOutcomes(async (disk) => {
+      const file = await createSyncedFile(disk, '/f', fill(0, 3 * 512));
       await file.write([fill(1, 3 * 512)], 0);
       await file.writeDurably([fill(2, 100)], 512);
-    }, contentOf('/f'));
+    }, describeContent('/f'));
     assert.deepEqual(outcomes, [
       '0*512 2*100 1*412 0*512',
       '0*512 2*100 1*412 1*512',
@@ -102,11 +102,11 @@ describe('a power cut', () => {
   });
 
   it('preserves the file size after a durable append', async () => {
-    const outcomes = await outcomesOf(async (disk) => {
-      const file = await synced(disk, '/f', fill(1, 1024));
+    const outcomes = await collectOutcomes(async (disk) => {
+      const file = await createSyncedFile(disk, '/f', fill(1, 1024));
       await file.truncate(100);
       await file.writeDurably([fill(2, 100)], 600);
-    }, contentOf('/f'));
+    }, describeContent('/f'));
     assert.deepEqual(outcomes, ['1*100 0*412 0*88 2*100']);
   });
 
@@ -116,8 +116,8 @@ describe('a power cut', () => {
       await file.write([fill(1, 512)], 0);
       return file;
     };
-    assert.deepEqual(await outcomesOf(create, contentOf('/f')), ['', '0*512', '1*512', 'missing']);
-    assert.deepEqual(await outcomesOf(async (disk) => (await create(disk)).sync(), contentOf('/f')), [
+    assert.deepEqual(await collectOutcomes(create, describeContent('/f')), ['', '0*512', '1*512', 'missing']);
+    assert.deepEqual(await collectOutcomes(async (disk) => (await create(disk)).sync(), describeContent('/f')), [
       '1*512',
       'missing',
     ]);
@@ -125,34 +125,34 @@ describe('a power cut', () => {
       await (await create(disk)).sync();
       await disk.syncDirectory('/');
     };
-    assert.deepEqual(await outcomesOf(both, contentOf('/f')), ['1*512']);
+    assert.deepEqual(await collectOutcomes(both, describeContent('/f')), ['1*512']);
   });
 
   it('leaves a renamed file under one name, with the old or the new content', async () => {
-    const outcomes = await outcomesOf(
+    const outcomes = await collectOutcomes(
       async (disk) => {
-        await synced(disk, '/f', fill(1, 512));
-        await synced(disk, '/f.new', fill(2, 512));
+        await createSyncedFile(disk, '/f', fill(1, 512));
+        await createSyncedFile(disk, '/f.new', fill(2, 512));
         await disk.rename('/f.new', '/f');
       },
-      async (disk) => `${await contentOf('/f')(disk)}, ${await contentOf('/f.new')(disk)}`,
+      async (disk) => `${await describeContent('/f')(disk)}, ${await describeContent('/f.new')(disk)}`,
     );
     assert.deepEqual(outcomes, ['1*512, 2*512', '2*512, missing']);
   });
 
   it('keeps any subset of directory operations, in order for each name', async () => {
-    const outcomes = await outcomesOf(
+    const outcomes = await collectOutcomes(
       async (disk) => {
         await disk.makeDirectory('/d');
         await disk.syncDirectory('/');
-        await synced(disk, '/d/log', fill(1, 512));
+        await createSyncedFile(disk, '/d/log', fill(1, 512));
         await disk.rename('/d/log', '/d/log.1');
         await (await disk.open('/d/log', { mode: 'create' })).close();
         await (await disk.open('/d/other', { mode: 'create' })).close();
       },
       async (disk) => {
         const entries = await disk.list('/d');
-        const shown = entries.map(async ({ name }) => `${name}=${await contentOf(`/d/${name}`)(disk)}`);
+        const shown = entries.map(async ({ name }) => `${name}=${await describeContent(`/d/${name}`)(disk)}`);
         return (await Promise.all(shown)).sort().join(' ');
       },
     );
@@ -165,32 +165,32 @@ describe('a power cut', () => {
       await disk.makeDirectory('/from');
       await disk.makeDirectory('/to');
       await disk.syncDirectory('/');
-      await synced(disk, '/from/f', fill(1, 512));
+      await createSyncedFile(disk, '/from/f', fill(1, 512));
       await disk.rename('/from/f', '/to/f');
     };
-    const look = async (disk: Disk): Promise<string> =>
-      `${await contentOf('/from/f')(disk)}, ${await contentOf('/to/f')(disk)}`;
-    assert.deepEqual(await outcomesOf(move, look), ['1*512, missing', 'missing, 1*512']);
+    const inspect = async (disk: Disk): Promise<string> =>
+      `${await describeContent('/from/f')(disk)}, ${await describeContent('/to/f')(disk)}`;
+    assert.deepEqual(await collectOutcomes(move, inspect), ['1*512, missing', 'missing, 1*512']);
     const moveAndSync = async (disk: Disk): Promise<void> => {
       await move(disk);
       await disk.syncDirectory('/to');
     };
-    assert.deepEqual(await outcomesOf(moveAndSync, look), ['missing, 1*512']);
+    assert.deepEqual(await collectOutcomes(moveAndSync, inspect), ['missing, 1*512']);
   });
 
   it('may lose a directory and its contents unless its parent is synced', async () => {
-    const outcomes = await outcomesOf(async (disk) => {
+    const outcomes = await collectOutcomes(async (disk) => {
       await disk.makeDirectory('/d');
-      await synced(disk, '/d/f', fill(1, 512));
-    }, contentOf('/d/f'));
+      await createSyncedFile(disk, '/d/f', fill(1, 512));
+    }, describeContent('/d/f'));
     assert.deepEqual(outcomes, ['1*512', 'missing']);
   });
 
   it('may restore a removed file', async () => {
-    const outcomes = await outcomesOf(async (disk) => {
-      await synced(disk, '/f', fill(1, 512));
+    const outcomes = await collectOutcomes(async (disk) => {
+      await createSyncedFile(disk, '/f', fill(1, 512));
       await disk.remove('/f');
-    }, contentOf('/f'));
+    }, describeContent('/f'));
     assert.deepEqual(outcomes, ['1*512', 'missing']);
   });
 
@@ -199,10 +199,10 @@ describe('a power cut', () => {
     for (const seed of SEEDS) {
       const scheduler = SimulatedScheduler.fromSeed(seed);
       const disk = new SimulatedDisk({ scheduler });
-      const file = await scheduler.run(synced(disk, '/f', fill(0, 4)));
+      const file = await scheduler.run(createSyncedFile(disk, '/f', fill(0, 4)));
       const lost = file.writeDurably([fill(1, 4)], 0).then(() => outcomes.add('settled'));
       disk.powerCut();
-      outcomes.add(await scheduler.run(contentOf('/f')(disk.restart())));
+      outcomes.add(await scheduler.run(describeContent('/f')(disk.restart())));
       await scheduler.runUntilIdle();
       void lost;
     }
@@ -211,17 +211,17 @@ describe('a power cut', () => {
 
   it('never settles the pending calls of the dead process and ignores its later calls', async () => {
     const disk = new SimulatedDisk();
-    const file = await synced(disk, '/f', fill(1, 4));
+    const file = await createSyncedFile(disk, '/f', fill(1, 4));
     const settled: string[] = [];
     void file.read(new Uint8Array(4), 0).finally(() => settled.push('read'));
     disk.powerCut();
     void file.writeDurably([fill(2, 4)], 0).finally(() => settled.push('write'));
     void disk.remove('/f').finally(() => settled.push('remove'));
     void file.close().finally(() => settled.push('close'));
-    await settle();
-    const again = disk.restart();
-    await settle();
-    assert.equal(await contentOf('/f')(again), '1*4');
+    await flushMicrotasks();
+    const restarted = disk.restart();
+    await flushMicrotasks();
+    assert.equal(await describeContent('/f')(restarted), '1*4');
     assert.deepEqual(settled, []);
   });
 
@@ -230,13 +230,13 @@ describe('a power cut', () => {
       (
         await Promise.all(
           SEEDS.slice(0, 20).map((seed) =>
-            afterCut(
+            runAndCutPower(
               seed,
               async (disk) => {
-                const file = await synced(disk, '/f', fill(1, 4096));
+                const file = await createSyncedFile(disk, '/f', fill(1, 4096));
                 await file.write([fill(2, 4096)], 100);
               },
-              contentOf('/f'),
+              describeContent('/f'),
             ),
           ),
         )
@@ -246,9 +246,9 @@ describe('a power cut', () => {
 
   it('never loses synced data in any sequence of operations', () =>
     fc.assert(
-      fc.asyncProperty(fc.nat(), fc.array(step(), { maxLength: 30 }), async (seed, steps) => {
+      fc.asyncProperty(fc.nat(), fc.array(arbitraryStep(), { maxLength: 30 }), async (seed, steps) => {
         let disk = new SimulatedDisk({ random: new SeededRandom(seed) });
-        let file = await synced(disk, '/f', new Uint8Array(0));
+        let file = await createSyncedFile(disk, '/f', new Uint8Array(0));
         // The allowed values of each byte. A durable byte has exactly one.
         let possible: Set<number>[] = [];
         let sizes = new Set([0]);
@@ -258,19 +258,19 @@ describe('a power cut', () => {
             disk.powerCut();
             disk = disk.restart();
             file = await disk.open('/f', { mode: 'write' });
-            const left = await bytesOf(file);
-            assert.ok(sizes.has(left.length), `size ${left.length} is not one of ${[...sizes].join()}`);
-            left.forEach((byte, index) => {
+            const surviving = await readAll(file);
+            assert.ok(sizes.has(surviving.length), `size ${surviving.length} is not one of ${[...sizes].join()}`);
+            surviving.forEach((byte, index) => {
               assert.ok(
                 possible[index]?.has(byte),
                 `byte ${index} is ${byte}, not ${[...(possible[index] ?? [])].join()}`,
               );
             });
-            possible = Array.from(left, (byte) => new Set([byte]));
-            sizes = new Set([left.length]);
+            possible = Array.from(surviving, (byte) => new Set([byte]));
+            sizes = new Set([surviving.length]);
           } else if (kind === 'sync') {
             await file.sync();
-            possible = Array.from(await bytesOf(file), (byte) => new Set([byte]));
+            possible = Array.from(await readAll(file), (byte) => new Set([byte]));
             sizes = new Set([size]);
           } else if (kind === 'truncate') {
             await file.truncate(at);
@@ -291,19 +291,19 @@ describe('a power cut', () => {
             if (kind === 'write') {
               sizes.add(newSize);
             } else {
-              sizes = new Set([...sizes, newSize].filter((one) => one >= at + length));
+              sizes = new Set([...sizes, newSize].filter((candidate) => candidate >= at + length));
             }
           }
         }
       }),
-      { numRuns: 500, examples: [[0, SECTOR_BEFORE_ITS_SIZE]] },
+      { numRuns: 500, examples: [[0, SHARED_SECTOR_REGRESSION]] },
     ));
 });
 
 /**
  * Regression case: a durable write shares a sector with an earlier write that extends past the durable size.
  */
-const SECTOR_BEFORE_ITS_SIZE: Step[] = [
+const SHARED_SECTOR_REGRESSION: Step[] = [
   { kind: 'write', at: 1433, length: 1128, value: 1 },
   { kind: 'writeDurably', at: 0, length: 1, value: 1 },
   { kind: 'write', at: 1685, length: 1388, value: 1 },
@@ -318,7 +318,7 @@ interface Step {
   readonly value: number;
 }
 
-function step(): fc.Arbitrary<Step> {
+function arbitraryStep(): fc.Arbitrary<Step> {
   return fc.record({
     kind: fc.constantFrom('write', 'write', 'writeDurably', 'truncate', 'sync', 'cut'),
     at: fc.nat(2000),
@@ -328,30 +328,30 @@ function step(): fc.Arbitrary<Step> {
 }
 
 /** Runs `work` and cuts the power, once per seed. Returns the distinct results of `inspect`, sorted. */
-async function outcomesOf(
+async function collectOutcomes(
   work: (disk: Disk) => Promise<unknown>,
-  look: (disk: Disk) => Promise<string>,
+  inspect: (disk: Disk) => Promise<string>,
 ): Promise<string[]> {
   const outcomes = new Set<string>();
   for (const seed of SEEDS) {
-    outcomes.add(await afterCut(seed, work, look));
+    outcomes.add(await runAndCutPower(seed, work, inspect));
   }
   return [...outcomes].sort();
 }
 
-async function afterCut(
+async function runAndCutPower(
   seed: number,
   work: (disk: Disk) => Promise<unknown>,
-  look: (disk: Disk) => Promise<string>,
+  inspect: (disk: Disk) => Promise<string>,
 ): Promise<string> {
   const disk = new SimulatedDisk({ random: new SeededRandom(seed) });
   await work(disk);
   disk.powerCut();
-  return look(disk.restart());
+  return inspect(disk.restart());
 }
 
 /** Creates a file and syncs both its content and its directory entry. */
-async function synced(disk: Disk, path: string, bytes: Uint8Array): Promise<DiskFile> {
+async function createSyncedFile(disk: Disk, path: string, bytes: Uint8Array): Promise<DiskFile> {
   const file = await disk.open(path, { mode: 'create' });
   await file.write([bytes], 0);
   await file.sync();
@@ -360,13 +360,13 @@ async function synced(disk: Disk, path: string, bytes: Uint8Array): Promise<Disk
 }
 
 /** Describes the content of a file as `value*count` runs. Runs also end at sector boundaries. */
-function contentOf(path: string): (disk: Disk) => Promise<string> {
+function describeContent(path: string): (disk: Disk) => Promise<string> {
   return async (disk) => {
     if (!(await disk.exists(path))) {
       return 'missing';
     }
     const file = await disk.open(path, { mode: 'read' });
-    const bytes = await bytesOf(file);
+    const bytes = await readAll(file);
     await file.close();
     const runs: { value: number; count: number }[] = [];
     bytes.forEach((value, index) => {
@@ -381,7 +381,7 @@ function contentOf(path: string): (disk: Disk) => Promise<string> {
   };
 }
 
-async function bytesOf(file: DiskFile): Promise<Uint8Array> {
+async function readAll(file: DiskFile): Promise<Uint8Array> {
   const bytes = new Uint8Array(await file.size());
   await file.read(bytes, 0);
   return bytes;

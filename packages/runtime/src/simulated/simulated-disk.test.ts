@@ -15,7 +15,7 @@ describe('a process crash', () => {
   it('keeps written data without syncing it', async () => {
     const afterPowerCut = new Set<string>();
     for (const seed of SEEDS) {
-      const first = seeded(seed);
+      const first = createSeededDisk(seed);
       const file = await create(first, '/f', 'old!');
       await file.sync();
       await first.syncDirectory('/');
@@ -23,9 +23,9 @@ describe('a process crash', () => {
       first.processCrash();
 
       const second = first.restart();
-      assert.equal(await textOf(second, '/f'), 'new!');
+      assert.equal(await readText(second, '/f'), 'new!');
       second.powerCut();
-      afterPowerCut.add(await textOf(second.restart(), '/f'));
+      afterPowerCut.add(await readText(second.restart(), '/f'));
     }
     assert.deepEqual([...afterPowerCut].sort(), ['new!', 'old!']);
   });
@@ -33,12 +33,12 @@ describe('a process crash', () => {
   it('releases the locks', async () => {
     const disk = new SimulatedDisk();
     await disk.lock('/lock');
-    await rejects(disk.lock('/lock'), 'LOCKED');
+    await assertDiskError(disk.lock('/lock'), 'LOCKED');
     disk.processCrash();
-    const again = disk.restart();
-    assert.equal(await again.exists('/lock'), true);
-    await (await again.lock('/lock')).release();
-    assert.equal(await again.exists('/lock.owner'), false);
+    const restarted = disk.restart();
+    assert.equal(await restarted.exists('/lock'), true);
+    await (await restarted.lock('/lock')).release();
+    assert.equal(await restarted.exists('/lock.owner'), false);
   });
 
   it('may apply a prefix of an in-flight write', async () => {
@@ -49,7 +49,7 @@ describe('a process crash', () => {
       const file = await scheduler.run(create(disk, '/f', 'aaa'));
       void file.write([Buffer.from('b'), Buffer.from('bb')], 0);
       disk.processCrash();
-      outcomes.add(await scheduler.run(textOf(disk.restart(), '/f')));
+      outcomes.add(await scheduler.run(readText(disk.restart(), '/f')));
     }
     assert.deepEqual([...outcomes].sort(), ['aaa', 'baa', 'bba', 'bbb']);
   });
@@ -61,7 +61,7 @@ describe('a process crash', () => {
     await disk.syncDirectory('/');
     disk.processCrash();
     disk.powerCut();
-    assert.equal(await textOf(disk.restart(), '/f'), 'synced');
+    assert.equal(await readText(disk.restart(), '/f'), 'synced');
   });
 });
 
@@ -69,17 +69,17 @@ describe('a failed sync', () => {
   it('may lose data that reads still return, even if the next sync succeeds', async () => {
     const outcomes = new Set<string>();
     for (const seed of SEEDS) {
-      const disk = seeded(seed);
+      const disk = createSeededDisk(seed);
       const file = await create(disk, '/f', 'old!');
       await file.sync();
       await disk.syncDirectory('/');
       disk.faults.fail({ operation: 'sync', path: '/f' });
       await file.write([Buffer.from('new!')], 0);
-      await rejects(file.sync(), 'IO');
-      const shown = await textOf(disk, '/f');
+      await assertDiskError(file.sync(), 'IO');
+      const shown = await readText(disk, '/f');
       await file.sync();
       disk.powerCut();
-      outcomes.add(`shown ${shown} left ${await textOf(disk.restart(), '/f')}`);
+      outcomes.add(`shown ${shown} left ${await readText(disk.restart(), '/f')}`);
     }
     assert.deepEqual([...outcomes].sort(), [
       'shown new! left new!',
@@ -93,8 +93,8 @@ describe('a failed sync', () => {
     const file = await create(disk, '/f', 'old!');
     disk.faults.fail({ operation: 'sync', after: 1, times: 2 });
     await file.writeDurably([Buffer.from('good')], 0);
-    await rejects(file.writeDurably([Buffer.from('bad')], 0), 'IO');
-    await rejects(file.writeDurably([Buffer.from('bad')], 0), 'IO');
+    await assertDiskError(file.writeDurably([Buffer.from('bad')], 0), 'IO');
+    await assertDiskError(file.writeDurably([Buffer.from('bad')], 0), 'IO');
     await file.writeDurably([Buffer.from('good')], 0);
   });
 });
@@ -107,23 +107,23 @@ describe('a failed call', () => {
     disk.faults.fail({ operation: 'read', path: '/wal', after: 1, times: 2 });
     await other.read(new Uint8Array(1), 0);
     await file.read(new Uint8Array(1), 0);
-    await rejects(file.read(new Uint8Array(1), 0), 'IO');
-    await rejects(file.read(new Uint8Array(1), 0), 'IO');
+    await assertDiskError(file.read(new Uint8Array(1), 0), 'IO');
+    await assertDiskError(file.read(new Uint8Array(1), 0), 'IO');
     await file.read(new Uint8Array(1), 0);
 
     disk.faults.fail({ operation: 'open', code: 'DENIED', times: Infinity });
-    await rejects(disk.open('/other', { mode: 'read' }), 'DENIED');
+    await assertDiskError(disk.open('/other', { mode: 'read' }), 'DENIED');
     disk.faults.clear();
     await disk.open('/other', { mode: 'read' });
     disk.faults.fail({ operation: 'metadata' });
-    await rejects(disk.list('/'), 'IO');
+    await assertDiskError(disk.list('/'), 'IO');
     disk.faults.fail({ operation: 'resize', code: 'NO_SPACE' });
-    await rejects(file.allocate(10), 'NO_SPACE');
+    await assertDiskError(file.allocate(10), 'NO_SPACE');
     assert.equal(await file.size(), 1);
   });
 
   it('can occur at a given rate', async () => {
-    const disk = seeded(1);
+    const disk = createSeededDisk(1);
     const file = await create(disk, '/f', 'x');
     disk.faults.setRates({ read: 0.25 });
     let failed = 0;
@@ -136,11 +136,11 @@ describe('a failed call', () => {
   it('may apply a prefix of a write', async () => {
     const outcomes = new Set<string>();
     for (const seed of SEEDS) {
-      const disk = seeded(seed);
+      const disk = createSeededDisk(seed);
       const file = await create(disk, '/f', 'aaa');
       disk.faults.fail({ operation: 'write' });
-      await rejects(file.write([Buffer.from('bbb')], 0), 'IO');
-      outcomes.add(await textOf(disk, '/f'));
+      await assertDiskError(file.write([Buffer.from('bbb')], 0), 'IO');
+      outcomes.add(await readText(disk, '/f'));
     }
     assert.deepEqual([...outcomes].sort(), ['aaa', 'baa', 'bba', 'bbb']);
   });
@@ -150,13 +150,13 @@ describe('a full disk', () => {
   it('rejects writes that grow a file, possibly after a prefix, and accepts overwrites', async () => {
     const outcomes = new Set<string>();
     for (const seed of SEEDS) {
-      const disk = seeded(seed);
+      const disk = createSeededDisk(seed);
       const file = await create(disk, '/f', 'aaaa');
       disk.setCapacity(6);
-      await rejects(file.write([Buffer.from('bbbb')], 3), 'NO_SPACE');
-      outcomes.add(await textOf(disk, '/f'));
+      await assertDiskError(file.write([Buffer.from('bbbb')], 3), 'NO_SPACE');
+      outcomes.add(await readText(disk, '/f'));
       await file.write([Buffer.from('cccc')], 0);
-      await rejects(file.allocate(7), 'NO_SPACE');
+      await assertDiskError(file.allocate(7), 'NO_SPACE');
       assert.ok((await file.size()) <= 6);
     }
     assert.deepEqual([...outcomes].sort(), ['aaaa', 'aaab', 'aaabb', 'aaabbb']);
@@ -169,9 +169,9 @@ describe('a full disk', () => {
     assert.deepEqual(await disk.space('/'), { free: 0, total: 10 });
     await file.writeDurably([Buffer.from('0123456789')], 0);
     const other = await create(disk, '/other', '');
-    await rejects(other.write([Buffer.from('x')], 0), 'NO_SPACE');
+    await assertDiskError(other.write([Buffer.from('x')], 0), 'NO_SPACE');
     await disk.remove('/f');
-    await rejects(other.write([Buffer.from('x')], 0), 'NO_SPACE');
+    await assertDiskError(other.write([Buffer.from('x')], 0), 'NO_SPACE');
     await file.close();
     await other.write([Buffer.from('x')], 0);
     assert.deepEqual(await disk.space('/'), { free: 9, total: 10 });
@@ -182,7 +182,7 @@ describe('a flipped bit', () => {
   it('changes one bit in the selected range permanently', async () => {
     const positions = new Set<number>();
     for (const seed of SEEDS) {
-      const disk = seeded(seed);
+      const disk = createSeededDisk(seed);
       const file = await create(disk, '/wal/1', 'abcdefgh');
       await file.sync();
       await disk.syncDirectory('/wal');
@@ -193,9 +193,9 @@ describe('a flipped bit', () => {
       positions.add(flipped.position);
       const expected = Buffer.from('abcdefgh');
       expected[flipped.position]! ^= 1 << flipped.bit;
-      assert.equal(await textOf(disk, '/wal/1'), expected.toString('latin1'));
+      assert.equal(await readText(disk, '/wal/1'), expected.toString('latin1'));
       disk.powerCut();
-      assert.equal(await textOf(disk.restart(), '/wal/1'), expected.toString('latin1'));
+      assert.equal(await readText(disk.restart(), '/wal/1'), expected.toString('latin1'));
     }
     assert.deepEqual(positions, new Set([2, 3, 4]));
     assert.equal(new SimulatedDisk().flipBit(), undefined);
@@ -232,7 +232,7 @@ describe('a slow disk', () => {
   });
 });
 
-function seeded(seed: number): SimulatedDisk {
+function createSeededDisk(seed: number): SimulatedDisk {
   return new SimulatedDisk({ random: new SeededRandom(seed) });
 }
 
@@ -243,7 +243,7 @@ async function create(disk: Disk, path: string, text: string): Promise<DiskFile>
   return file;
 }
 
-async function textOf(disk: Disk, path: string): Promise<string> {
+async function readText(disk: Disk, path: string): Promise<string> {
   const file = await disk.open(path, { mode: 'read' });
   const bytes = Buffer.alloc(await file.size());
   await file.read(bytes, 0);
@@ -251,6 +251,6 @@ async function textOf(disk: Disk, path: string): Promise<string> {
   return bytes.toString('latin1');
 }
 
-async function rejects(promise: Promise<unknown>, code: DiskErrorCode): Promise<void> {
+async function assertDiskError(promise: Promise<unknown>, code: DiskErrorCode): Promise<void> {
   await assert.rejects(promise, (error) => error instanceof DiskError && error.code === code);
 }

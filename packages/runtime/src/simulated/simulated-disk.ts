@@ -263,7 +263,7 @@ export class SimulatedDisk implements Disk {
     let node = tree.find(path);
     if (node === undefined && create) {
       node = tree.createFile(path);
-      this.#machine.watch(node);
+      this.#machine.trackFile(node);
     }
     if (node === undefined) {
       throw new DiskError('NOT_FOUND', path, `Cannot open ${path}: no such file or directory (simulated)`);

@@ -5,7 +5,7 @@ import type { SeededRandom } from './seeded-random.ts';
 import type { Latency } from './simulated-scheduler.ts';
 
 /** A failure that a test schedules. */
-export interface OrderedFault<Operation extends string, Code extends string> {
+export interface ScheduledFault<Operation extends string, Code extends string> {
   readonly operation: Operation;
   /** Matches only operations whose path or key contains this text. Matches all by default. */
   readonly path?: string;
@@ -17,17 +17,17 @@ export interface OrderedFault<Operation extends string, Code extends string> {
   readonly code?: Code;
 }
 
-interface Countdown<Operation extends string, Code extends string> extends OrderedFault<Operation, Code> {
-  passing: number;
-  failing: number;
+interface Countdown<Operation extends string, Code extends string> extends ScheduledFault<Operation, Code> {
+  successesLeft: number;
+  failuresLeft: number;
 }
 
 export class SimulatedFaults<Operation extends string, Code extends string> {
   readonly #codes: readonly [Code, ...Code[]];
-  #ordered: Countdown<Operation, Code>[] = [];
+  #scheduled: Countdown<Operation, Code>[] = [];
   #rates: Partial<Record<Operation, number>> = {};
   #latencies: Readonly<Record<Operation, Latency>>;
-  #slowness = 1;
+  #latencyFactor = 1;
 
   /** @param codes the error codes from which random failures are drawn */
   constructor(latencies: Readonly<Record<Operation, Latency>>, codes: readonly [Code, ...Code[]]) {
@@ -36,8 +36,8 @@ export class SimulatedFaults<Operation extends string, Code extends string> {
   }
 
   /** Schedules a failure. */
-  fail(fault: OrderedFault<Operation, Code>): void {
-    this.#ordered.push({ ...fault, passing: fault.after ?? 0, failing: fault.times ?? 1 });
+  fail(fault: ScheduledFault<Operation, Code>): void {
+    this.#scheduled.push({ ...fault, successesLeft: fault.after ?? 0, failuresLeft: fault.times ?? 1 });
   }
 
   /**
@@ -53,14 +53,14 @@ export class SimulatedFaults<Operation extends string, Code extends string> {
 
   /** Multiplies all latencies by `factor`. A factor of 1 restores normal speed. */
   slowDown(factor: number): void {
-    this.#slowness = factor;
+    this.#latencyFactor = factor;
   }
 
   /** Removes all scheduled failures, failure rates and the slowdown. */
   clear(): void {
-    this.#ordered = [];
+    this.#scheduled = [];
     this.#rates = {};
-    this.#slowness = 1;
+    this.#latencyFactor = 1;
   }
 
   /**
@@ -68,14 +68,14 @@ export class SimulatedFaults<Operation extends string, Code extends string> {
    * counters of scheduled failures.
    */
   next(operation: Operation, path: string, random: SeededRandom): Code | undefined {
-    for (const fault of this.#ordered) {
+    for (const fault of this.#scheduled) {
       if (fault.operation !== operation || !path.includes(fault.path ?? '')) {
         continue;
       }
-      if (fault.passing > 0) {
-        fault.passing -= 1;
-      } else if (fault.failing > 0) {
-        fault.failing -= 1;
+      if (fault.successesLeft > 0) {
+        fault.successesLeft -= 1;
+      } else if (fault.failuresLeft > 0) {
+        fault.failuresLeft -= 1;
         return fault.code ?? this.#codes[0];
       }
     }
@@ -88,6 +88,6 @@ export class SimulatedFaults<Operation extends string, Code extends string> {
 
   latency(operation: Operation): Latency {
     const { minMs, maxMs } = this.#latencies[operation];
-    return { minMs: minMs * this.#slowness, maxMs: maxMs * this.#slowness };
+    return { minMs: minMs * this.#latencyFactor, maxMs: maxMs * this.#latencyFactor };
   }
 }

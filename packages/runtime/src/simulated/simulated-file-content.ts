@@ -52,7 +52,7 @@ export class SimulatedFileContent {
    * For each sector that `syncLatestWrite` made durable out of order, the last sequence number that `durable`
    * contains.
    */
-  readonly #floors = new Map<number, number>();
+  readonly #durableSequenceBySector = new Map<number, number>();
   #sequence = 0;
 
   get size(): number {
@@ -88,7 +88,7 @@ export class SimulatedFileContent {
     const covered = this.#takePending(sequence);
     this.#durable = this.#apply(covered, { sectors: () => Infinity, size: covered.length - 1 });
     if (this.#pending.length === 0) {
-      this.#floors.clear();
+      this.#durableSequenceBySector.clear();
     }
   }
 
@@ -113,7 +113,7 @@ export class SimulatedFileContent {
       }
     }
     for (let sector = first; sector <= last; sector++) {
-      this.#floors.set(sector, latest.sequence);
+      this.#durableSequenceBySector.set(sector, latest.sequence);
     }
     this.#pending.pop();
   }
@@ -124,7 +124,7 @@ export class SimulatedFileContent {
    */
   failSync(sequence: number, random: SeededRandom, evicted: boolean): void {
     const covered = this.#takePending(sequence);
-    this.#durable = this.#apply(covered, this.#drawSurvival(covered, random));
+    this.#durable = this.#apply(covered, this.#chooseSurvival(covered, random));
     if (evicted) {
       const size = this.#current.size;
       this.#current = this.#durable.clone();
@@ -140,9 +140,9 @@ export class SimulatedFileContent {
   /** Simulates a power loss. Subsequent reads return the surviving content. */
   powerCut(random: SeededRandom): void {
     const lost = this.#takePending(Infinity);
-    this.#durable = this.#apply(lost, this.#drawSurvival(lost, random));
+    this.#durable = this.#apply(lost, this.#chooseSurvival(lost, random));
     this.#current = this.#durable.clone();
-    this.#floors.clear();
+    this.#durableSequenceBySector.clear();
   }
 
   /** Flips one bit in both the current and the durable content. */
@@ -215,7 +215,7 @@ export class SimulatedFileContent {
     for (let at = change.position; at < change.end;) {
       const sector = Math.floor(at / SECTOR_BYTES);
       const end = Math.min(change.end, (sector + 1) * SECTOR_BYTES);
-      if (change.sequence > (this.#floors.get(sector) ?? 0) && wanted(sector)) {
+      if (change.sequence > (this.#durableSequenceBySector.get(sector) ?? 0) && wanted(sector)) {
         target.write(change.bytes.subarray(at - change.position, end - change.position), at);
       }
       at = end;
@@ -223,7 +223,7 @@ export class SimulatedFileContent {
   }
 
   /** Randomly chooses which changes survive. Each case models one possible write-back order. */
-  #drawSurvival(changes: readonly Change[], random: SeededRandom): Survival {
+  #chooseSurvival(changes: readonly Change[], random: SeededRandom): Survival {
     const count = changes.length;
     switch (random.integer(8)) {
       case 0: // Nothing was written back.
@@ -234,25 +234,25 @@ export class SimulatedFileContent {
       case 3: {
         // Changes were written back in order, and the last one is torn.
         const torn = random.integer(count + 1);
-        const choice = memo(() => (random.integer(2) === 0 ? torn : torn - 1));
+        const choice = memoize(() => (random.integer(2) === 0 ? torn : torn - 1));
         return { sectors: choice, size: Math.min(count, torn + random.integer(2)) - 1 };
       }
       case 4:
       case 5: {
         // Each change survives completely or not at all.
         const kept = changes.map(() => random.integer(2) === 0);
-        const touching = touchingChanges(changes);
+        const writesBySector = indexWritesBySector(changes);
         return {
-          sectors: memo((sector) => touching.get(sector)?.findLast((index) => kept[index]) ?? -1),
+          sectors: memoize((sector) => writesBySector.get(sector)?.findLast((index) => kept[index]) ?? -1),
           size: random.integer(count + 1) - 1,
         };
       }
       default: {
         // Each sector survives independently.
-        const touching = touchingChanges(changes);
+        const writesBySector = indexWritesBySector(changes);
         return {
-          sectors: memo((sector) => {
-            const indexes = touching.get(sector) ?? [];
+          sectors: memoize((sector) => {
+            const indexes = writesBySector.get(sector) ?? [];
             return indexes[random.integer(indexes.length + 1)] ?? -1;
           }),
           size: random.integer(count + 1) - 1,
@@ -263,27 +263,27 @@ export class SimulatedFileContent {
 }
 
 /** Maps each sector to the indexes of the writes that touch it, in order. */
-function touchingChanges(changes: readonly Change[]): Map<number, number[]> {
-  const touching = new Map<number, number[]>();
+function indexWritesBySector(changes: readonly Change[]): Map<number, number[]> {
+  const writesBySector = new Map<number, number[]>();
   for (const [index, change] of changes.entries()) {
     if (change.bytes === undefined || change.end <= change.position) {
       continue;
     }
     const last = Math.floor((change.end - 1) / SECTOR_BYTES);
     for (let sector = Math.floor(change.position / SECTOR_BYTES); sector <= last; sector++) {
-      const indexes = touching.get(sector);
+      const indexes = writesBySector.get(sector);
       if (indexes === undefined) {
-        touching.set(sector, [index]);
+        writesBySector.set(sector, [index]);
       } else {
         indexes.push(index);
       }
     }
   }
-  return touching;
+  return writesBySector;
 }
 
 /** Memoizes the choice for each sector. */
-function memo(choose: SectorChoice): SectorChoice {
+function memoize(choose: SectorChoice): SectorChoice {
   const chosen = new Map<number, number>();
   return (sector) => {
     let choice = chosen.get(sector);

@@ -16,7 +16,7 @@ export class SimulatedFile implements DiskFile {
   readonly #boot: number;
   readonly #writable: boolean;
   #inFlight = 0;
-  #idle: (() => void) | undefined;
+  #onIdle: (() => void) | undefined;
   #closed: Promise<void> | undefined;
 
   constructor(path: string, node: FileNode, machine: SimulatedMachine, writable: boolean) {
@@ -29,7 +29,7 @@ export class SimulatedFile implements DiskFile {
   }
 
   read(target: Uint8Array, position: number): Promise<number> {
-    return this.#use('read', 'read', () => {
+    return this.#track('read', 'read', () => {
       this.#machine.checkFault('read', this.path, 'read');
       return this.#node.content.read(target, position);
     });
@@ -50,14 +50,14 @@ export class SimulatedFile implements DiskFile {
 
   sync(): Promise<void> {
     const covered = this.#node.content.sequence;
-    return this.#use('sync', 'sync', () => {
+    return this.#track('sync', 'sync', () => {
       this.#checkSync(covered);
       this.#node.content.sync(covered);
     });
   }
 
   truncate(size: number): Promise<void> {
-    return this.#use('resize', 'truncate', () => {
+    return this.#track('resize', 'truncate', () => {
       this.#checkWritable('truncate');
       this.#machine.checkFault('resize', this.path, 'truncate');
       this.#resize(size, 'truncate');
@@ -66,7 +66,7 @@ export class SimulatedFile implements DiskFile {
 
   /** As with NodeDisk, the new size is durable on success, and the old size is restored on failure. */
   allocate(size: number): Promise<void> {
-    return this.#use('resize', 'allocate', () => {
+    return this.#track('resize', 'allocate', () => {
       this.#checkWritable('allocate');
       this.#machine.checkFault('resize', this.path, 'allocate');
       const content = this.#node.content;
@@ -86,7 +86,7 @@ export class SimulatedFile implements DiskFile {
   }
 
   size(): Promise<number> {
-    return this.#use('metadata', 'stat', () => {
+    return this.#track('metadata', 'stat', () => {
       this.#machine.checkFault('metadata', this.path, 'stat');
       return this.#node.content.size;
     });
@@ -100,7 +100,7 @@ export class SimulatedFile implements DiskFile {
   async #close(): Promise<void> {
     if (this.#inFlight > 0) {
       await new Promise<void>((resolve) => {
-        this.#idle = resolve;
+        this.#onIdle = resolve;
       });
     }
     await this.#machine.perform('metadata', this.#boot, () => {
@@ -112,7 +112,7 @@ export class SimulatedFile implements DiskFile {
     operation: 'write' | 'sync',
     buffers: readonly Uint8Array[],
     position: number,
-    afterwards: (written: number) => void,
+    onWritten: (written: number) => void,
   ): Promise<void> {
     assert(Number.isSafeInteger(position) && position >= 0, `invalid position ${position} in ${this.path}`);
     const bytes = (): Uint8Array => Buffer.concat(buffers);
@@ -123,17 +123,17 @@ export class SimulatedFile implements DiskFile {
     if (this.#writable && this.#closed === undefined && this.#machine.boot === this.#boot) {
       this.#machine.writesInFlight.add(write);
     }
-    return this.#use(operation, 'write', () => {
+    return this.#track(operation, 'write', () => {
       this.#machine.writesInFlight.delete(write);
       this.#checkWritable('write');
-      const whole = bytes();
-      this.#writeWhatFits(whole, position);
-      afterwards(whole.length);
+      const data = bytes();
+      this.#writeOrFail(data, position);
+      onWritten(data.length);
     });
   }
 
   /** Writes all bytes. On an injected fault or a full disk, writes a random prefix and throws. */
-  #writeWhatFits(bytes: Uint8Array, position: number): void {
+  #writeOrFail(bytes: Uint8Array, position: number): void {
     const machine = this.#machine;
     const content = this.#node.content;
     const code = machine.faults.next('write', this.path, machine.random);
@@ -141,9 +141,9 @@ export class SimulatedFile implements DiskFile {
       content.write(bytes.subarray(0, machine.random.integer(bytes.length + 1)), position);
       throw machine.fault(code, this.path, 'write');
     }
-    const room = this.#room(position + bytes.length);
-    if (room < position + bytes.length) {
-      const fitting = Math.max(0, room - position);
+    const maxSize = this.#maxSize(position + bytes.length);
+    if (maxSize < position + bytes.length) {
+      const fitting = Math.max(0, maxSize - position);
       content.write(bytes.subarray(0, machine.random.integer(fitting + 1)), position);
       throw machine.fault('NO_SPACE', this.path, 'write');
     }
@@ -151,14 +151,14 @@ export class SimulatedFile implements DiskFile {
   }
 
   #resize(size: number, action: string): void {
-    if (this.#room(size) < size) {
+    if (this.#maxSize(size) < size) {
       throw this.#machine.fault('NO_SPACE', this.path, action);
     }
     this.#node.content.resize(size);
   }
 
   /** Returns the largest file size, up to `wanted`, that the free space allows. */
-  #room(wanted: number): number {
+  #maxSize(wanted: number): number {
     const size = this.#node.content.size;
     return wanted <= size ? wanted : Math.min(wanted, size + this.#machine.free);
   }
@@ -178,7 +178,7 @@ export class SimulatedFile implements DiskFile {
     }
   }
 
-  async #use<T>(operation: DiskOperation, action: string, complete: () => T): Promise<T> {
+  async #track<T>(operation: DiskOperation, action: string, complete: () => T): Promise<T> {
     if (this.#closed !== undefined) {
       throw new DiskError('OTHER', this.path, `Cannot ${action} ${this.path}: the file has been closed`);
     }
@@ -188,7 +188,7 @@ export class SimulatedFile implements DiskFile {
     } finally {
       this.#inFlight -= 1;
       if (this.#inFlight === 0) {
-        this.#idle?.();
+        this.#onIdle?.();
       }
     }
   }

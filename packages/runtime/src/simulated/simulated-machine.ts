@@ -81,7 +81,7 @@ export class SimulatedMachine {
   }
 
   /** Includes a file in the used space. */
-  watch(file: FileNode): void {
+  trackFile(file: FileNode): void {
     this.#files.add(file);
   }
 
@@ -109,8 +109,8 @@ export class SimulatedMachine {
   endProcess(): void {
     for (const write of this.writesInFlight) {
       const bytes = write.bytes();
-      const happened = [0, bytes.length, this.random.integer(bytes.length + 1)][this.random.integer(3)]!;
-      write.apply(bytes.subarray(0, happened));
+      const appliedLength = [0, bytes.length, this.random.integer(bytes.length + 1)][this.random.integer(3)]!;
+      write.apply(bytes.subarray(0, appliedLength));
     }
     this.writesInFlight.clear();
     this.locks.clear();
@@ -118,16 +118,16 @@ export class SimulatedMachine {
     for (const { node } of this.tree.files()) {
       node.references = 1;
     }
-    this.#forgetUnnamed();
+    this.#dropUnlinkedFiles();
   }
 
   /** Simulates a power loss, which keeps, loses or tears each unsynced change. */
   powerCut(): void {
     this.tree.powerCut(this.random);
-    this.#forgetUnnamed();
+    this.#dropUnlinkedFiles();
   }
 
-  #forgetUnnamed(): void {
+  #dropUnlinkedFiles(): void {
     this.#files = new Set(this.tree.files().map(({ node }) => node));
   }
 }

@@ -41,7 +41,7 @@ export interface SimulatedNetworkOptions {
 
 type Accept = (connection: Connection) => ConnectionHandler | undefined;
 
-interface Tie {
+interface Link {
   readonly ends: readonly [SimulatedConnection, SimulatedConnection];
   readonly hosts: readonly [string, string];
 }
@@ -50,13 +50,13 @@ export class SimulatedNetwork implements Network {
   readonly #scheduler: SimulatedScheduler;
   readonly #random: SeededRandom;
   readonly #listeners = new Map<string, Accept>();
-  readonly #ties = new Set<Tie>();
+  readonly #links = new Set<Link>();
   readonly #partitions = new Set<string>();
   /** The number of crashes of each host. */
   readonly #crashes = new Map<string, number>();
   readonly #wire: SimulatedWire;
   #latency: Latency;
-  #slowness = 1;
+  #latencyFactor = 1;
   #nextPort = FIRST_FREE_PORT;
 
   constructor(options: SimulatedNetworkOptions) {
@@ -69,10 +69,10 @@ export class SimulatedNetwork implements Network {
       soon: (task) => {
         this.#scheduler.clock.setTimer(0, task);
       },
-      forget: () => {
-        for (const tie of this.#ties) {
-          if (tie.ends.every((end) => end.over)) {
-            this.#ties.delete(tie);
+      onClosed: () => {
+        for (const tie of this.#links) {
+          if (tie.ends.every((end) => end.isClosed)) {
+            this.#links.delete(tie);
           }
         }
       },
@@ -91,7 +91,7 @@ export class SimulatedNetwork implements Network {
     const port = address.port === 0 ? this.#nextPort++ : address.port;
     const key = `${address.host}:${port}`;
     if (this.#listeners.has(key)) {
-      return Promise.reject(failure('EADDRINUSE', `listen EADDRINUSE: address already in use ${key}`));
+      return Promise.reject(networkError('EADDRINUSE', `listen EADDRINUSE: address already in use ${key}`));
     }
     this.#listeners.set(key, accept);
     return Promise.resolve({
@@ -115,23 +115,23 @@ export class SimulatedNetwork implements Network {
 
   /** Multiplies all latencies by `factor`. A factor of 1 restores normal speed. */
   slowDown(factor: number): void {
-    this.#slowness = factor;
+    this.#latencyFactor = factor;
   }
 
   /** Blocks all traffic between two hosts until `heal` is called. */
-  partition(one: string, other: string): void {
-    this.#partitions.add(pairKey(one, other));
-    this.#block(one, other, true);
+  partition(a: string, b: string): void {
+    this.#partitions.add(pairKey(a, b));
+    this.#block(a, b, true);
   }
 
-  heal(one: string, other: string): void {
-    this.#partitions.delete(pairKey(one, other));
-    this.#block(one, other, false);
+  heal(a: string, b: string): void {
+    this.#partitions.delete(pairKey(a, b));
+    this.#block(a, b, false);
   }
 
   /** Breaks the connections between two hosts. */
-  cut(one: string, other: string): void {
-    for (const { ends } of this.#tiesBetween(one, other)) {
+  resetConnections(a: string, b: string): void {
+    for (const { ends } of this.#linksBetween(a, b)) {
       for (const end of ends) {
         end.setBlocked(true);
         this.#travel(() => end.reset());
@@ -150,10 +150,10 @@ export class SimulatedNetwork implements Network {
         this.#listeners.delete(key);
       }
     }
-    for (const { ends, hosts } of this.#ties) {
+    for (const { ends, hosts } of this.#links) {
       ends.forEach((end, index) => {
         if (hosts[index] === host) {
-          end.vanish();
+          end.crash();
         }
       });
     }
@@ -170,7 +170,7 @@ export class SimulatedNetwork implements Network {
     return new Promise((resolve, reject) => {
       if (this.#partitions.has(pairKey(from, to.host))) {
         this.#scheduler.clock.setTimer(CONNECT_TIMEOUT_MS, () => {
-          reject(failure('ETIMEDOUT', `connect ETIMEDOUT ${target}`));
+          reject(networkError('ETIMEDOUT', `connect ETIMEDOUT ${target}`));
         });
         return;
       }
@@ -180,7 +180,7 @@ export class SimulatedNetwork implements Network {
           return;
         }
         if (accept === undefined) {
-          this.#travel(() => reject(failure('ECONNREFUSED', `connect ECONNREFUSED ${target}`)));
+          this.#travel(() => reject(networkError('ECONNREFUSED', `connect ECONNREFUSED ${target}`)));
           return;
         }
         const [client, server] = SimulatedConnection.pair(
@@ -188,7 +188,7 @@ export class SimulatedNetwork implements Network {
           { host: from, port: this.#nextPort++ },
           to,
         );
-        this.#ties.add({ ends: [client, server], hosts: [from, to.host] });
+        this.#links.add({ ends: [client, server], hosts: [from, to.host] });
         const handler = accept(server);
         if (handler === undefined) {
           server.destroy();
@@ -207,29 +207,29 @@ export class SimulatedNetwork implements Network {
 
   #travel(arrive: () => void): void {
     const latency = {
-      minMs: this.#latency.minMs * this.#slowness,
-      maxMs: this.#latency.maxMs * this.#slowness,
+      minMs: this.#latency.minMs * this.#latencyFactor,
+      maxMs: this.#latency.maxMs * this.#latencyFactor,
     };
     this.#scheduler.schedule(latency, this.#random, arrive);
   }
 
-  #block(one: string, other: string, blocked: boolean): void {
-    for (const { ends } of this.#tiesBetween(one, other)) {
+  #block(a: string, b: string, blocked: boolean): void {
+    for (const { ends } of this.#linksBetween(a, b)) {
       for (const end of ends) {
         end.setBlocked(blocked);
       }
     }
   }
 
-  #tiesBetween(one: string, other: string): Tie[] {
-    return [...this.#ties].filter(({ hosts }) => pairKey(hosts[0], hosts[1]) === pairKey(one, other));
+  #linksBetween(a: string, b: string): Link[] {
+    return [...this.#links].filter(({ hosts }) => pairKey(hosts[0], hosts[1]) === pairKey(a, b));
   }
 }
 
-function pairKey(one: string, other: string): string {
-  return one < other ? `${one} ${other}` : `${other} ${one}`;
+function pairKey(a: string, b: string): string {
+  return a < b ? `${a} ${b}` : `${b} ${a}`;
 }
 
-function failure(code: string, message: string): Error {
+function networkError(code: string, message: string): Error {
   return Object.assign(new Error(`${message} (simulated)`), { code });
 }

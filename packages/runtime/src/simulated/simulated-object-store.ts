@@ -48,11 +48,11 @@ const LATENCIES: Readonly<Record<ObjectOperation, Latency>> = {
 };
 
 /** The delay between the timeout of a LATE request and its effect. */
-const LATE: Latency = { minMs: 0, maxMs: 60_000 };
+const LATE_DELAY: Latency = { minMs: 0, maxMs: 60_000 };
 
-const DEFAULT_TIME_LIMIT_MS = 10_000;
+const DEFAULT_TIMEOUT_MS = 10_000;
 
-const MAX_LISTED = 1000;
+const MAX_KEYS_PER_LIST = 1000;
 
 export interface SimulatedObjectStoreOptions {
   /** Schedules completions. Without it, requests complete immediately. */
@@ -60,7 +60,7 @@ export interface SimulatedObjectStoreOptions {
   /** The source of random faults. Defaults to a fork of the generator of the scheduler, or to seed 0. */
   readonly random?: SeededRandom;
   /** The request timeout. Defaults to 10,000 ms. */
-  readonly timeLimitMs?: number;
+  readonly timeoutMs?: number;
 }
 
 export class SimulatedObjectStore implements ObjectStore {
@@ -75,14 +75,14 @@ export class SimulatedObjectStore implements ObjectStore {
   readonly #written = new Map<string, string>();
   readonly #scheduler: SimulatedScheduler | undefined;
   readonly #random: SeededRandom;
-  readonly #timeLimit: Latency;
+  readonly #timeout: Latency;
   #available = true;
 
   constructor(options: SimulatedObjectStoreOptions = {}) {
     this.#scheduler = options.scheduler;
     this.#random = options.random ?? options.scheduler?.random.fork() ?? new SeededRandom(0);
-    const limitMs = options.timeLimitMs ?? DEFAULT_TIME_LIMIT_MS;
-    this.#timeLimit = { minMs: limitMs, maxMs: limitMs };
+    const limitMs = options.timeoutMs ?? DEFAULT_TIMEOUT_MS;
+    this.#timeout = { minMs: limitMs, maxMs: limitMs };
   }
 
   /** The stored objects by key. */
@@ -104,24 +104,24 @@ export class SimulatedObjectStore implements ObjectStore {
     // Copy the body, because a late write must store the original bytes even if the caller has reused its
     // buffer.
     const sent = Buffer.concat(body);
-    let waiting = true;
-    const landing = this.#request('put', key, () => {
+    let callerIsWaiting = true;
+    const request = this.#request('put', key, () => {
       assert(
-        !waiting || sent.equals(Buffer.concat(body)),
+        !callerIsWaiting || sent.equals(Buffer.concat(body)),
         `the bytes of ${key} changed while it was written`,
       );
-      if (options.onlyNew === true && this.#objects.has(key)) {
+      if (options.ifAbsent === true && this.#objects.has(key)) {
         throw new ObjectStoreError('EXISTS', `Object ${key} already exists (simulated)`);
       }
       const digest = hash('sha1', sent);
       // Conditional writers compete for a key, and a late one may find it deleted.
-      if (options.onlyNew !== true)
+      if (options.ifAbsent !== true)
         assert.equal(this.#written.get(key) ?? digest, digest, `${key} was written again with different bytes`);
       this.#written.set(key, digest);
       this.#objects.set(key, sent);
     });
-    return landing.finally(() => {
-      waiting = false;
+    return request.finally(() => {
+      callerIsWaiting = false;
     });
   }
 
@@ -131,28 +131,28 @@ export class SimulatedObjectStore implements ObjectStore {
       range === undefined || (range.start >= 0 && range.length > 0),
       'a range must have a non-negative start and a positive length',
     );
-    let waiting = true;
-    const got = this.#request('get', key, () => {
+    let callerIsWaiting = true;
+    const request = this.#request('get', key, () => {
       const bytes = this.#objects.get(key);
       if (bytes === undefined) {
         throw new ObjectStoreError('NOT_FOUND', `Object ${key} does not exist (simulated)`);
       }
       const stored = range === undefined ? bytes : bytes.subarray(range.start, range.start + range.length);
       const found = this.tamper?.(key, stored, range?.start ?? 0).subarray(0, range?.length) ?? stored;
-      if (range?.into === undefined || !waiting) return new Uint8Array(found);
+      if (range?.into === undefined || !callerIsWaiting) return new Uint8Array(found);
       range.into.set(found);
       return range.into.subarray(0, found.length);
     });
-    const settled = (): void => void (waiting = false);
-    got.then(settled, settled);
-    return got;
+    const settled = (): void => void (callerIsWaiting = false);
+    request.then(settled, settled);
+    return request;
   }
 
   remove(keys: readonly string[]): Promise<void> {
     keys.forEach(assertObjectKey);
-    return this.#request('remove', keys.join(' '), (whole) => {
+    return this.#request('remove', keys.join(' '), (complete) => {
       for (const key of keys) {
-        if (whole || this.#random.chance(0.5)) {
+        if (complete || this.#random.chance(0.5)) {
           this.#objects.delete(key);
         }
       }
@@ -164,8 +164,8 @@ export class SimulatedObjectStore implements ObjectStore {
       [...this.#objects]
         .filter(([key]) => key.startsWith(prefix) && key > after)
         .map(([key, bytes]) => ({ key, bytes: bytes.length }))
-        .sort((one, other) => (one.key < other.key ? -1 : 1))
-        .slice(0, MAX_LISTED),
+        .sort((a, b) => (a.key < b.key ? -1 : 1))
+        .slice(0, MAX_KEYS_PER_LIST),
     );
   }
 
@@ -174,7 +174,7 @@ export class SimulatedObjectStore implements ObjectStore {
   }
 
   /** @param effect applies the request. If `complete` is false, it may apply only a part. */
-  #request<T>(operation: ObjectOperation, key: string, effect: (whole: boolean) => T): Promise<T> {
+  #request<T>(operation: ObjectOperation, key: string, effect: (complete: boolean) => T): Promise<T> {
     this.requests[operation] += 1;
     const fault = this.#available
       ? this.faults.next(operation, key, this.#random)
@@ -190,15 +190,15 @@ export class SimulatedObjectStore implements ObjectStore {
       if (fault === 'FAILED' || fault === 'REFUSED') {
         this.#after(oneWay, () => fail(fault === 'FAILED' ? 'UNAVAILABLE' : 'REFUSED'));
       } else if (fault === 'LATE') {
-        this.#after(this.#timeLimit, () => {
+        this.#after(this.#timeout, () => {
           fail('UNAVAILABLE');
-          this.#after(LATE, () => outcomeOf(() => effect(false)));
+          this.#after(LATE_DELAY, () => captureOutcome(() => effect(false)));
         });
       } else {
         this.#after(oneWay, () => {
-          const outcome = outcomeOf(() => effect(fault === undefined));
+          const outcome = captureOutcome(() => effect(fault === undefined));
           if (fault === 'LOST') {
-            this.#after(this.#timeLimit, () => fail('UNAVAILABLE'));
+            this.#after(this.#timeout, () => fail('UNAVAILABLE'));
           } else {
             this.#after(oneWay, () => ('error' in outcome ? reject(outcome.error) : resolve(outcome.value)));
           }
@@ -219,28 +219,28 @@ export class SimulatedObjectStore implements ObjectStore {
 /** After `kill`, no request of this process settles, but requests already sent still take effect. */
 export class SimulatedProcessObjectStore implements ObjectStore {
   readonly name: string;
-  readonly #world: SimulatedObjectStore;
+  readonly #store: SimulatedObjectStore;
   #alive = true;
 
-  constructor(world: SimulatedObjectStore) {
-    this.#world = world;
-    this.name = world.name;
+  constructor(store: SimulatedObjectStore) {
+    this.#store = store;
+    this.name = store.name;
   }
 
   put(key: string, body: readonly Uint8Array[], options?: PutOptions): Promise<void> {
-    return this.#whileAlive(() => this.#world.put(key, body, options));
+    return this.#whileAlive(() => this.#store.put(key, body, options));
   }
 
   get(key: string, range?: ObjectRange): Promise<Uint8Array> {
-    return this.#whileAlive(() => this.#world.get(key, range));
+    return this.#whileAlive(() => this.#store.get(key, range));
   }
 
   remove(keys: readonly string[]): Promise<void> {
-    return this.#whileAlive(() => this.#world.remove(keys));
+    return this.#whileAlive(() => this.#store.remove(keys));
   }
 
   list(prefix: string, after?: string): Promise<readonly StoredObject[]> {
-    return this.#whileAlive(() => this.#world.list(prefix, after));
+    return this.#whileAlive(() => this.#store.list(prefix, after));
   }
 
   close(): void {
@@ -267,7 +267,7 @@ export class SimulatedProcessObjectStore implements ObjectStore {
  * Captures the result or ObjectStoreError of `effect`. Other errors indicate a caller bug and propagate out
  * of the scheduler.
  */
-function outcomeOf<T>(effect: () => T): { readonly value: T } | { readonly error: ObjectStoreError } {
+function captureOutcome<T>(effect: () => T): { readonly value: T } | { readonly error: ObjectStoreError } {
   try {
     return { value: effect() };
   } catch (error) {

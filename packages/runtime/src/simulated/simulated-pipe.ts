@@ -28,7 +28,7 @@ const CHUNK_LIMITS = [1, 7, 100, 1460, ...new Array<number>(12).fill(WINDOW_BYTE
 /** The value with which a read buffer is filled after `data` returns. */
 const REUSED_BYTE = 0xdb;
 
-export interface PipeEnds {
+export interface PipeCallbacks {
   /** Runs `arrive` after a latency. */
   travel(arrive: () => void): void;
   /** Whether the receiver currently accepts data. */
@@ -41,48 +41,48 @@ export interface PipeEnds {
 }
 
 export class SimulatedPipe {
-  readonly #ends: PipeEnds;
+  readonly #callbacks: PipeCallbacks;
   readonly #random: SeededRandom;
   #queue: Uint8Array[] = [];
-  #unsent = 0;
+  #unsentBytes = 0;
   #written = 0;
-  readonly #waiting: { readonly upTo: number; readonly sent: () => void }[] = [];
+  readonly #sentCallbacks: { readonly upTo: number; readonly onSent: () => void }[] = [];
   #window = 0;
-  readonly #travelling: (Uint8Array | 'end')[] = [];
+  readonly #inFlight: (Uint8Array | 'end')[] = [];
   readonly #arrived: (Uint8Array | 'end')[] = [];
   #ending = false;
   #blocked = false;
   #closed = false;
 
-  constructor(random: SeededRandom, ends: PipeEnds) {
+  constructor(random: SeededRandom, callbacks: PipeCallbacks) {
     this.#random = random;
-    this.#ends = ends;
+    this.#callbacks = callbacks;
   }
 
-  get unsent(): number {
-    return this.#unsent;
+  get unsentBytes(): number {
+    return this.#unsentBytes;
   }
 
   /** @param onSent called when all buffers have been sent or discarded */
-  write(buffers: readonly Uint8Array[], sent?: () => void): void {
+  write(buffers: readonly Uint8Array[], onSent?: () => void): void {
     for (const buffer of buffers) {
       if (buffer.length > 0) {
         this.#queue.push(buffer);
-        this.#unsent += buffer.length;
+        this.#unsentBytes += buffer.length;
         this.#written += buffer.length;
       }
     }
-    if (sent !== undefined) {
-      this.#waiting.push({ upTo: this.#written, sent });
+    if (onSent !== undefined) {
+      this.#sentCallbacks.push({ upTo: this.#written, onSent });
     }
     this.#send();
-    this.#tellSent();
+    this.#notifySent();
   }
 
   /** Calls the callbacks of all writes that have been sent or discarded. */
-  #tellSent(): void {
-    while (this.#waiting.length > 0 && this.#waiting[0]!.upTo <= this.#written - this.#unsent) {
-      this.#waiting.shift()!.sent();
+  #notifySent(): void {
+    while (this.#sentCallbacks.length > 0 && this.#sentCallbacks[0]!.upTo <= this.#written - this.#unsentBytes) {
+      this.#sentCallbacks.shift()!.onSent();
     }
   }
 
@@ -93,9 +93,9 @@ export class SimulatedPipe {
   }
 
   /** Discards unsent bytes. If `graceful` is set, sends an end-of-stream marker. */
-  abandon(orderly: boolean): void {
+  abort(graceful: boolean): void {
     this.#drop();
-    if (orderly) {
+    if (graceful) {
       this.end();
     }
   }
@@ -108,8 +108,8 @@ export class SimulatedPipe {
 
   #drop(): void {
     this.#queue = [];
-    this.#unsent = 0;
-    this.#tellSent();
+    this.#unsentBytes = 0;
+    this.#notifySent();
   }
 
   /** While blocked, the pipe neither sends nor delivers data, and loses none. */
@@ -123,17 +123,17 @@ export class SimulatedPipe {
 
   /** Delivers arrived chunks while the receiver accepts them. */
   deliver(): void {
-    while (!this.#closed && !this.#blocked && this.#ends.ready()) {
+    while (!this.#closed && !this.#blocked && this.#callbacks.ready()) {
       const item = this.#arrived.shift();
       if (item === undefined) {
         return;
       }
       if (item === 'end') {
-        this.#ends.receiveEnd();
+        this.#callbacks.receiveEnd();
         return;
       }
       this.#window -= item.length;
-      this.#ends.receive(item);
+      this.#callbacks.receive(item);
       item.fill(REUSED_BYTE);
       this.#send();
     }
@@ -143,16 +143,16 @@ export class SimulatedPipe {
     if (this.#closed || this.#blocked) {
       return;
     }
-    const hadUnsent = this.#unsent > 0;
-    while (this.#unsent > 0 && WINDOW_BYTES - this.#window >= Math.min(this.#unsent, SENDABLE_BYTES)) {
+    const hadUnsent = this.#unsentBytes > 0;
+    while (this.#unsentBytes > 0 && WINDOW_BYTES - this.#window >= Math.min(this.#unsentBytes, SENDABLE_BYTES)) {
       const limit = CHUNK_LIMITS[this.#random.integer(CHUNK_LIMITS.length)]!;
-      const most = Math.min(limit, this.#unsent, WINDOW_BYTES - this.#window);
+      const maxLength = Math.min(limit, this.#unsentBytes, WINDOW_BYTES - this.#window);
       // Use the maximum size half of the time, so that large transfers also get large chunks.
-      const length = this.#random.integer(2) === 0 ? most : 1 + this.#random.integer(most);
+      const length = this.#random.integer(2) === 0 ? maxLength : 1 + this.#random.integer(maxLength);
       this.#window += length;
       this.#launch(this.#take(length));
     }
-    if (this.#unsent > 0) {
+    if (this.#unsentBytes > 0) {
       return;
     }
     if (this.#ending) {
@@ -160,15 +160,15 @@ export class SimulatedPipe {
       this.#launch('end');
     }
     if (hadUnsent) {
-      this.#ends.allSent();
+      this.#callbacks.allSent();
     }
   }
 
   #launch(item: Uint8Array | 'end'): void {
-    this.#travelling.push(item);
+    this.#inFlight.push(item);
     // Whichever timer fires first delivers the oldest chunk, which preserves the order.
-    this.#ends.travel(() => {
-      this.#arrived.push(this.#travelling.shift()!);
+    this.#callbacks.travel(() => {
+      this.#arrived.push(this.#inFlight.shift()!);
       this.deliver();
     });
   }
@@ -187,8 +187,8 @@ export class SimulatedPipe {
         this.#queue[0] = first.subarray(part.length);
       }
     }
-    this.#unsent -= length;
-    this.#tellSent();
+    this.#unsentBytes -= length;
+    this.#notifySent();
     return chunk;
   }
 }

@@ -12,7 +12,7 @@ describe('SimulatedScheduler', () => {
         scheduler.clock.setTimer(ms, resolve);
       });
     const work = async (name: string, ms: number): Promise<string> => {
-      for (let turn = 0; turn < 3; turn++) {
+      for (let i = 0; i < 3; i++) {
         await sleep(ms);
         log.push(`${name}@${scheduler.clock.monotonic()}`);
       }
@@ -28,7 +28,7 @@ describe('SimulatedScheduler', () => {
     const log: string[] = [];
     scheduler.clock.setTimer(1, () => {
       void (async () => {
-        for (let turn = 0; turn < 1000; turn++) {
+        for (let i = 0; i < 1000; i++) {
           await Promise.resolve();
         }
         await new Promise<void>((resolve) => {

@@ -97,17 +97,17 @@ export class SimulatedScheduler {
     const end = this.clock.monotonic() + ms;
     do {
       do {
-        await settle();
+        await flushMicrotasks();
         if (done()) {
           return;
         }
       } while (this.clock.runOne());
-    } while (this.clock.moveOn(end));
+    } while (this.clock.advanceToNextTimer(end));
   }
 }
 
 /** Resolves after all pending microtasks have run. */
-export function settle(): Promise<void> {
+export function flushMicrotasks(): Promise<void> {
   return new Promise((resolve) => {
     setImmediate(resolve);
   });

@@ -10,5 +10,5 @@ export interface SimulatedWire {
   /** Runs `task` asynchronously at the current simulated time. */
   soon(task: () => void): void;
   /** Reports that this end of a connection has closed. */
-  forget(connection: SimulatedConnection): void;
+  onClosed(connection: SimulatedConnection): void;
 }

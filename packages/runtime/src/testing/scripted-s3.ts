@@ -10,7 +10,7 @@ export interface ReceivedRequest {
 }
 
 /** A scripted response. Undefined sends nothing and keeps the connection open. */
-export type ScriptedAnswer =
+export type ScriptedResponse =
   | { readonly status: number; readonly headers?: Record<string, string>; readonly body?: string | Buffer }
   | ((response: ServerResponse) => void)
   | undefined;
@@ -19,7 +19,7 @@ export class ScriptedS3 {
   readonly requests: ReceivedRequest[] = [];
   connections = 0;
   /** Produces the response to each request. `index` starts at 0. */
-  answer: (request: ReceivedRequest, number: number) => ScriptedAnswer = () => ({ status: 200 });
+  respond: (request: ReceivedRequest, index: number) => ScriptedResponse = () => ({ status: 200 });
   readonly #server = createServer((request, response) => {
     const chunks: Buffer[] = [];
     request.on('data', (chunk: Buffer) => chunks.push(chunk));
@@ -58,7 +58,7 @@ export function s3Error(
   status: number,
   code: string,
   { details = '', headers = {} }: { details?: string; headers?: Record<string, string> } = {},
-): ScriptedAnswer {
+): ScriptedResponse {
   const body = `<?xml version="1.0" encoding="UTF-8"?>\n<Error><Code>${code}</Code><Message>It says ${code}</Message>${details}</Error>`;
   return { status, headers: { 'content-type': 'application/xml', ...headers }, body };
 }

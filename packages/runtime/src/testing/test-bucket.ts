@@ -14,7 +14,7 @@ import { buffer } from 'node:stream/consumers';
 import { NodeClock } from '../node/node-clock.ts';
 import { NodeRandom } from '../node/node-random.ts';
 import { openBucket, type BucketOptions } from '../node/open-bucket.ts';
-import { S3Requests } from '../node/s3-requests.ts';
+import { S3Client } from '../node/s3-requests.ts';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..');
 
@@ -48,19 +48,19 @@ export async function testBucket(name: string, isNew = false): Promise<TestBucke
   }
   await promisify(execFile)(script, ['start']);
   const drop = async (): Promise<void> => {
-    const all = { ...options, clock: new NodeClock(), random: new NodeRandom() };
-    const store = await openBucket(all);
-    for (let keys = await keysIn(store); keys.length > 0; keys = await keysIn(store))
+    const bucketOptions = { ...options, clock: new NodeClock(), random: new NodeRandom() };
+    const store = await openBucket(bucketOptions);
+    for (let keys = await listKeys(store); keys.length > 0; keys = await listKeys(store))
       await store.remove(keys);
     store.close();
     if (!isNew) return;
-    const requests = new S3Requests(new URL(`/${unique}`, options.endpoint), 'us-east-1', all);
+    const requests = new S3Client(new URL(`/${unique}`, options.endpoint), 'us-east-1', bucketOptions);
     await requests.send({ action: `remove ${unique}`, method: 'DELETE' }, buffer);
     requests.close();
   };
   return { missing: false, options, drop };
 }
 
-async function keysIn(store: Awaited<ReturnType<typeof openBucket>>): Promise<string[]> {
+async function listKeys(store: Awaited<ReturnType<typeof openBucket>>): Promise<string[]> {
   return (await store.list('')).map(({ key }) => key);
 }

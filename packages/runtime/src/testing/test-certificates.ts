@@ -10,7 +10,7 @@ export interface TestCertificate {
   readonly key: string;
 }
 
-export interface TestAuthority extends TestCertificate {
+export interface TestCa extends TestCertificate {
   /**
    * Issues a certificate.
    *
@@ -19,51 +19,51 @@ export interface TestAuthority extends TestCertificate {
    */
   sign(subject: string, days?: number): TestCertificate;
   /** Returns a PKCS12 keystore with the key and certificate. */
-  store(certificate: TestCertificate, password: string): Uint8Array;
+  toPkcs12(certificate: TestCertificate, password: string): Uint8Array;
 }
 
 const KEY = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes'];
 
-function inFolder<T>(work: (at: (name: string) => string, run: (...args: string[]) => void) => T): T {
-  const folder = mkdtempSync(join(tmpdir(), 'moldau-certificates-'));
-  const at = (name: string): string => join(folder, name);
+function withTempDirectory<T>(work: (pathTo: (name: string) => string, run: (...args: string[]) => void) => T): T {
+  const directory = mkdtempSync(join(tmpdir(), 'moldau-certificates-'));
+  const pathTo = (name: string): string => join(directory, name);
   try {
-    return work(at, (...args) => void execFileSync('openssl', args, { stdio: ['ignore', 'ignore', 'pipe'] }));
+    return work(pathTo, (...args) => void execFileSync('openssl', args, { stdio: ['ignore', 'ignore', 'pipe'] }));
   } finally {
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   }
 }
 
 /** Creates a CA. Returns undefined if openssl is not installed. */
-export function testAuthority(name = 'authority'): TestAuthority | undefined {
+export function createTestCa(name = 'authority'): TestCa | undefined {
   try {
     execFileSync('openssl', ['version'], { stdio: 'ignore' });
   } catch {
     return undefined;
   }
-  return inFolder((at, run) => {
-    run('req', '-x509', ...KEY, '-days', '9', '-subj', `/CN=${name}`, '-keyout', at('k'), '-out', at('c'));
-    const own = { cert: readFileSync(at('c'), 'utf8'), key: readFileSync(at('k'), 'utf8') };
-    return { ...own, sign: (subject, days = 9) => sign(own, subject, days), store };
+  return withTempDirectory((pathTo, run) => {
+    run('req', '-x509', ...KEY, '-days', '9', '-subj', `/CN=${name}`, '-keyout', pathTo('k'), '-out', pathTo('c'));
+    const ca = { cert: readFileSync(pathTo('c'), 'utf8'), key: readFileSync(pathTo('k'), 'utf8') };
+    return { ...ca, sign: (subject, days = 9) => sign(ca, subject, days), toPkcs12 };
   });
 }
 
-function sign(by: TestCertificate, subject: string, days: number): TestCertificate {
-  return inFolder((at, run) => {
-    writeFileSync(at('ca'), by.cert);
-    writeFileSync(at('ca.key'), by.key);
-    writeFileSync(at('ext'), 'subjectAltName=DNS:localhost,IP:127.0.0.1\n');
-    run('req', '-utf8', ...KEY, '-subj', subject, '-keyout', at('k'), '-out', at('r'));
-    const signing = ['-CA', at('ca'), '-CAkey', at('ca.key'), '-CAcreateserial', '-extfile', at('ext')];
-    run('x509', '-req', '-days', String(days), '-in', at('r'), ...signing, '-out', at('c'));
-    return { cert: readFileSync(at('c'), 'utf8'), key: readFileSync(at('k'), 'utf8') };
+function sign(issuer: TestCertificate, subject: string, days: number): TestCertificate {
+  return withTempDirectory((pathTo, run) => {
+    writeFileSync(pathTo('ca'), issuer.cert);
+    writeFileSync(pathTo('ca.key'), issuer.key);
+    writeFileSync(pathTo('ext'), 'subjectAltName=DNS:localhost,IP:127.0.0.1\n');
+    run('req', '-utf8', ...KEY, '-subj', subject, '-keyout', pathTo('k'), '-out', pathTo('r'));
+    const signing = ['-CA', pathTo('ca'), '-CAkey', pathTo('ca.key'), '-CAcreateserial', '-extfile', pathTo('ext')];
+    run('x509', '-req', '-days', String(days), '-in', pathTo('r'), ...signing, '-out', pathTo('c'));
+    return { cert: readFileSync(pathTo('c'), 'utf8'), key: readFileSync(pathTo('k'), 'utf8') };
   });
 }
 
-function store({ cert, key }: TestCertificate, password: string): Uint8Array {
-  return inFolder((at, run) => {
-    writeFileSync(at('c'), cert + key);
-    run('pkcs12', '-export', '-in', at('c'), '-passout', `pass:${password}`, '-out', at('p'));
-    return readFileSync(at('p'));
+function toPkcs12({ cert, key }: TestCertificate, password: string): Uint8Array {
+  return withTempDirectory((pathTo, run) => {
+    writeFileSync(pathTo('c'), cert + key);
+    run('pkcs12', '-export', '-in', pathTo('c'), '-passout', `pass:${password}`, '-out', pathTo('p'));
+    return readFileSync(pathTo('p'));
   });
 }

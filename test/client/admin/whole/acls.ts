@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import type { Acl } from '@moldau/client/admin/security/acls.ts';
 import { eventually } from '../eventually.ts';
-import type { Doors, Scene } from './scene.ts';
+import type { ClusterEndpoints, AdminSuite } from './scene.ts';
 
 const ALICE = { principal: 'User:alice', permission: 'allow', host: '*', pattern: 'literal' } as const;
-const RULES: readonly Required<Acl>[] = [
+const ACLS: readonly Required<Acl>[] = [
   { ...ALICE, resourceType: 'topic', resourceName: 'a-', pattern: 'prefixed', operation: 'all' },
   {
     ...ALICE,
@@ -26,20 +26,20 @@ const RULES: readonly Required<Acl>[] = [
   { ...ALICE, resourceType: 'user', resourceName: 'User:bob', operation: 'describe-tokens' },
 ];
 
-const asTexts = (rules: readonly Acl[]): string[] =>
-  rules
-    .map((rule) =>
-      Object.entries(rule)
+const normalize = (acls: readonly Acl[]): string[] =>
+  acls
+    .map((acl) =>
+      Object.entries(acl)
         .map(([name, value]) => `${name} ${value}`)
         .sort()
         .join(),
     )
     .sort();
 
-export function aclTests(scene: Scene<Doors>): void {
+export function aclTests(suite: AdminSuite<ClusterEndpoints>): void {
   void describe('ACLs', () => {
-    scene.test('deny everything by default', async () => {
-      await scene.asUser('alice', async (alice) => {
+    suite.test('deny everything by default', async () => {
+      await suite.asUser('alice', async (alice) => {
         await assert.rejects(alice.topics.create('a-1'), {
           code: 'TOPIC_AUTHORIZATION_FAILED',
           topic: 'a-1',
@@ -49,39 +49,39 @@ export function aclTests(scene: Scene<Doors>): void {
       });
     });
 
-    scene.test('can be created and listed for every resource type', async ({ admin }) => {
-      const wrong: readonly Acl[] = [
+    suite.test('can be created and listed for every resource type', async ({ admin }) => {
+      const invalid: readonly Acl[] = [
         { ...ALICE, resourceType: 'cluster', resourceName: 'another', operation: 'describe' },
         { ...ALICE, resourceType: 'topic', resourceName: 'a', principal: 'alice', operation: 'read' },
       ];
-      const made = await admin.acls.create([...RULES, ...wrong]);
+      const created = await admin.acls.create([...ACLS, ...invalid]);
       assert.deepEqual(
-        made.errors.map(({ code }) => code),
+        created.errors.map(({ code }) => code),
         ['INVALID_REQUEST', 'INVALID_REQUEST'],
       );
-      assert.equal(made.values.length, RULES.length);
-      const found = async (filter: Parameters<typeof admin.acls.list>[0], expected: readonly number[]) =>
+      assert.equal(created.values.length, ACLS.length);
+      const assertListed = async (filter: Parameters<typeof admin.acls.list>[0], expected: readonly number[]) =>
         assert.deepEqual(
-          asTexts(await admin.acls.list(filter)),
-          asTexts(expected.map((index) => RULES[index]!)),
+          normalize(await admin.acls.list(filter)),
+          normalize(expected.map((index) => ACLS[index]!)),
           JSON.stringify(filter),
         );
       await eventually(async () => {
-        await found({}, [...RULES.keys()]);
-        await found({ resourceType: 'topic', resourceName: 'a-no' }, [1]);
-        await found({ resourceType: 'topic', resourceName: 'a-no', pattern: 'match' }, [0, 1, 2]);
-        await found({ pattern: 'prefixed' }, [0]);
-        await found({ operation: 'create-tokens' }, [8]);
-        await found({ permission: 'deny', host: '127.0.0.1' }, [1]);
-        await found({ principal: 'User:nobody' }, []);
+        await assertListed({}, [...ACLS.keys()]);
+        await assertListed({ resourceType: 'topic', resourceName: 'a-no' }, [1]);
+        await assertListed({ resourceType: 'topic', resourceName: 'a-no', pattern: 'match' }, [0, 1, 2]);
+        await assertListed({ pattern: 'prefixed' }, [0]);
+        await assertListed({ operation: 'create-tokens' }, [8]);
+        await assertListed({ permission: 'deny', host: '127.0.0.1' }, [1]);
+        await assertListed({ principal: 'User:nobody' }, []);
       });
     });
 
-    scene.test('are enforced', async () => {
-      await scene.asUser('alice', async (alice) => {
+    suite.test('are enforced', async () => {
+      await suite.asUser('alice', async (alice) => {
         await eventually(async () => {
-          const made = await alice.topics.create(['a-1', 'a-no', 'b-1']);
-          const codes = [...made].map(({ error }) => error?.code);
+          const created = await alice.topics.create(['a-1', 'a-no', 'b-1']);
+          const codes = [...created].map(({ error }) => error?.code);
           assert.deepEqual(
             codes.map((code) => code === undefined || code === 'TOPIC_ALREADY_EXISTS'),
             [true, true, false],
@@ -92,11 +92,11 @@ export function aclTests(scene: Scene<Doors>): void {
           const described = await alice.topics.describe(['a-1', 'a-no', 'moved'], {
             authorizedOperations: true,
           });
-          const [may, mayNotRead, mayNot] = [...described];
-          assert.ok(may?.value?.authorizedOperations?.includes('read'));
-          assert.ok(!mayNotRead?.value?.authorizedOperations?.includes('read'));
-          assert.ok(mayNotRead?.value?.authorizedOperations?.includes('write'));
-          assert.equal(mayNot?.error?.code, 'TOPIC_AUTHORIZATION_FAILED');
+          const [readable, writeOnly, denied] = [...described];
+          assert.ok(readable?.value?.authorizedOperations?.includes('read'));
+          assert.ok(!writeOnly?.value?.authorizedOperations?.includes('read'));
+          assert.ok(writeOnly?.value?.authorizedOperations?.includes('write'));
+          assert.equal(denied?.error?.code, 'TOPIC_AUTHORIZATION_FAILED');
           const { authorizedOperations } = await alice.cluster.describe({ authorizedOperations: true });
           assert.deepEqual(authorizedOperations, ['describe']);
         });
@@ -108,17 +108,17 @@ export function aclTests(scene: Scene<Doors>): void {
       });
     });
 
-    scene.test('are deleted by filter, and the deleted ACLs are returned', async ({ admin }) => {
+    suite.test('are deleted by filter, and the deleted ACLs are returned', async ({ admin }) => {
       const removed = await admin.acls.delete([
         { resourceType: 'transactional-id' },
         { principal: 'User:alice', resourceType: 'topic' },
         { principal: 'User:nobody' },
       ]);
       assert.deepEqual(
-        removed.orThrow().map((rules) => asTexts(rules)),
-        [asTexts([RULES[5]!, RULES[6]!]), asTexts(RULES.slice(0, 3)), []],
+        removed.orThrow().map((acls) => normalize(acls)),
+        [normalize([ACLS[5]!, ACLS[6]!]), normalize(ACLS.slice(0, 3)), []],
       );
-      await scene.asUser('alice', (alice) =>
+      await suite.asUser('alice', (alice) =>
         eventually(() =>
           assert.rejects(alice.topics.describe('a-1'), { code: 'TOPIC_AUTHORIZATION_FAILED' }),
         ),

@@ -8,13 +8,13 @@ import {
   streamsGroupHeartbeatResponse,
 } from '@moldau/protocol/generated/streams-group-heartbeat.ts';
 import { eventually } from '../eventually.ts';
-import type { Running, Scene } from './scene.ts';
+import type { Running, AdminSuite } from './scene.ts';
 
 const RECORDS = 'records';
 
-export function groupTests(scene: Scene): void {
+export function groupTests(suite: AdminSuite): void {
   void describe('groups and transactions', () => {
-    scene.test('lists offsets and deletes records', async ({ kafka, admin }) => {
+    suite.test('lists offsets and deletes records', async ({ kafka, admin }) => {
       const steps = await admin.topics.apply([{ topic: RECORDS, partitions: 1, replicationFactor: 3 }]);
       assert.deepEqual(
         steps.map(({ step }) => step),
@@ -45,7 +45,7 @@ export function groupTests(scene: Scene): void {
       await eventually(async () => assert.equal((await admin.topics.describe(RECORDS)).partitions.length, 2));
     });
 
-    scene.test('describes, resets and deletes an empty group', async ({ admin }) => {
+    suite.test('describes, resets and deletes an empty group', async ({ admin }) => {
       const group = 'readers';
       const at = { topic: RECORDS, partition: 0 };
       (await admin.groups.alterOffsets(group, [{ ...at, offset: 3, metadata: 'mine' }])).orThrow();
@@ -72,7 +72,7 @@ export function groupTests(scene: Scene): void {
       assert.equal(deleted.get('nobody')?.error?.code, 'GROUP_ID_NOT_FOUND');
     });
 
-    scene.test('alters and deletes share group offsets', async ({ kafka, admin }) => {
+    suite.test('alters and deletes share group offsets', async ({ kafka, admin }) => {
       const group = 'sharers';
       const at = { topic: RECORDS, partition: 0 };
       {
@@ -86,8 +86,8 @@ export function groupTests(scene: Scene): void {
           assert.deepEqual([described.type, described.members.length], ['share', 1]);
         });
         assert.ok((await admin.groups.list({ types: ['share'] })).some((listed) => listed.group === group));
-        const refused = await admin.shareGroups.alterOffsets(group, [{ ...at, offset: 0 }]);
-        assert.equal(refused.errors[0]?.code, 'NON_EMPTY_GROUP');
+        const rejected = await admin.shareGroups.alterOffsets(group, [{ ...at, offset: 0 }]);
+        assert.equal(rejected.errors[0]?.code, 'NON_EMPTY_GROUP');
         await consumer.close();
         await reading;
       }
@@ -95,18 +95,18 @@ export function groupTests(scene: Scene): void {
       (await admin.shareGroups.alterOffsets(group, [{ ...at, offset: 3 }])).orThrow();
       await eventually(async () => {
         const offsets = await admin.shareGroups.offsets(group);
-        const own = offsets.find(({ partition }) => partition === 0);
-        assert.deepEqual([own?.startOffset, own?.lag], [3, 0]);
+        const first = offsets.find(({ partition }) => partition === 0);
+        assert.deepEqual([first?.startOffset, first?.lag], [3, 0]);
       });
       (await admin.shareGroups.deleteOffsets(group, [RECORDS])).orThrow();
       await eventually(async () => assert.deepEqual(await admin.shareGroups.offsets(group), []));
       await admin.groups.delete(group);
     });
 
-    scene.test('lists and describes a streams group', async (on) => {
-      const { admin } = on;
+    suite.test('lists and describes a streams group', async (running) => {
+      const { admin } = running;
       const group = 'streams';
-      await joinStreamsGroup(on, group);
+      await joinStreamsGroup(running, group);
       await eventually(async () => {
         const { type, members } = await admin.groups.describe(group);
         assert.equal(type, 'streams');
@@ -123,7 +123,7 @@ export function groupTests(scene: Scene): void {
       assert.deepEqual(await admin.groups.list({ protocolTypes: ['nothing'] }), []);
     });
 
-    scene.test('fencing a producer aborts its open transaction', async ({ kafka, admin }) => {
+    suite.test('fencing a producer aborts its open transaction', async ({ kafka, admin }) => {
       const transactionalId = 'writer';
       await using client = connect({ brokers: kafka.plain });
       await using producer = client.producer({ transactionalId });
@@ -133,7 +133,7 @@ export function groupTests(scene: Scene): void {
         assert.equal(open.state, 'Ongoing');
         const listed = await admin.transactions.list({ pattern: 'wri.*', states: ['Ongoing'] });
         assert.deepEqual(
-          listed.map((one) => one.transactionalId),
+          listed.map((entry) => entry.transactionalId),
           [transactionalId],
         );
         const { partitions } = await admin.topics.describe(RECORDS);
@@ -190,8 +190,8 @@ async function joinStreamsGroup({ cluster }: Running, group: string): Promise<vo
     clientTags: [],
   });
   await eventually(async () => {
-    const answer = await cluster.request({ coordinator: 'group', key: group }, api, message);
-    if (answer.message.errorCode !== 0) cluster.coordinatorMoved('group', group);
-    assert.equal(answer.message.errorCode, 0, answer.message.errorMessage ?? '');
+    const response = await cluster.request({ coordinator: 'group', key: group }, api, message);
+    if (response.message.errorCode !== 0) cluster.invalidateCoordinator('group', group);
+    assert.equal(response.message.errorCode, 0, response.message.errorMessage ?? '');
   });
 }

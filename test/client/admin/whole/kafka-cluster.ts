@@ -16,12 +16,12 @@ import { freePort } from '../../../interop/moldau-process.ts';
 
 interface Ports {
   readonly plain: number;
-  readonly login: number;
+  readonly sasl: number;
   readonly controller: number;
 }
 
 /** The file in each log directory that identifies its node. */
-const META = 'meta.properties';
+const META_PROPERTIES = 'meta.properties';
 /** The nodes that have the controller role. */
 const CONTROLLERS: readonly number[] = [0, 2];
 const NODES = [0, 1, 2] as const;
@@ -30,25 +30,25 @@ export const PASSWORDS = { alice: 'alice-secret', bob: 'bob-secret', carol: 'car
 
 export class KafkaCluster {
   readonly #installation: KafkaInstallation;
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #ports: readonly Ports[];
   readonly #nodes = new Map<number, KafkaProcess>();
 
-  private constructor(installation: KafkaInstallation, folder: string, ports: readonly Ports[]) {
+  private constructor(installation: KafkaInstallation, directory: string, ports: readonly Ports[]) {
     this.#installation = installation;
-    this.#folder = folder;
+    this.#directory = directory;
     this.#ports = ports;
   }
 
-  /** @throws MissingTool if Java or Maven is missing */
+  /** @throws MissingToolError if Java or Maven is missing */
   static async start(): Promise<KafkaCluster> {
     const installation = await installKafka();
-    const folder = await mkdtemp(join(tmpdir(), 'moldau-kafka-cluster-'));
+    const directory = await mkdtemp(join(tmpdir(), 'moldau-kafka-cluster-'));
     const ports: Ports[] = [];
     for (const _ of NODES) {
-      ports.push({ plain: await freePort(), login: await freePort(), controller: await freePort() });
+      ports.push({ plain: await freePort(), sasl: await freePort(), controller: await freePort() });
     }
-    const cluster = new KafkaCluster(installation, folder, ports);
+    const cluster = new KafkaCluster(installation, directory, ports);
     try {
       await cluster.startNode(0);
       await cluster.#format(1);
@@ -68,8 +68,8 @@ export class KafkaCluster {
   }
 
   /** The bootstrap addresses of the SASL listeners. */
-  get login(): string[] {
-    return this.#ports.map(({ login }) => `127.0.0.1:${login}`);
+  get sasl(): string[] {
+    return this.#ports.map(({ sasl }) => `127.0.0.1:${sasl}`);
   }
 
   /** Returns the port of the controller listener. */
@@ -79,51 +79,51 @@ export class KafkaCluster {
 
   /** Returns the two log directories of a node. */
   logDirs(node: number): readonly [string, string] {
-    return [join(this.#folder, `node-${node}`, 'data'), join(this.#folder, `node-${node}`, 'more')];
+    return [join(this.#directory, `node-${node}`, 'data'), join(this.#directory, `node-${node}`, 'more')];
   }
 
   /** Starts a stopped node. The first node is formatted as the only voter. */
   async startNode(node: number): Promise<void> {
-    const folder = join(this.#folder, `node-${node}`);
-    const settings = this.#settings(node);
-    this.#nodes.set(node, await KafkaProcess.start(this.#installation, folder, settings, ['--standalone']));
+    const directory = join(this.#directory, `node-${node}`);
+    const config = this.#config(node);
+    this.#nodes.set(node, await KafkaProcess.start(this.#installation, directory, config, ['--standalone']));
   }
 
   /** Writes meta.properties for a joining node, which is much faster than running the format tool. */
   async #format(node: number): Promise<void> {
-    const example = await readFile(join(this.logDirs(0)[0], META), 'utf8');
+    const example = await readFile(join(this.logDirs(0)[0], META_PROPERTIES), 'utf8');
     for (const path of this.logDirs(node)) {
       const directoryId = randomBytes(16).toString('base64url');
       const text = example
         .replace(/^node\.id=.*$/m, `node.id=${node}`)
         .replace(/^directory\.id=.*$/m, `directory.id=${directoryId}`);
       await mkdir(path, { recursive: true });
-      await writeFile(join(path, META), text);
+      await writeFile(join(path, META_PROPERTIES), text);
     }
   }
 
   async stopNode(node: number, signal: 'SIGTERM' | 'SIGKILL' = 'SIGTERM'): Promise<void> {
     const stopped = this.#nodes.get(node);
     this.#nodes.delete(node);
-    await stopped?.end(signal);
+    await stopped?.stop(signal);
   }
 
   async close(): Promise<void> {
     await Promise.all(Array.from(this.#nodes.keys(), (node) => this.stopNode(node, 'SIGKILL')));
-    await rm(this.#folder, { recursive: true, force: true });
+    await rm(this.#directory, { recursive: true, force: true });
   }
 
-  #settings(node: number): string[] {
-    const { plain, login, controller } = this.#ports[node]!;
-    const doors = `PLAINTEXT://127.0.0.1:${plain},LOGIN://127.0.0.1:${login}`;
+  #config(node: number): string[] {
+    const { plain, sasl, controller } = this.#ports[node]!;
+    const listeners = `PLAINTEXT://127.0.0.1:${plain},LOGIN://127.0.0.1:${sasl}`;
     const isController = CONTROLLERS.includes(node);
     const jaas = 'org.apache.kafka.common.security';
     const users = Object.entries(PASSWORDS).map(([user, password]) => `user_${user}="${password}"`);
     return [
       `node.id=${node}`,
       `process.roles=${isController ? 'broker,controller' : 'broker'}`,
-      `listeners=${doors}${isController ? `,CONTROLLER://127.0.0.1:${controller}` : ''}`,
-      `advertised.listeners=${doors}${isController ? `,CONTROLLER://127.0.0.1:${controller}` : ''}`,
+      `listeners=${listeners}${isController ? `,CONTROLLER://127.0.0.1:${controller}` : ''}`,
+      `advertised.listeners=${listeners}${isController ? `,CONTROLLER://127.0.0.1:${controller}` : ''}`,
       'controller.quorum.voters=',
       `controller.quorum.bootstrap.servers=127.0.0.1:${this.controllerPort(0)}`,
       'listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,LOGIN:SASL_PLAINTEXT',

@@ -5,16 +5,16 @@ import { join } from 'node:path';
 import { BrokerProcess } from '../../../crash/broker-process.ts';
 import { freePorts } from '../../../crash/free-ports.ts';
 import { PASSWORDS } from './kafka-cluster.ts';
-import type { Doors } from './scene.ts';
+import type { ClusterEndpoints } from './scene.ts';
 
 const BROKERS = 3;
 const USERS = Object.entries(PASSWORDS).map(([user, password]) => `user_${user}="${password}"`);
 
-export async function startLockedMoldau(): Promise<Doors> {
-  const folder = mkdtempSync(join(tmpdir(), 'moldau-locked-'));
+export async function startMoldauWithAcls(): Promise<ClusterEndpoints> {
+  const directory = mkdtempSync(join(tmpdir(), 'moldau-secured-'));
   const first = await freePorts(2 * BROKERS);
-  const config = join(folder, 'server.properties');
-  const settings = [
+  const config = join(directory, 'server.properties');
+  const configs = [
     `listeners=PLAINTEXT://127.0.0.1:${first},LOGIN://127.0.0.1:${first + 1}`,
     'listener.security.protocol.map=PLAINTEXT:PLAINTEXT,LOGIN:SASL_PLAINTEXT',
     'sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512',
@@ -23,18 +23,18 @@ export async function startLockedMoldau(): Promise<Doors> {
     'super.users=User:ANONYMOUS',
     'delegation.token.secret.key=a secret of this test',
   ];
-  writeFileSync(config, settings.join('\n'));
+  writeFileSync(config, configs.join('\n'));
   const flags = ['--brokers', String(BROKERS), '--config', config];
-  const brokers = new BrokerProcess(join(folder, 'data'), first, flags);
+  const brokers = new BrokerProcess(join(directory, 'data'), first, flags);
   await brokers.start();
-  const doors = (offset: number): string[] =>
+  const addresses = (offset: number): string[] =>
     Array.from({ length: BROKERS }, (_, index) => `127.0.0.1:${first + 2 * index + offset}`);
   return {
-    plain: doors(0),
-    login: doors(1),
+    plain: addresses(0),
+    sasl: addresses(1),
     async close() {
       await brokers.kill();
-      rmSync(folder, { recursive: true, force: true });
+      rmSync(directory, { recursive: true, force: true });
     },
   };
 }

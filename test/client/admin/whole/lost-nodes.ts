@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import { eventually } from '../eventually.ts';
-import type { Scene } from './scene.ts';
+import type { AdminSuite } from './scene.ts';
 
-export function lostNodesTests(scene: Scene): void {
+export function nodeFailureTests(suite: AdminSuite): void {
   void describe('after node failures', () => {
-    scene.test(
+    suite.test(
       'elects an unclean leader, cancels a stuck reassignment and unregisters a broker',
-      async (on) => {
-        const { kafka, admin } = on;
+      async (running) => {
+        const { kafka, admin } = running;
         const fragile = 'fragile';
         const steady = 'steady';
         await admin.topics.create([

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import { eventually } from '../eventually.ts';
-import type { Scene } from './scene.ts';
+import type { AdminSuite } from './scene.ts';
 
-export function placementTests(scene: Scene): void {
+export function placementTests(suite: AdminSuite): void {
   void describe('placement', () => {
-    scene.test('reassigns replicas and elects the preferred leader', async ({ admin }) => {
+    suite.test('reassigns replicas and elects the preferred leader', async ({ admin }) => {
       const topic = 'moved';
       await admin.topics.create({
         topic,
@@ -68,21 +68,21 @@ export function placementTests(scene: Scene): void {
       assert.deepEqual((await admin.reassignments.electLeaders('preferred', 'all')).errors, []);
     });
 
-    scene.test('moves replicas between the log directories of a broker', async ({ kafka, admin }) => {
+    suite.test('moves replicas between the log directories of a broker', async ({ kafka, admin }) => {
       const topic = 'between-directories';
       const partition = 0;
       await admin.topics.create({ topic, assignments: [[0]] });
-      const pathOf = async (): Promise<string> => {
+      const currentLogDir = async (): Promise<string> => {
         const described = await admin.logDirs.describe([0], { partitions: [{ topic, partition }] });
         const dirs = described.orThrow()[0]!;
         assert.deepEqual(dirs.map(({ path }) => path).sort(), [...kafka.logDirs(0)].sort());
         assert.ok(dirs.every(({ error, totalBytes, cordoned }) => !error && totalBytes > 0 && !cordoned));
-        const here = dirs.filter(({ replicas }) => replicas.some(({ isFuture }) => !isFuture));
-        assert.equal(here.length, 1);
-        return here[0]!.path;
+        const hosting = dirs.filter(({ replicas }) => replicas.some(({ isFuture }) => !isFuture));
+        assert.equal(hosting.length, 1);
+        return hosting[0]!.path;
       };
       let from = '';
-      await eventually(async () => void (from = await pathOf()));
+      await eventually(async () => void (from = await currentLogDir()));
       const to = kafka.logDirs(0).find((path) => path !== from)!;
       const moved = await admin.logDirs.move([
         { topic, partition, broker: 0, path: to },
@@ -93,7 +93,7 @@ export function placementTests(scene: Scene): void {
         [...moved].map(({ error }) => error?.code),
         [undefined, 'UNKNOWN_TOPIC_OR_PARTITION', 'LOG_DIR_NOT_FOUND'],
       );
-      await eventually(async () => assert.equal(await pathOf(), to));
+      await eventually(async () => assert.equal(await currentLogDir(), to));
       // A broker without the replica records the target directory, and immediately returns
       // REPLICA_NOT_AVAILABLE.
       await assert.rejects(
@@ -103,12 +103,12 @@ export function placementTests(scene: Scene): void {
       await admin.reassignments.alter({ topic, partition, replicas: [1] });
       await eventually(async () => {
         const dirs = await admin.logDirs.describe([1], { partitions: [{ topic, partition }] });
-        const [there] = dirs.orThrow()[0]!.filter(({ replicas }) => replicas.length > 0);
-        assert.equal(there?.path, kafka.logDirs(1)[1]);
+        const [targetDir] = dirs.orThrow()[0]!.filter(({ replicas }) => replicas.length > 0);
+        assert.equal(targetDir?.path, kafka.logDirs(1)[1]);
       });
     });
 
-    scene.test('describes several topics across multiple pages', async ({ admin }) => {
+    suite.test('describes several topics across multiple pages', async ({ admin }) => {
       const topics = ['paged-a', 'paged-b', 'paged-c'];
       await admin.topics.create(topics.map((topic) => ({ topic, partitions: 7, replicationFactor: 1 })));
       await eventually(async () => {

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import { eventually } from '../eventually.ts';
-import type { Scene } from './scene.ts';
+import type { AdminSuite } from './scene.ts';
 
-export function quorumTests(scene: Scene): void {
+export function quorumTests(suite: AdminSuite): void {
   void describe('the quorum', () => {
-    scene.test('promotes an observer controller to a voter and removes it again', async ({ kafka, admin }) => {
+    suite.test('promotes an observer controller to a voter and removes it again', async ({ kafka, admin }) => {
       let directoryId = '';
       await eventually(async () => {
         const { leader, voters, observers, nodes } = await admin.quorum.describe();
@@ -59,7 +59,7 @@ export function quorumTests(scene: Scene): void {
       });
     });
 
-    scene.test('describes the brokers and the authorized operations', async ({ admin }) => {
+    suite.test('describes the brokers and the authorized operations', async ({ admin }) => {
       await eventually(async () => {
         const { brokers, authorizedOperations } = await admin.cluster.describe({
           fenced: true,
@@ -83,14 +83,14 @@ export function quorumTests(scene: Scene): void {
           'idempotent-write',
         ]);
       });
-      await scene.asUser('carol', async (carol) => {
+      await suite.asUser('carol', async (carol) => {
         const seen = await carol.cluster.describe({ authorizedOperations: true });
         assert.deepEqual(seen.authorizedOperations, []);
         await assert.rejects(carol.quorum.describe(), { code: 'CLUSTER_AUTHORIZATION_FAILED' });
       });
     });
 
-    scene.test('disables and enables a feature and rejects invalid updates', async ({ admin }) => {
+    suite.test('disables and enables a feature and rejects invalid updates', async ({ admin }) => {
       const level = async (): Promise<number | undefined> =>
         (await admin.cluster.features({ broker: 1 })).find(({ name }) => name === 'streams.version')?.level;
       assert.equal(await level(), 1);

@@ -3,32 +3,32 @@ import { it, type TestContext } from 'node:test';
 import { createAdmin, type Admin } from '@moldau/client/admin/admin.ts';
 import { openCluster, type OpenCluster } from '@moldau/client/cluster/open-cluster.ts';
 import type { ClusterOptions } from '@moldau/client/cluster/cluster-options.ts';
-import { isToleratedGap } from '../../../interop/missing-tool.ts';
-import { Called } from './called.ts';
+import { isSkippable } from '../../../interop/missing-tool.ts';
+import { MethodCoverage } from './called.ts';
 import { PASSWORDS, type KafkaCluster } from './kafka-cluster.ts';
 
 /** The test timeout, which is reached only if a test hangs. */
-const TIME_LIMIT = 150_000;
+const TIMEOUT_MS = 150_000;
 
 /** The bootstrap addresses of the plaintext and SASL listeners. */
-export interface Doors {
+export interface ClusterEndpoints {
   readonly plain: string[];
-  readonly login: string[];
+  readonly sasl: string[];
   close(): Promise<void>;
 }
 
-export interface Running<Cluster extends Doors = KafkaCluster> {
+export interface Running<Cluster extends ClusterEndpoints = KafkaCluster> {
   readonly kafka: Cluster;
   /** A connection as a super user. */
   readonly cluster: OpenCluster;
   readonly admin: Admin;
 }
 
-export class Scene<Cluster extends Doors = KafkaCluster> {
-  readonly called = new Called();
+export class AdminSuite<Cluster extends ClusterEndpoints = KafkaCluster> {
+  readonly coverage = new MethodCoverage();
   readonly #start: () => Promise<Cluster>;
   #running: Running<Cluster> | undefined;
-  #missing = '';
+  #skipReason = '';
 
   constructor(start: () => Promise<Cluster>) {
     this.#start = start;
@@ -38,10 +38,10 @@ export class Scene<Cluster extends Doors = KafkaCluster> {
     try {
       const kafka = await this.#start();
       const cluster = openCluster({ brokers: kafka.plain, clientId: 'whole-admin' });
-      this.#running = { kafka, cluster, admin: this.called.watch(createAdmin(cluster)) };
+      this.#running = { kafka, cluster, admin: this.coverage.track(createAdmin(cluster)) };
     } catch (error) {
-      if (!isToleratedGap(error)) throw error;
-      this.#missing = (error as Error).message;
+      if (!isSkippable(error)) throw error;
+      this.#skipReason = (error as Error).message;
     }
   }
 
@@ -52,16 +52,16 @@ export class Scene<Cluster extends Doors = KafkaCluster> {
 
   /** Defines a test on the cluster. It is skipped if the cluster could not be started. */
   test(name: string, body: (running: Running<Cluster>) => Promise<void>): void {
-    void it(name, { timeout: TIME_LIMIT }, async (t: TestContext) => {
-      if (this.#running === undefined) t.skip(this.#missing);
+    void it(name, { timeout: TIMEOUT_MS }, async (t: TestContext) => {
+      if (this.#running === undefined) t.skip(this.#skipReason);
       else await body(this.#running);
     });
   }
 
   /** Runs `body` with an admin client that authenticates with `sasl`. */
   async as<T>(sasl: ClusterOptions['sasl'], body: (admin: Admin) => Promise<T>): Promise<T> {
-    await using cluster = openCluster({ brokers: this.#running!.kafka.login, sasl });
-    return await body(this.called.watch(createAdmin(cluster)));
+    await using cluster = openCluster({ brokers: this.#running!.kafka.sasl, sasl });
+    return await body(this.coverage.track(createAdmin(cluster)));
   }
 
   /** Runs `body` with an admin client that authenticates as a predefined PLAIN user. */

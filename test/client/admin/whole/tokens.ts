@@ -4,16 +4,16 @@ import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import type { DelegationToken } from '@moldau/client/admin/tokens/delegation-tokens.ts';
 import { eventually } from '../eventually.ts';
-import type { Doors, Scene } from './scene.ts';
+import type { ClusterEndpoints, AdminSuite } from './scene.ts';
 
-export function tokenTests(scene: Scene<Doors>): void {
+export function tokenTests(suite: AdminSuite<ClusterEndpoints>): void {
   void describe('delegation tokens', () => {
     let token: DelegationToken;
     const password = (): string => Buffer.from(token.hmac).toString('base64');
 
-    scene.test('can be created only by an authenticated user', async ({ admin }) => {
+    suite.test('can be created only by an authenticated user', async ({ admin }) => {
       await assert.rejects(admin.tokens.create(), { code: 'DELEGATION_TOKEN_REQUEST_NOT_ALLOWED' });
-      await scene.asUser('alice', async (alice) => {
+      await suite.asUser('alice', async (alice) => {
         token = await alice.tokens.create({ renewers: ['User:bob'], maxLifetime: 3_600_000 });
         const { owner, requester, renewers, issuedAt, expiresAt, maxAt } = token;
         assert.deepEqual([owner, requester, renewers], ['User:alice', 'User:alice', ['User:bob']]);
@@ -24,22 +24,22 @@ export function tokenTests(scene: Scene<Doors>): void {
         });
         const forBob = await alice.tokens.create({ owner: 'User:bob' });
         assert.deepEqual([forBob.owner, forBob.requester], ['User:bob', 'User:alice']);
-        const plain = (one: DelegationToken) => ({ ...one, hmac: [...one.hmac] });
+        const plain = (entry: DelegationToken) => ({ ...entry, hmac: [...entry.hmac] });
         await eventually(async () => {
           const seen = await alice.tokens.list();
           assert.deepEqual(seen.map(({ tokenId }) => tokenId).sort(), [token.tokenId, forBob.tokenId].sort());
           assert.deepEqual(plain(seen.find(({ tokenId }) => tokenId === token.tokenId)!), plain(token));
-          const ofBob = await alice.tokens.list({ owners: ['User:bob'] });
-          assert.equal(ofBob.length, 2, 'bob owns one token and may renew the other');
+          const bobTokens = await alice.tokens.list({ owners: ['User:bob'] });
+          assert.equal(bobTokens.length, 2, 'bob owns one token and may renew the other');
           assert.deepEqual(await alice.tokens.list({ owners: ['User:carol'] }), []);
         });
       });
     });
 
-    scene.test('authenticate as their owner but cannot create further tokens', async () => {
+    suite.test('authenticate as their owner but cannot create further tokens', async () => {
       for (const mechanism of ['SCRAM-SHA-256', 'SCRAM-SHA-512'] as const) {
         await eventually(() =>
-          scene.as(
+          suite.as(
             { mechanism, username: token.tokenId, password: password(), delegationToken: true },
             async (bearer) => {
               assert.deepEqual((await bearer.cluster.describe()).brokers.length, 3);
@@ -52,8 +52,8 @@ export function tokenTests(scene: Scene<Doors>): void {
       }
     });
 
-    scene.test('can be renewed only by their renewers', async () => {
-      await scene.asUser('bob', async (bob) => {
+    suite.test('can be renewed only by their renewers', async () => {
+      await suite.asUser('bob', async (bob) => {
         const until = await bob.tokens.renew(token.hmac, { for: 600_000 });
         assert.ok(until > Date.now() && until < token.maxAt);
         assert.equal(await bob.tokens.renew(token.hmac), token.maxAt, 'renewal is capped at the maximum lifetime');
@@ -62,13 +62,13 @@ export function tokenTests(scene: Scene<Doors>): void {
           code: 'DELEGATION_TOKEN_NOT_FOUND',
         });
       });
-      await scene.asUser('carol', (carol) =>
+      await suite.asUser('carol', (carol) =>
         assert.rejects(carol.tokens.renew(token.hmac), { code: 'DELEGATION_TOKEN_OWNER_MISMATCH' }),
       );
     });
 
-    scene.test('can be expired', async () => {
-      await scene.asUser('alice', async (alice) => {
+    suite.test('can be expired', async () => {
+      await suite.asUser('alice', async (alice) => {
         const soon = await alice.tokens.expire(token.hmac, { in: 300_000 });
         assert.ok(soon > Date.now() && soon < token.maxAt);
         const now = await alice.tokens.expire(token.hmac);
@@ -85,7 +85,7 @@ export function tokenTests(scene: Scene<Doors>): void {
       } as const;
       await eventually(() =>
         assert.rejects(
-          scene.as(sasl, (bearer) => bearer.topics.list()),
+          suite.as(sasl, (bearer) => bearer.topics.list()),
           { code: 'SASL_AUTHENTICATION_FAILED' },
         ),
       );

@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import { eventually } from '../eventually.ts';
-import type { Scene } from './scene.ts';
+import type { AdminSuite } from './scene.ts';
 
-export function userTests(scene: Scene): void {
+export function userTests(suite: AdminSuite): void {
   void describe('users', () => {
     const password = 'Pässwört, = 1';
-    scene.test('can be created, authenticate, change their password and be deleted', async ({ admin }) => {
-      const logsIn = (mechanism: 'SCRAM-SHA-256' | 'SCRAM-SHA-512', secret = password) =>
-        scene.as({ mechanism, username: 'dave', password: secret }, (dave) => dave.topics.list());
+    suite.test('can be created, authenticate, change their password and be deleted', async ({ admin }) => {
+      const authenticate = (mechanism: 'SCRAM-SHA-256' | 'SCRAM-SHA-512', secret = password) =>
+        suite.as({ mechanism, username: 'dave', password: secret }, (dave) => dave.topics.list());
       await admin.users.set({ user: 'dave', password, mechanism: 'SCRAM-SHA-256', iterations: 8_192 });
       await admin.users.set([
         { user: 'dave', password },
@@ -22,17 +22,17 @@ export function userTests(scene: Scene): void {
       await eventually(async () => {
         assert.deepEqual(await admin.users.describe('dave'), { user: 'dave', credentials });
         assert.deepEqual((await admin.users.list()).map(({ user }) => user).sort(), ['dave', 'erin']);
-        assert.deepEqual(await logsIn('SCRAM-SHA-256'), []);
-        assert.deepEqual(await logsIn('SCRAM-SHA-512'), []);
+        assert.deepEqual(await authenticate('SCRAM-SHA-256'), []);
+        assert.deepEqual(await authenticate('SCRAM-SHA-512'), []);
       });
       await admin.users.set({ user: 'dave', password: 'another' });
       await eventually(() =>
-        assert.rejects(logsIn('SCRAM-SHA-512'), {
+        assert.rejects(authenticate('SCRAM-SHA-512'), {
           code: 'SASL_AUTHENTICATION_FAILED',
           message: /user dave \(SCRAM-SHA-512\)/,
         }),
       );
-      await eventually(async () => assert.deepEqual(await logsIn('SCRAM-SHA-512', 'another'), []));
+      await eventually(async () => assert.deepEqual(await authenticate('SCRAM-SHA-512', 'another'), []));
       const removed = await admin.users.delete([
         { user: 'dave', mechanism: 'SCRAM-SHA-256' },
         { user: 'nobody', mechanism: 'SCRAM-SHA-256' },
@@ -42,12 +42,12 @@ export function userTests(scene: Scene): void {
         [undefined, 'RESOURCE_NOT_FOUND'],
       );
       await eventually(async () => {
-        await assert.rejects(logsIn('SCRAM-SHA-256'), { code: 'SASL_AUTHENTICATION_FAILED' });
+        await assert.rejects(authenticate('SCRAM-SHA-256'), { code: 'SASL_AUTHENTICATION_FAILED' });
         assert.deepEqual((await admin.users.describe('dave')).credentials, [credentials[1]]);
       });
     });
 
-    scene.test('quotas can be filtered by every entity type', async ({ admin }) => {
+    suite.test('quotas can be filtered by every entity type', async ({ admin }) => {
       const all = [
         { entity: { user: 'u' }, values: { producer_byte_rate: 1_000 } },
         { entity: { user: null }, values: { producer_byte_rate: 2_000 } },
@@ -67,7 +67,7 @@ export function userTests(scene: Scene): void {
             return `${parts.sort().join()}: ${JSON.stringify(values)}`;
           })
           .sort();
-      const told = async (
+      const assertDescribed = async (
         filter: Parameters<typeof admin.quotas.describe>[0],
         expected: readonly number[],
       ): Promise<void> =>
@@ -77,26 +77,26 @@ export function userTests(scene: Scene): void {
           JSON.stringify(filter),
         );
       await eventually(async () => {
-        await told({}, [0, 1, 2, 3, 4, 5, 6, 7]);
-        await told({ user: 'u' }, [0, 2]);
-        await told({ user: 'u', strict: true }, [0]);
-        await told({ user: null }, [1, 3]);
-        await told({ user: { any: true }, 'client-id': { any: true } }, [2, 3]);
-        await told({ 'client-id': { any: true }, strict: true }, [4, 5]);
-        await told({ ip: { any: true } }, [6, 7]);
-        await told({ ip: null }, [7]);
+        await assertDescribed({}, [0, 1, 2, 3, 4, 5, 6, 7]);
+        await assertDescribed({ user: 'u' }, [0, 2]);
+        await assertDescribed({ user: 'u', strict: true }, [0]);
+        await assertDescribed({ user: null }, [1, 3]);
+        await assertDescribed({ user: { any: true }, 'client-id': { any: true } }, [2, 3]);
+        await assertDescribed({ 'client-id': { any: true }, strict: true }, [4, 5]);
+        await assertDescribed({ ip: { any: true } }, [6, 7]);
+        await assertDescribed({ ip: null }, [7]);
       });
-      const refused = await admin.quotas.alter([
+      const rejected = await admin.quotas.alter([
         { entity: { ip: '10.0.0.2' }, set: { producer_byte_rate: 1 } },
         { entity: { user: 'v' }, set: { producer_byte_rate: -1 } },
         { entity: { user: 'u', ip: '10.0.0.1' }, set: { producer_byte_rate: 1 } },
       ]);
       assert.deepEqual(
-        refused.errors.map(({ code }) => code),
+        rejected.errors.map(({ code }) => code),
         ['INVALID_REQUEST', 'INVALID_REQUEST', 'INVALID_REQUEST'],
       );
       assert.match(
-        refused.errors[0]!.message,
+        rejected.errors[0]!.message,
         /producer_byte_rate\. The only quota for an IP address is connection_creation_rate/,
       );
       await admin.quotas.alter(
@@ -105,7 +105,7 @@ export function userTests(scene: Scene): void {
       );
       const removals = all.map(({ entity, values }) => ({ entity, remove: Object.keys(values) }));
       (await admin.quotas.alter(removals)).orThrow();
-      await eventually(() => told({}, []));
+      await eventually(() => assertDescribed({}, []));
     });
   });
 }

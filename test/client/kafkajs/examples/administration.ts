@@ -6,7 +6,7 @@ export const topics: Example = async ({ kafka, lib, uniqueName }) => {
   const admin = kafka.admin();
   await admin.connect();
   const topic = uniqueName('admin');
-  const told: unknown[] = [];
+  const results: unknown[] = [];
   const create = (): Promise<boolean> =>
     admin.createTopics({
       topics: [
@@ -18,11 +18,11 @@ export const topics: Example = async ({ kafka, lib, uniqueName }) => {
         },
       ],
     });
-  told.push(await create(), await create());
-  told.push((await admin.listTopics()).includes(topic));
+  results.push(await create(), await create());
+  results.push((await admin.listTopics()).includes(topic));
   await admin.createPartitions({ topicPartitions: [{ topic, count: 3 }] });
   const metadata = await admin.fetchTopicMetadata({ topics: [topic] });
-  told.push(
+  results.push(
     metadata.topics.map(({ name, partitions }) => [
       name === topic,
       partitions
@@ -35,7 +35,7 @@ export const topics: Example = async ({ kafka, lib, uniqueName }) => {
     includeSynonyms: false,
     resources: [{ type: lib.ConfigResourceTypes.TOPIC, name: topic, configNames: ['cleanup.policy'] }],
   });
-  told.push(
+  results.push(
     described.resources.map(({ resourceType, errorCode, errorMessage, ...resource }) => ({
       resourceType,
       errorCode,
@@ -58,17 +58,17 @@ export const topics: Example = async ({ kafka, lib, uniqueName }) => {
     ],
   });
   const reassignments = await admin.listPartitionReassignments({ topics: [{ topic, partitions: [0, 1] }] });
-  told.push(reassignments);
+  results.push(reassignments);
   await admin.deleteTopics({ topics: [topic] });
   await admin.disconnect();
-  return told;
+  return results;
 };
 
 export const offsets: Example = async ({ kafka, topic: newTopic, uniqueName }) => {
   const topic = await newTopic(2);
   const groupId = uniqueName('group');
   // Use recent timestamps, so that retention does not delete the records.
-  const hour = Date.now() - 3_600_000;
+  const oneHourAgo = Date.now() - 3_600_000;
   const producer = kafka.producer();
   await producer.connect();
   await producer.send({
@@ -76,7 +76,7 @@ export const offsets: Example = async ({ kafka, topic: newTopic, uniqueName }) =
     messages: [1, 2, 3].map((second) => ({
       value: `v${second}`,
       partition: 0,
-      timestamp: String(hour + second * 1_000),
+      timestamp: String(oneHourAgo + second * 1_000),
     })),
   });
   await producer.disconnect();
@@ -86,23 +86,23 @@ export const offsets: Example = async ({ kafka, topic: newTopic, uniqueName }) =
     list.toSorted((a, b) => a.partition - b.partition);
   const committed = async (): Promise<unknown> =>
     (await admin.fetchOffsets({ groupId, topics: [topic] })).map(({ partitions }) => byPartition(partitions));
-  const told: unknown[] = [
+  const results: unknown[] = [
     byPartition(await admin.fetchTopicOffsets(topic)),
-    byPartition(await admin.fetchTopicOffsetsByTimestamp(topic, hour + 2_000)),
+    byPartition(await admin.fetchTopicOffsetsByTimestamp(topic, oneHourAgo + 2_000)),
     byPartition(await admin.fetchTopicOffsetsByTimestamp(topic)),
     await committed(),
   ];
   await admin.setOffsets({ groupId, topic, partitions: [{ partition: 0, offset: '2' }] });
-  told.push(await committed());
+  results.push(await committed());
   await admin.resetOffsets({ groupId, topic, earliest: true });
   // KafkaJS commits -2 for the earliest offset, and replaces it with a real offset when `resolveOffsets` is
   // set.
   const reset = await admin.fetchOffsets({ groupId, topics: [topic], resolveOffsets: true });
-  told.push(reset.map(({ partitions }) => byPartition(partitions)));
+  results.push(reset.map(({ partitions }) => byPartition(partitions)));
   await admin.deleteTopicRecords({ topic, partitions: [{ partition: 0, offset: '2' }] });
-  told.push(byPartition(await admin.fetchTopicOffsets(topic)));
+  results.push(byPartition(await admin.fetchTopicOffsets(topic)));
   await admin.disconnect();
-  return told;
+  return results;
 };
 
 export const groups: Example = async ({ kafka, lib, topic: newTopic, uniqueName }) => {
@@ -117,37 +117,37 @@ export const groups: Example = async ({ kafka, lib, topic: newTopic, uniqueName 
   consumer.on(consumer.events.GROUP_JOIN, () => joined.resolve());
   await consumer.run({ eachMessage: async () => {} });
   await joined.promise;
-  const told: unknown[] = [];
+  const results: unknown[] = [];
   const listed = await admin.listGroups();
-  told.push(
+  results.push(
     listed.groups.filter((group) => group.groupId === groupId).map(({ protocolType }) => protocolType),
   );
   const { groups: described } = await admin.describeGroups([groupId]);
   const [member] = described[0]!.members;
-  told.push(described.map(({ protocol, protocolType, state }) => [protocol, protocolType, state]));
+  results.push(described.map(({ protocol, protocolType, state }) => [protocol, protocolType, state]));
   const metadata = lib.AssignerProtocol.MemberMetadata.decode(member!.memberMetadata);
   const assignment = lib.AssignerProtocol.MemberAssignment.decode(member!.memberAssignment);
-  told.push(metadata?.topics.length, Object.values(assignment!.assignment));
-  const refused = await admin
+  results.push(metadata?.topics.length, Object.values(assignment!.assignment));
+  const deleteError = await admin
     .deleteGroups([groupId])
     .catch((error: InstanceType<typeof lib.KafkaJSDeleteGroupsError>) => {
       const [group] = error.groups;
       return [error.name, group?.errorCode, (group?.error as { type?: string } | undefined)?.type];
     });
-  told.push(refused);
+  results.push(deleteError);
   const running = await admin
     .setOffsets({ groupId, topic, partitions: [{ partition: 0, offset: '0' }] })
     .catch(({ name }: Error) => name);
-  told.push(running);
+  results.push(running);
   await consumer.disconnect();
   const deleted = await admin.deleteGroups([groupId]);
-  told.push(deleted.map(({ errorCode }) => errorCode));
+  results.push(deleted.map(({ errorCode }) => errorCode));
   const cluster = await admin.describeCluster();
-  told.push(
+  results.push(
     cluster.brokers.map((broker) => Object.keys(broker).toSorted())[0],
     typeof cluster.clusterId,
     typeof cluster.controller,
   );
   await admin.disconnect();
-  return told;
+  return results;
 };

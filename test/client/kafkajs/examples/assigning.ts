@@ -6,15 +6,15 @@ import { type Example, type Library } from '../scene.ts';
 
 const PARTITIONS = 4;
 
-const weighing =
+const weightedAssigner =
   ({ AssignerProtocol: { MemberAssignment, MemberMetadata } }: Library, weight: number) =>
   ({ cluster }: { cluster: Kafkajs.Cluster }): Kafkajs.Assigner => ({
     name: 'WeighingAssigner',
     version: 1,
     async assign({ members, topics }) {
-      const weightOf = ({ memberMetadata }: Kafkajs.GroupMember): number =>
+      const getWeight = ({ memberMetadata }: Kafkajs.GroupMember): number =>
         MemberMetadata.decode(memberMetadata)!.userData.readInt8();
-      const heaviest = members.toSorted((a, b) => weightOf(b) - weightOf(a))[0]!;
+      const heaviest = members.toSorted((a, b) => getWeight(b) - getWeight(a))[0]!;
       const assignment: Kafkajs.Assignment = {};
       for (const topic of topics) {
         const partitions = cluster.findTopicPartitionMetadata(topic) as Kafkajs.PartitionMetadata[];
@@ -48,7 +48,7 @@ export const customAssigner: Example = async ({ lib, kafka, topic: newTopic, uni
       groupId,
       maxWaitTimeInMs: 100,
       heartbeatInterval: 100,
-      partitionAssigners: [weighing(lib, weight), lib.PartitionAssigners.roundRobin],
+      partitionAssigners: [weightedAssigner(lib, weight), lib.PartitionAssigners.roundRobin],
     });
     consumers.push(consumer);
     await consumer.connect();
@@ -69,6 +69,6 @@ export const customAssigner: Example = async ({ lib, kafka, topic: newTopic, uni
   }));
   await producer.send({ topic, messages });
   while (read.size < PARTITIONS) await new Promise((resolve) => setTimeout(resolve, 20));
-  await Promise.all([producer, ...consumers].map((one) => one.disconnect()));
+  await Promise.all([producer, ...consumers].map((client) => client.disconnect()));
   return { protocol: group.protocol, read: [...read].toSorted() };
 };

@@ -65,8 +65,8 @@ export const customLogger: Example = async ({ lib, brokers }) => {
     logLevel: lib.logLevel.WARN,
     logCreator: (level) => {
       created.push(level);
-      return ({ namespace, level: own, label, log }) =>
-        void entries.push({ namespace, label, level: own, message: log.message, extra: log['extra_data'] });
+      return ({ namespace, level: entryLevel, label, log }) =>
+        void entries.push({ namespace, label, level: entryLevel, message: log.message, extra: log['extra_data'] });
     },
   });
   kafka.logger().warn('careful', { extra_data: true });

@@ -2,9 +2,9 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import type { Example, Scene } from '../scene.ts';
+import type { Example, ExampleFixture } from '../scene.ts';
 
-async function filled({ kafka, topic: newTopic }: Scene, count: number): Promise<string> {
+async function createFilledTopic({ kafka, topic: newTopic }: ExampleFixture, count: number): Promise<string> {
   const topic = await newTopic();
   const producer = kafka.producer();
   await producer.connect();
@@ -16,9 +16,9 @@ async function filled({ kafka, topic: newTopic }: Scene, count: number): Promise
   return topic;
 }
 
-export const pausing: Example = async (scene) => {
-  const topic = await filled(scene, 6);
-  const consumer = scene.kafka.consumer({ groupId: scene.uniqueName('group'), maxWaitTimeInMs: 100 });
+export const pausing: Example = async (fixture) => {
+  const topic = await createFilledTopic(fixture, 6);
+  const consumer = fixture.kafka.consumer({ groupId: fixture.uniqueName('group'), maxWaitTimeInMs: 100 });
   await consumer.connect();
   await consumer.subscribe({ topics: [topic], fromBeginning: true });
   const read: string[] = [];
@@ -52,9 +52,9 @@ export const pausing: Example = async (scene) => {
   return { read, states };
 };
 
-export const seeking: Example = async (scene) => {
-  const topic = await filled(scene, 6);
-  const consumer = scene.kafka.consumer({ groupId: scene.uniqueName('group'), maxWaitTimeInMs: 100 });
+export const seeking: Example = async (fixture) => {
+  const topic = await createFilledTopic(fixture, 6);
+  const consumer = fixture.kafka.consumer({ groupId: fixture.uniqueName('group'), maxWaitTimeInMs: 100 });
   await consumer.connect();
   await consumer.subscribe({ topics: [topic], fromBeginning: true });
   const read: string[] = [];
@@ -76,22 +76,22 @@ export const seeking: Example = async (scene) => {
   return read;
 };
 
-export const stopAndRunAgain: Example = async (scene) => {
-  const topic = await filled(scene, 4);
-  const consumer = scene.kafka.consumer({ groupId: scene.uniqueName('group'), maxWaitTimeInMs: 100 });
+export const stopAndRunAgain: Example = async (fixture) => {
+  const topic = await createFilledTopic(fixture, 4);
+  const consumer = fixture.kafka.consumer({ groupId: fixture.uniqueName('group'), maxWaitTimeInMs: 100 });
   await consumer.connect();
   await consumer.subscribe({ topics: [topic], fromBeginning: true });
   const read: string[] = [];
   const until = async (offset: string): Promise<void> => {
-    const there = Promise.withResolvers<void>();
+    const reached = Promise.withResolvers<void>();
     await consumer.run({
       eachMessage: async ({ message }) => {
         if (Number(message.offset) > Number(offset)) throw new Error('not yet');
         read.push(message.value!.toString());
-        if (message.offset === offset) there.resolve();
+        if (message.offset === offset) reached.resolve();
       },
     });
-    await there.promise;
+    await reached.promise;
     await consumer.stop();
   };
   await until('1');
@@ -100,10 +100,10 @@ export const stopAndRunAgain: Example = async (scene) => {
   return read;
 };
 
-export const retrying: Example = async (scene) => {
-  const topic = await filled(scene, 4);
-  const groupId = scene.uniqueName('group');
-  const consumer = scene.kafka.consumer({
+export const retrying: Example = async (fixture) => {
+  const topic = await createFilledTopic(fixture, 4);
+  const groupId = fixture.uniqueName('group');
+  const consumer = fixture.kafka.consumer({
     groupId,
     maxWaitTimeInMs: 100,
     retry: { initialRetryTime: 50, retries: 5 },
@@ -124,25 +124,25 @@ export const retrying: Example = async (scene) => {
   return calls;
 };
 
-export const crashing: Example = async (scene) => {
-  const topic = await filled(scene, 1);
-  const told: unknown[] = [];
-  const consumer = scene.kafka.consumer({
-    groupId: scene.uniqueName('group'),
+export const crashing: Example = async (fixture) => {
+  const topic = await createFilledTopic(fixture, 1);
+  const observed: unknown[] = [];
+  const consumer = fixture.kafka.consumer({
+    groupId: fixture.uniqueName('group'),
     maxWaitTimeInMs: 100,
     retry: {
       initialRetryTime: 20,
       retries: 1,
       restartOnFailure: async (error) => {
-        told.push(['restartOnFailure', error.name, error.message]);
-        return told.length < 3;
+        observed.push(['restartOnFailure', error.name, error.message]);
+        return observed.length < 3;
       },
     },
   });
-  const over = Promise.withResolvers<void>();
+  const stopped = Promise.withResolvers<void>();
   consumer.on(consumer.events.CRASH, ({ payload: { error, restart } }) => {
-    told.push(['CRASH', error.name, restart]);
-    if (!restart) over.resolve();
+    observed.push(['CRASH', error.name, restart]);
+    if (!restart) stopped.resolve();
   });
   await consumer.connect();
   await consumer.subscribe({ topics: [topic], fromBeginning: true });
@@ -153,20 +153,20 @@ export const crashing: Example = async (scene) => {
       throw new Error('always');
     },
   });
-  await over.promise;
+  await stopped.promise;
   await consumer.disconnect();
-  return { told, calls };
+  return { observed, calls };
 };
 
-export const events: Example = async (scene) => {
-  const topic = await filled(scene, 2);
-  const consumer = scene.kafka.consumer({
-    groupId: scene.uniqueName('group'),
+export const events: Example = async (fixture) => {
+  const topic = await createFilledTopic(fixture, 2);
+  const consumer = fixture.kafka.consumer({
+    groupId: fixture.uniqueName('group'),
     heartbeatInterval: 100,
     maxWaitTimeInMs: 100,
   });
-  const told = new Map<string, unknown>();
-  const beats = Promise.withResolvers<void>();
+  const observed = new Map<string, unknown>();
+  const done = Promise.withResolvers<void>();
   const {
     CONNECT,
     GROUP_JOIN,
@@ -180,32 +180,32 @@ export const events: Example = async (scene) => {
     REQUEST,
   } = consumer.events;
   for (const name of [CONNECT, STOP, DISCONNECT, FETCH, HEARTBEAT])
-    consumer.on(name, (event: { type: string; id: string }) => told.set(name, [event.type, typeof event.id]));
+    consumer.on(name, (event: { type: string; id: string }) => observed.set(name, [event.type, typeof event.id]));
   const remove = consumer.on(REQUEST, ({ payload }) => {
-    if (payload.apiName === 'JoinGroup') told.set(REQUEST, Object.keys(payload).toSorted());
+    if (payload.apiName === 'JoinGroup') observed.set(REQUEST, Object.keys(payload).toSorted());
   });
   consumer.on(GROUP_JOIN, ({ payload }) =>
-    told.set(GROUP_JOIN, [payload.groupProtocol, Object.values(payload.memberAssignment)]),
+    observed.set(GROUP_JOIN, [payload.groupProtocol, Object.values(payload.memberAssignment)]),
   );
   consumer.on(START_BATCH_PROCESS, ({ payload }) =>
-    told.set(START_BATCH_PROCESS, { ...payload, topic: payload.topic === topic }),
+    observed.set(START_BATCH_PROCESS, { ...payload, topic: payload.topic === topic }),
   );
-  consumer.on(END_BATCH_PROCESS, ({ payload }) => told.set(END_BATCH_PROCESS, typeof payload.duration));
+  consumer.on(END_BATCH_PROCESS, ({ payload }) => observed.set(END_BATCH_PROCESS, typeof payload.duration));
   consumer.on(COMMIT_OFFSETS, ({ payload }) => {
-    told.set(
+    observed.set(
       COMMIT_OFFSETS,
       payload.topics.map(({ partitions }) =>
         partitions.map(({ partition, offset }) => `${partition} ${offset}`),
       ),
     );
-    if (told.has(HEARTBEAT)) beats.resolve();
+    if (observed.has(HEARTBEAT)) done.resolve();
   });
-  consumer.on(HEARTBEAT, () => told.has(COMMIT_OFFSETS) && beats.resolve());
+  consumer.on(HEARTBEAT, () => observed.has(COMMIT_OFFSETS) && done.resolve());
   await consumer.connect();
   await consumer.subscribe({ topics: [topic], fromBeginning: true });
   await consumer.run({ eachMessage: async () => sleep(120) });
-  await beats.promise;
+  await done.promise;
   remove();
   await consumer.disconnect();
-  return [...told].toSorted(([a], [b]) => (a < b ? -1 : 1));
+  return [...observed].toSorted(([a], [b]) => (a < b ? -1 : 1));
 };

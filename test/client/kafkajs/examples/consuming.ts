@@ -2,7 +2,7 @@
 
 import { type Example } from '../scene.ts';
 
-const sent = (count: number): { value: string; partition: number }[] =>
+const createMessages = (count: number): { value: string; partition: number }[] =>
   Array.from({ length: count }, (_, index) => ({ value: `m${index}`, partition: 0 }));
 
 export const eachMessage: Example = async ({ kafka, topic: newTopic, uniqueName }) => {
@@ -28,7 +28,7 @@ export const eachMessage: Example = async ({ kafka, topic: newTopic, uniqueName 
         key: key?.toString(),
         value: value?.toString(),
         headers: [headers?.['h']?.toString(), (headers?.['l'] as Buffer[] | undefined)?.map(String)],
-        buffers: [key, value, headers?.['h']].map((one) => Buffer.isBuffer(one)),
+        buffers: [key, value, headers?.['h']].map((field) => Buffer.isBuffer(field)),
         offset,
         timestamp,
         attributes,
@@ -45,7 +45,7 @@ export const eachBatch: Example = async ({ kafka, topic: newTopic, uniqueName })
   const topic = await newTopic();
   const producer = kafka.producer();
   await producer.connect();
-  await producer.send({ topic, messages: sent(10) });
+  await producer.send({ topic, messages: createMessages(10) });
   await producer.disconnect();
   const groupId = uniqueName('group');
   const consumer = kafka.consumer({ groupId, maxWaitTimeInMs: 100 });
@@ -117,7 +117,7 @@ export const withoutConnect: Example = async ({ kafka, topic: newTopic, uniqueNa
 };
 
 /** If a handler resolves no offset, the batch is redelivered without blocking the event loop. */
-export const notYet: Example = async ({ kafka, topic: newTopic, uniqueName }) => {
+export const unresolvedBatch: Example = async ({ kafka, topic: newTopic, uniqueName }) => {
   const topic = await newTopic();
   const producer = kafka.producer();
   await producer.connect();
@@ -148,7 +148,7 @@ export const manualCommits: Example = async ({ kafka, topic: newTopic, uniqueNam
   const groupId = uniqueName('group');
   const producer = kafka.producer();
   await producer.connect();
-  await producer.send({ topic, messages: sent(5) });
+  await producer.send({ topic, messages: createMessages(5) });
   await producer.disconnect();
   const reads: string[][] = [];
   for (const _run of [1, 2]) {
@@ -181,7 +181,7 @@ export const severalTopics: Example = async ({ kafka, topic: newTopic, uniqueNam
   const topics = [await newTopic(), await newTopic(2)];
   const producer = kafka.producer();
   await producer.connect();
-  for (const topic of topics) await producer.send({ topic, messages: sent(3) });
+  for (const topic of topics) await producer.send({ topic, messages: createMessages(3) });
   await producer.disconnect();
   const consumer = kafka.consumer({ groupId: uniqueName('group'), maxWaitTimeInMs: 100 });
   await consumer.connect();

@@ -2,9 +2,9 @@
 
 import { readAll, type Example } from '../scene.ts';
 
-export const sending: Example = async (scene) => {
-  const topic = await scene.topic(3);
-  const producer = scene.kafka.producer();
+export const sending: Example = async (fixture) => {
+  const topic = await fixture.topic(3);
+  const producer = fixture.kafka.producer();
   await producer.connect();
   const stored = await producer.send({
     topic,
@@ -21,22 +21,22 @@ export const sending: Example = async (scene) => {
   const nothing = await producer.send({ topic, acks: 0, messages: [{ value: 'unnoticed', partition: 1 }] });
   const leader = await producer.send({ topic, acks: 1, messages: [{ value: 'leader', partition: 2 }] });
   await producer.disconnect();
-  const where = ({ topicName, ...rest }: (typeof stored)[number]): unknown => {
+  const summarize = ({ topicName, ...rest }: (typeof stored)[number]): unknown => {
     const { partition, errorCode, baseOffset } = rest;
     return { ours: topicName === topic, partition, errorCode, baseOffset };
   };
   return {
     idempotent: producer.isIdempotent(),
-    stored: stored.map(where).toSorted((a, b) => JSON.stringify(a).localeCompare(JSON.stringify(b))),
+    stored: stored.map(summarize).toSorted((a, b) => JSON.stringify(a).localeCompare(JSON.stringify(b))),
     nothing,
     leader: leader.map(({ partition, errorCode }) => ({ partition, errorCode })),
-    read: (await readAll(scene, topic, 5)).map(({ key, value, partition }) => ({ key, value, partition })),
+    read: (await readAll(fixture, topic, 5)).map(({ key, value, partition }) => ({ key, value, partition })),
   };
 };
 
-export const batches: Example = async (scene) => {
-  const [first, second] = [await scene.topic(), await scene.topic()];
-  const producer = scene.kafka.producer({ idempotent: true, maxInFlightRequests: 1 });
+export const batches: Example = async (fixture) => {
+  const [first, second] = [await fixture.topic(), await fixture.topic()];
+  const producer = fixture.kafka.producer({ idempotent: true, maxInFlightRequests: 1 });
   await producer.connect();
   const stored = await producer.sendBatch({
     topicMessages: [
@@ -49,33 +49,33 @@ export const batches: Example = async (scene) => {
   return {
     idempotent: producer.isIdempotent(),
     stored: stored.length,
-    first: await readAll(scene, first, 2),
-    second: await readAll(scene, second, 1),
+    first: await readAll(fixture, first, 2),
+    second: await readAll(fixture, second, 1),
   };
 };
 
-export const compression: Example = async (scene) => {
-  const topic = await scene.topic();
-  const producer = scene.kafka.producer();
+export const compression: Example = async (fixture) => {
+  const topic = await fixture.topic();
+  const producer = fixture.kafka.producer();
   await producer.connect();
   await producer.send({
     topic,
-    compression: scene.lib.CompressionTypes.GZIP,
+    compression: fixture.lib.CompressionTypes.GZIP,
     messages: Array.from({ length: 100 }, (_, index) => ({ value: `value ${index} `.repeat(20) })),
   });
   await producer.disconnect();
-  const read = await readAll(scene, topic, 100);
+  const read = await readAll(fixture, topic, 100);
   return read.map(({ value, offset }) => [offset, value?.length]);
 };
 
-export const customPartitioner: Example = async (scene) => {
-  const topic = await scene.topic(3);
+export const customPartitioner: Example = async (fixture) => {
+  const topic = await fixture.topic(3);
   const seen: unknown[] = [];
   const MyPartitioner = () => {
     return ({
       partitionMetadata,
       message,
-    }: Parameters<ReturnType<typeof scene.lib.Partitioners.DefaultPartitioner>>[0]) => {
+    }: Parameters<ReturnType<typeof fixture.lib.Partitioners.DefaultPartitioner>>[0]) => {
       seen.push([
         partitionMetadata.length,
         partitionMetadata.every(({ leader }) => leader >= 0),
@@ -84,14 +84,14 @@ export const customPartitioner: Example = async (scene) => {
       return Number(message.headers?.['toPartition'] ?? 0);
     };
   };
-  const producer = scene.kafka.producer({ createPartitioner: MyPartitioner });
+  const producer = fixture.kafka.producer({ createPartitioner: MyPartitioner });
   await producer.connect();
   await producer.send({
     topic,
     messages: [0, 1, 2, 1].map((to) => ({ key: `k${to}`, value: 'v', headers: { toPartition: String(to) } })),
   });
   await producer.disconnect();
-  return { seen, read: await readAll(scene, topic, 4) };
+  return { seen, read: await readAll(fixture, topic, 4) };
 };
 
 /** Each partitioner maps keys to the same partitions as in KafkaJS. */
@@ -104,16 +104,16 @@ export const partitioners: Example = async ({ lib }) => {
     isr: [],
   }));
   const keys = Array.from({ length: 200 }, (_, index) => 'é-key'.repeat(index % 4) + index);
-  const chosen = (create: typeof lib.Partitioners.DefaultPartitioner): number[] => {
+  const partitionsFor = (create: typeof lib.Partitioners.DefaultPartitioner): number[] => {
     const partitioner = create();
     return keys.map((key) => partitioner({ topic: 'any', partitionMetadata, message: { key, value: '' } }));
   };
   const { DefaultPartitioner, JavaCompatiblePartitioner, LegacyPartitioner } = lib.Partitioners;
-  return [DefaultPartitioner, JavaCompatiblePartitioner, LegacyPartitioner].map(chosen);
+  return [DefaultPartitioner, JavaCompatiblePartitioner, LegacyPartitioner].map(partitionsFor);
 };
 
 /** Values that are neither strings nor buffers are rejected before anything is stored. */
-export const wrongValues: Example = async ({ kafka, topic: newTopic }) => {
+export const invalidValues: Example = async ({ kafka, topic: newTopic }) => {
   const topic = await newTopic();
   const producer = kafka.producer();
   await producer.connect();
@@ -134,7 +134,7 @@ export const wrongValues: Example = async ({ kafka, topic: newTopic }) => {
 
 export const errors: Example = async ({ kafka, lib, uniqueName }) => {
   const topic = uniqueName('no');
-  const told = async (call: () => Promise<unknown>): Promise<unknown> => {
+  const describeError = async (call: () => Promise<unknown>): Promise<unknown> => {
     try {
       await call();
       return 'nothing';
@@ -149,14 +149,14 @@ export const errors: Example = async ({ kafka, lib, uniqueName }) => {
     }
   };
   const producer = kafka.producer({ idempotent: true });
-  const disconnected = await told(() => producer.send({ topic, messages: [{ value: '' }] }));
+  const disconnected = await describeError(() => producer.send({ topic, messages: [{ value: '' }] }));
   await producer.connect();
   const results = [
     disconnected,
-    await told(() => producer.send({ topic: '', messages: [] })),
-    await told(() => producer.send({ topic, messages: [{ key: 'without value' } as never] })),
-    await told(() => producer.send({ topic, acks: 1, messages: [{ value: '' }] })),
-    await told(() => producer.transaction()),
+    await describeError(() => producer.send({ topic: '', messages: [] })),
+    await describeError(() => producer.send({ topic, messages: [{ key: 'without value' } as never] })),
+    await describeError(() => producer.send({ topic, acks: 1, messages: [{ value: '' }] })),
+    await describeError(() => producer.transaction()),
   ];
   await producer.disconnect();
   return results;

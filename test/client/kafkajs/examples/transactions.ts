@@ -2,8 +2,8 @@
 
 import { readAll, type Example } from '../scene.ts';
 
-export const committedAndAborted: Example = async (scene) => {
-  const { kafka, topic: newTopic, uniqueName } = scene;
+export const committedAndAborted: Example = async (fixture) => {
+  const { kafka, topic: newTopic, uniqueName } = fixture;
   const [first, second] = [await newTopic(), await newTopic()];
   const producer = kafka.producer({
     transactionalId: uniqueName('tx'),
@@ -11,22 +11,22 @@ export const committedAndAborted: Example = async (scene) => {
     idempotent: true,
   });
   await producer.connect();
-  const told: unknown[] = [];
+  const results: unknown[] = [];
   const transaction = await producer.transaction();
   try {
     await transaction.send({ topic: first, messages: [{ key: 'k', value: 'one' }] });
     await transaction.sendBatch({
       topicMessages: [{ topic: second, messages: [{ value: 'two' }, { value: 'three' }] }],
     });
-    told.push(transaction.isActive());
-    told.push(await producer.transaction().catch(({ name }: Error) => name));
+    results.push(transaction.isActive());
+    results.push(await producer.transaction().catch(({ name }: Error) => name));
     await transaction.commit();
   } catch (error) {
     await transaction.abort();
     throw error;
   }
-  told.push(transaction.isActive());
-  told.push(
+  results.push(transaction.isActive());
+  results.push(
     await transaction
       .send({ topic: first, messages: [] })
       .catch(({ name, message }: Error) => [name, message]),
@@ -35,17 +35,17 @@ export const committedAndAborted: Example = async (scene) => {
   const aborted = await producer.transaction();
   await aborted.send({ topic: first, messages: [{ value: 'never read' }] });
   await aborted.abort();
-  told.push(aborted.isActive());
+  results.push(aborted.isActive());
 
   const last = await producer.transaction();
   await last.send({ topic: first, messages: [{ value: 'four' }] });
   await last.commit();
   await producer.disconnect();
-  return { told, first: await readAll(scene, first, 2), second: await readAll(scene, second, 2) };
+  return { results, first: await readAll(fixture, first, 2), second: await readAll(fixture, second, 2) };
 };
 
-export const consumeTransformProduce: Example = async (scene) => {
-  const { kafka, topic: newTopic, uniqueName } = scene;
+export const consumeTransformProduce: Example = async (fixture) => {
+  const { kafka, topic: newTopic, uniqueName } = fixture;
   const [input, output] = [await newTopic(), await newTopic()];
   const groupId = uniqueName('group');
   const plain = kafka.producer();
@@ -86,6 +86,6 @@ export const consumeTransformProduce: Example = async (scene) => {
   await admin.connect();
   const [committed] = await admin.fetchOffsets({ groupId, topics: [input] });
   await admin.disconnect();
-  const read = await readAll(scene, output, 3);
+  const read = await readAll(fixture, output, 3);
   return { committed: committed?.partitions, read: read.map(({ value }) => value) };
 };

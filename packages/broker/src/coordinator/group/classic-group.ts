@@ -74,7 +74,7 @@ export interface ClassicGroup {
 }
 
 export const NO_ASSIGNMENT: Uint8Array = new Uint8Array(0);
-const NOBODY: ReadonlySet<string> = new Set();
+const NO_MEMBER_IDS: ReadonlySet<string> = new Set();
 
 /** Creates a group without members, for a first join or a first offset commit. */
 export function emptyGroup(groupId: string, nowMs: number): ClassicGroup {
@@ -86,9 +86,9 @@ export function emptyGroup(groupId: string, nowMs: number): ClassicGroup {
     protocolType: null,
     protocolName: null,
     leaderId: null,
-    members: GroupMembers.NONE,
-    pendingJoin: NOBODY,
-    pendingSync: NOBODY,
+    members: GroupMembers.EMPTY,
+    pendingJoin: NO_MEMBER_IDS,
+    pendingSync: NO_MEMBER_IDS,
     initialRebalance: false,
     newMemberAdded: false,
     joinDeadline: undefined,
@@ -106,7 +106,7 @@ export function findMember(
   groupInstanceId: string | null,
 ): ClassicMember | MembershipError {
   if (groupInstanceId !== null) {
-    const holder = group.members.ofInstance(groupInstanceId);
+    const holder = group.members.getByInstanceId(groupInstanceId);
     if (holder === undefined) return 'UNKNOWN_MEMBER_ID';
     if (holder.memberId !== memberId) return 'FENCED_INSTANCE_ID';
     return holder;
@@ -135,7 +135,7 @@ export function supportsProtocols(
 ): boolean {
   if (group.state === 'Empty') return protocolType !== '' && protocols.length > 0;
   if (group.protocolType !== protocolType) return false;
-  return protocols.some(({ name }) => group.members.supporters(name) === group.members.size);
+  return protocols.some(({ name }) => group.members.countSupporting(name) === group.members.size);
 }
 
 /** Selects, by vote, a protocol that all members support. Returns undefined if they have none in common. */
@@ -143,7 +143,7 @@ export function selectProtocol(group: ClassicGroup): string | undefined {
   const members = [...group.members.values()];
   const votes = new Map<string, number>();
   for (const { name } of members[0]?.protocols ?? [])
-    if (group.members.supporters(name) === group.members.size) votes.set(name, 0);
+    if (group.members.countSupporting(name) === group.members.size) votes.set(name, 0);
   for (const member of members) {
     const choice = member.protocols.find(({ name }) => votes.has(name));
     if (choice !== undefined) votes.set(choice.name, (votes.get(choice.name) ?? 0) + 1);
@@ -162,8 +162,8 @@ export const memberMetadata = (member: ClassicMember, protocolName: string | nul
 export function sameProtocols(left: readonly MemberProtocol[], right: readonly MemberProtocol[]): boolean {
   return (
     left.length === right.length &&
-    left.every((protocol, at) => {
-      const other = right[at];
+    left.every((protocol, index) => {
+      const other = right[index];
       return (
         other !== undefined && other.name === protocol.name && sameBytes(other.metadata, protocol.metadata)
       );
@@ -172,5 +172,5 @@ export function sameProtocols(left: readonly MemberProtocol[], right: readonly M
 }
 
 function sameBytes(left: Uint8Array, right: Uint8Array): boolean {
-  return left.length === right.length && left.every((byte, at) => byte === right[at]);
+  return left.length === right.length && left.every((byte, index) => byte === right[index]);
 }

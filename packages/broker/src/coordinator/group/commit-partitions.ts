@@ -44,7 +44,7 @@ export interface PartitionResult {
   errorCode: number;
 }
 
-export const isPartitionOf = (topic: { readonly partitions: number }, partition: number): boolean =>
+export const hasPartition = (topic: { readonly partitions: number }, partition: number): boolean =>
   partition >= 0 && partition < topic.partitions;
 
 /** Collects the partitions of a commit request. The returned results are final only after `complete`. */
@@ -68,7 +68,7 @@ export class CommitPartitions {
     return partitions.map((partition): PartitionResult => {
       const { partitionIndex } = partition;
       const result = { partitionIndex, errorCode: unknown as number };
-      if (name === undefined || topic === undefined || !isPartitionOf(topic, partitionIndex)) return result;
+      if (name === undefined || topic === undefined || !hasPartition(topic, partitionIndex)) return result;
       this.known.push({
         topic: name,
         topicId: topic.id,
@@ -83,7 +83,7 @@ export class CommitPartitions {
   }
 
   /** @param errors one for each entry of `known`, in order */
-  settle(errors: readonly ErrorName[]): void {
-    for (const [at, result] of this.#results.entries()) result.errorCode = ErrorCode[errors[at] ?? 'NONE'];
+  complete(errors: readonly ErrorName[]): void {
+    for (const [index, result] of this.#results.entries()) result.errorCode = ErrorCode[errors[index] ?? 'NONE'];
   }
 }

@@ -2,7 +2,7 @@
 import { UndoMap } from '../undo-log.ts';
 import type { UndoLog } from '../undo-log.ts';
 
-export interface CommittedOffset {
+export interface OffsetAndMetadata {
   readonly offset: number;
   /** Leader epoch of the last consumed record, or -1 if the client did not send it. */
   readonly leaderEpoch: number;
@@ -28,19 +28,19 @@ const TOPIC_BYTES = 300;
 export const offsetBytes = (offset: { readonly metadata: string } | undefined): number =>
   offset === undefined ? 0 : OFFSET_BYTES + offset.metadata.length;
 
-type ByPartition = UndoMap<number, CommittedOffset>;
+type ByPartition = UndoMap<number, OffsetAndMetadata>;
 type ByTopic = UndoMap<string, ByPartition>;
 
 export class CommittedOffsets {
   readonly #undo: UndoLog;
   readonly #groups: UndoMap<string, ByTopic>;
-  readonly #grown: (bytes: number) => void;
+  readonly #onResize: (bytes: number) => void;
   #bytes = 0;
 
   /** @param onResize called with every change in `bytes` */
-  constructor(undo: UndoLog, grown: (bytes: number) => void = () => {}) {
+  constructor(undo: UndoLog, onResize: (bytes: number) => void = () => {}) {
     this.#undo = undo;
-    this.#grown = grown;
+    this.#onResize = onResize;
     this.#groups = new UndoMap(undo);
   }
 
@@ -49,11 +49,11 @@ export class CommittedOffsets {
     return this.#bytes;
   }
 
-  get(groupId: string, topic: string, partition: number): CommittedOffset | undefined {
+  get(groupId: string, topic: string, partition: number): OffsetAndMetadata | undefined {
     return this.#groups.get(groupId)?.get(topic)?.get(partition);
   }
 
-  set(groupId: string, topic: string, partition: number, offset: CommittedOffset): void {
+  set(groupId: string, topic: string, partition: number, offset: OffsetAndMetadata): void {
     let topics = this.#groups.get(groupId);
     if (topics === undefined) this.#groups.set(groupId, (topics = new UndoMap(this.#undo)));
     let partitions = topics.get(topic);
@@ -72,31 +72,31 @@ export class CommittedOffsets {
 
   #newPartitions(topic: string): ByPartition {
     const partitions: ByPartition = new UndoMap(this.#undo, (before, after) => {
-      let more = offsetBytes(after) - offsetBytes(before);
+      let delta = offsetBytes(after) - offsetBytes(before);
       // Charge for the map with its first offset and refund it with its last. This callback runs before the
       // change.
-      if (partitions.size === 0 && after !== undefined) more += TOPIC_BYTES + topic.length;
+      if (partitions.size === 0 && after !== undefined) delta += TOPIC_BYTES + topic.length;
       if (partitions.size === 1 && before !== undefined && after === undefined)
-        more -= TOPIC_BYTES + topic.length;
-      this.#bytes += more;
-      this.#grown(more);
+        delta -= TOPIC_BYTES + topic.length;
+      this.#bytes += delta;
+      this.#onResize(delta);
     });
     return partitions;
   }
 
-  hasAny(groupId: string): boolean {
+  hasOffsets(groupId: string): boolean {
     return this.#groups.has(groupId);
   }
 
   /** The group's offsets by topic and partition. */
-  of(
+  forGroup(
     groupId: string,
-  ): Iterable<[topic: string, partitions: Iterable<[partition: number, offset: CommittedOffset]>]> {
+  ): Iterable<[topic: string, partitions: Iterable<[partition: number, offset: OffsetAndMetadata]>]> {
     return this.#groups.get(groupId) ?? [];
   }
 
   /** The group's offsets for one topic. */
-  ofTopic(groupId: string, topic: string): Iterable<[partition: number, offset: CommittedOffset]> {
+  forTopic(groupId: string, topic: string): Iterable<[partition: number, offset: OffsetAndMetadata]> {
     return this.#groups.get(groupId)?.get(topic) ?? [];
   }
 
@@ -106,7 +106,7 @@ export class CommittedOffsets {
   }
 
   /** All offsets of all groups. */
-  *all(): Generator<{ groupId: string; topic: string; partition: number; offset: CommittedOffset }> {
+  *all(): Generator<{ groupId: string; topic: string; partition: number; offset: OffsetAndMetadata }> {
     for (const [groupId, topics] of this.#groups) {
       for (const [topic, partitions] of topics) {
         for (const [partition, offset] of partitions) yield { groupId, topic, partition, offset };

@@ -6,7 +6,7 @@ import {
   newConsumerProtocolSubscription,
 } from '@moldau/protocol/generated/records/consumer-protocol-subscription.ts';
 import { Writer } from '@moldau/protocol/writer.ts';
-import { subscribedTopicsOf } from './consumer-subscription.ts';
+import { parseSubscribedTopics } from './consumer-subscription.ts';
 
 void test('parses the topics of every subscription version, including future ones', () => {
   const topics = fc.array(fc.string({ maxLength: 50 }).filter((topic) => topic.isWellFormed()));
@@ -23,19 +23,19 @@ void test('parses the topics of every subscription version, including future one
           newConsumerProtocolSubscription({ topics: names }),
           version,
         );
-        assert.deepEqual(subscribedTopicsOf(writer.toBytes()), names);
+        assert.deepEqual(parseSubscribedTopics(writer.toBytes()), names);
       },
     ),
   );
 });
 
 void test('returns undefined for malformed metadata and never throws', () => {
-  assert.equal(subscribedTopicsOf(new Uint8Array(0)), undefined);
+  assert.equal(parseSubscribedTopics(new Uint8Array(0)), undefined);
   assert.equal(
-    subscribedTopicsOf(Uint8Array.of(0, 0, 0x7f, 0xff, 0xff, 0xff)),
+    parseSubscribedTopics(Uint8Array.of(0, 0, 0x7f, 0xff, 0xff, 0xff)),
     undefined,
     'the topic count exceeds the available bytes',
   );
-  assert.equal(subscribedTopicsOf(Uint8Array.of(0, 0, 0, 0, 0, 1, 0, 1, 0xff)), undefined, 'not UTF-8');
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => void subscribedTopicsOf(bytes)));
+  assert.equal(parseSubscribedTopics(Uint8Array.of(0, 0, 0, 0, 0, 1, 0, 1, 0xff)), undefined, 'not UTF-8');
+  fc.assert(fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => void parseSubscribedTopics(bytes)));
 });

@@ -15,24 +15,24 @@ export const CONSUMER_PROTOCOL_TYPE = 'consumer';
 const utf8 = new TextDecoder('utf-8', { fatal: true });
 
 /** Returns the topics of one subscription, or undefined if the metadata is malformed. */
-export function subscribedTopicsOf(metadata: Uint8Array): string[] | undefined {
+export function parseSubscribedTopics(metadata: Uint8Array): string[] | undefined {
   const view = new DataView(metadata.buffer, metadata.byteOffset, metadata.byteLength);
   if (metadata.byteLength < 6 || view.getInt16(0) < 0) return undefined;
   const count = view.getInt32(2);
-  let at = 6;
-  if (count < 0 || count > (metadata.byteLength - at) / 2) return undefined;
+  let position = 6;
+  if (count < 0 || count > (metadata.byteLength - position) / 2) return undefined;
   const topics: string[] = [];
   for (let left = count; left > 0; left--) {
-    if (at + 2 > metadata.byteLength) return undefined;
-    const length = view.getInt16(at);
-    at += 2;
-    if (length < 0 || at + length > metadata.byteLength) return undefined;
+    if (position + 2 > metadata.byteLength) return undefined;
+    const length = view.getInt16(position);
+    position += 2;
+    if (length < 0 || position + length > metadata.byteLength) return undefined;
     try {
-      topics.push(utf8.decode(metadata.subarray(at, at + length)));
+      topics.push(utf8.decode(metadata.subarray(position, position + length)));
     } catch {
       return undefined;
     }
-    at += length;
+    position += length;
   }
   return topics;
 }
@@ -41,15 +41,15 @@ export function subscribedTopicsOf(metadata: Uint8Array): string[] | undefined {
  * Returns the topics that any member subscribes to. Returns undefined if the protocol type is not `consumer`
  * or if a member's subscription cannot be parsed.
  */
-export function subscribedTopics(group: ClassicGroup): PackedNames | undefined {
+export function computeSubscribedTopics(group: ClassicGroup): PackedNames | undefined {
   if (group.protocolType !== CONSUMER_PROTOCOL_TYPE) return undefined;
   const topics = new Set<string>();
   if (group.members.size === 0) return new PackedNames(topics);
   if (group.protocolName === null) return undefined;
   for (const member of group.members.values()) {
-    const own = subscribedTopicsOf(memberMetadata(member, group.protocolName));
-    if (own === undefined) return undefined;
-    for (const topic of own) topics.add(topic);
+    const memberTopics = parseSubscribedTopics(memberMetadata(member, group.protocolName));
+    if (memberTopics === undefined) return undefined;
+    for (const topic of memberTopics) topics.add(topic);
   }
   return new PackedNames(topics);
 }

@@ -28,35 +28,35 @@ import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
 import type { TransactionMarker } from '../../partition/transaction-marker.ts';
 import { MemoryCoordinatorLog } from '../memory-coordinator-log.ts';
-import type { ConsumerStage } from './consumer/consumer-transcript.ts';
+import type { ConsumerGroupEnv } from './consumer/consumer-transcript.ts';
 import type { TopicCatalog } from './commit-partitions.ts';
 import { GroupCoordinator } from './group-coordinator.ts';
 import type { ClientContext } from './group-coordinator.ts';
-import { DEFAULT_GROUP_SETTINGS } from './group-settings.ts';
-import type { GroupSettings } from './group-settings.ts';
+import { DEFAULT_GROUP_COORDINATOR_CONFIG } from './group-settings.ts';
+import type { GroupCoordinatorConfig } from './group-settings.ts';
 import { subscription } from './group-transcript.ts';
-import type { MemberStage } from './member-transcript.ts';
-import { ScriptedTransactions } from './scripted-transactions.ts';
-import type { AnyCoordinator, Stage } from './group-transcript.ts';
-import type { AnyShareCoordinator } from './share/share-transcript.ts';
-import type { AnyStreamsCoordinator } from './streams/streams-transcript.ts';
+import type { ModernGroupEnv } from './member-transcript.ts';
+import { FakeTransactionCoordinator } from './scripted-transactions.ts';
+import type { ClassicGroupApi, ScenarioEnv } from './group-transcript.ts';
+import type { ShareGroupApi } from './share/share-transcript.ts';
+import type { StreamsGroupApi } from './streams/streams-transcript.ts';
 
 export const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
 const PARTITION = 0;
 
-export class CoordinatorWorld {
+export class GroupCoordinatorFixture {
   readonly clock = new SimulatedClock();
   readonly errors: unknown[] = [];
-  settings: GroupSettings;
+  config: GroupCoordinatorConfig;
   /** If true, appends made through a scenario environment are flushed automatically. */
-  settlesAtOnce = true;
+  autoFlush = true;
   /** Keyed by topic name. */
   readonly topics = new Map<string, { id: string; partitions: number }>([
     ['orders', { id: 'AAAAAAAAAAAAAAAAAAAAAQ', partitions: 3 }],
     ['payments', { id: 'AAAAAAAAAAAAAAAAAAAAAg', partitions: 3 }],
   ]);
-  readonly transactions = new ScriptedTransactions(
+  readonly transactions = new FakeTransactionCoordinator(
     () => PARTITION,
     (partition, marker) => this.#complete(partition, marker),
   );
@@ -64,24 +64,24 @@ export class CoordinatorWorld {
   coordinator: GroupCoordinator;
   #epoch = 0;
 
-  private constructor(settings: Partial<GroupSettings>) {
-    this.settings = { ...DEFAULT_GROUP_SETTINGS, ...settings };
+  private constructor(config: Partial<GroupCoordinatorConfig>) {
+    this.config = { ...DEFAULT_GROUP_COORDINATOR_CONFIG, ...config };
     this.coordinator = this.#create();
   }
 
-  static async start(settings: Partial<GroupSettings> = {}): Promise<CoordinatorWorld> {
-    const world = new CoordinatorWorld(settings);
-    await world.#lead();
-    return world;
+  static async start(config: Partial<GroupCoordinatorConfig> = {}): Promise<GroupCoordinatorFixture> {
+    const fixture = new GroupCoordinatorFixture(config);
+    await fixture.#becomeLeader();
+    return fixture;
   }
 
   /** Simulates a crash and restart. Only durable records survive. */
-  async restart(settings: Partial<GroupSettings> = {}): Promise<void> {
+  async restart(config: Partial<GroupCoordinatorConfig> = {}): Promise<void> {
     this.coordinator.close();
-    this.settings = { ...this.settings, ...settings };
+    this.config = { ...this.config, ...config };
     this.log = this.log.restarted();
     this.coordinator = this.#create();
-    await this.#lead();
+    await this.#becomeLeader();
   }
 
   client(apiVersion: number, clientId = 'client'): ClientContext {
@@ -89,22 +89,22 @@ export class CoordinatorWorld {
   }
 
   /** Lets pending promises settle. */
-  async settle(): Promise<void> {
+  async tick(): Promise<void> {
     await setImmediate();
   }
 
   /** Flushes the log and returns the response. */
-  async durably<Response>(response: Promise<Response>): Promise<Response> {
-    this.log.settle();
-    await this.settle();
+  async flushAndAwait<Response>(response: Promise<Response>): Promise<Response> {
+    this.log.flush();
+    await this.tick();
     return response;
   }
 
   /** Advances the clock and flushes the records that timers append. */
   async advance(ms: number): Promise<void> {
     this.clock.advance(ms);
-    this.log.settle();
-    await this.settle();
+    this.log.flush();
+    await this.tick();
   }
 
   join(request: Partial<JoinGroupRequest>, apiVersion = 9): Promise<JoinGroupResponse> {
@@ -122,34 +122,34 @@ export class CoordinatorWorld {
   }
 
   /** Joins the first member of a new group. Sends both JoinGroup requests and waits out the initial delay. */
-  async joinAlone(groupId: string, _clientId: string): Promise<JoinGroupResponse> {
-    const { memberId } = await this.durably(this.join({ groupId }));
+  async joinFirstMember(groupId: string, _clientId: string): Promise<JoinGroupResponse> {
+    const { memberId } = await this.flushAndAwait(this.join({ groupId }));
     const joined = this.join({ groupId, memberId });
-    await this.advance(this.settings.initialRebalanceDelayMs);
+    await this.advance(this.config.initialRebalanceDelayMs);
     return joined;
   }
 
   /** The environment for classic group scenarios. Requests and responses are encoded as on the wire. */
-  stage(): Stage {
+  classicEnv(): ScenarioEnv {
     return {
-      coordinator: overTheWire(() => this.coordinator),
-      quiet: async () => {
+      coordinator: withWireEncoding(() => this.coordinator),
+      waitUntilIdle: async () => {
         // A transactional commit appends only after its verification resolves.
-        await this.settle();
-        if (this.settlesAtOnce) this.log.settle();
-        await this.settle();
+        await this.tick();
+        if (this.autoFlush) this.log.flush();
+        await this.tick();
       },
-      pass: (ms) => this.advance(ms),
+      advance: (ms) => this.advance(ms),
       timeScale: 1,
       transactions: this.transactions,
     };
   }
 
   /** The environment for streams group scenarios. Missing internal topics are created immediately. */
-  streamsStage(): MemberStage<AnyStreamsCoordinator> {
+  streamsEnv(): ModernGroupEnv<StreamsGroupApi> {
     const { coordinator } = this;
     return {
-      ...this.consumerStage(),
+      ...this.consumerEnv(),
       coordinator: {
         offsetCommit: (request, client) => coordinator.offsetCommit(request, client),
         offsetFetch: (request, client) => coordinator.offsetFetch(request, client),
@@ -170,29 +170,29 @@ export class CoordinatorWorld {
   }
 
   /** The environment for consumer group scenarios. */
-  consumerStage(): ConsumerStage {
-    const stage = this.stage();
+  consumerEnv(): ConsumerGroupEnv {
+    const classicEnv = this.classicEnv();
     return {
-      ...stage,
-      quiet: async () => {
-        await stage.quiet();
+      ...classicEnv,
+      waitUntilIdle: async () => {
+        await classicEnv.waitUntilIdle();
         // A classic group's join phase ends on a timer, even if the delay is zero.
         await this.advance(1);
       },
       coordinator: this.coordinator,
-      topicIdOf: (name) => this.topics.get(name)?.id ?? '',
+      getTopicId: (name) => this.topics.get(name)?.id ?? '',
     };
   }
 
   /** The environment for share group scenarios. */
-  shareStage(): MemberStage<AnyShareCoordinator> {
-    const stage = this.consumerStage();
+  shareEnv(): ModernGroupEnv<ShareGroupApi> {
+    const classicEnv = this.consumerEnv();
     return {
-      ...stage,
+      ...classicEnv,
       coordinator: this.coordinator,
-      quiet: async () => {
+      waitUntilIdle: async () => {
         // Three sequential steps: the heartbeat, share state initialization and the repeated heartbeat.
-        for (let step = 0; step < 3; step++) await stage.quiet();
+        for (let step = 0; step < 3; step++) await classicEnv.waitUntilIdle();
       },
     };
   }
@@ -200,10 +200,10 @@ export class CoordinatorWorld {
   #create(): GroupCoordinator {
     return new GroupCoordinator({
       // A persister that always succeeds immediately.
-      shareStates: {
-        begin: () => Promise.resolve(ErrorCode.NONE),
-        forget: () => Promise.resolve(ErrorCode.NONE),
-        summarize: () =>
+      persister: {
+        initializeState: () => Promise.resolve(ErrorCode.NONE),
+        deleteState: () => Promise.resolve(ErrorCode.NONE),
+        readSummary: () =>
           Promise.resolve({
             errorCode: ErrorCode.NONE,
             stateEpoch: 1,
@@ -211,13 +211,13 @@ export class CoordinatorWorld {
             leaderEpoch: 0,
             deliveryCompleteCount: 0,
           }),
-        endOffsetOf: () => Promise.resolve(0),
+        getEndOffset: () => Promise.resolve(0),
       },
       clock: this.clock,
       random: new SeededRandom(7),
-      settings: this.settings,
+      config: this.config,
       partitions: () => 1,
-      topics: catalogOf(this.topics),
+      topics: createCatalog(this.topics),
       verifier: this.transactions,
       onError: (error) => this.errors.push(error),
     });
@@ -225,17 +225,17 @@ export class CoordinatorWorld {
 
   #complete(partition: number, marker: TransactionMarker): Promise<ErrorCode> {
     const completed = this.coordinator.completeTransaction(partition, marker);
-    if (this.settlesAtOnce) this.log.settle();
+    if (this.autoFlush) this.log.flush();
     return completed;
   }
 
-  #lead(): Promise<void> {
-    return this.coordinator.onLeader(PARTITION, ++this.#epoch, this.log);
+  #becomeLeader(): Promise<void> {
+    return this.coordinator.onElection(PARTITION, ++this.#epoch, this.log);
   }
 }
 
 /** Uses the topic count as the metadata version, so tests must not return to an earlier count. */
-const catalogOf = (
+const createCatalog = (
   topics: ReadonlyMap<string, { readonly id: string; readonly partitions: number }>,
 ): TopicCatalog => ({
   topic: (name) => topics.get(name),
@@ -257,53 +257,53 @@ const catalogOf = (
 });
 
 /** Passes requests and responses through their codecs, which drops the fields that the API version lacks. */
-function overTheWire(coordinator: () => GroupCoordinator): AnyCoordinator {
-  const trip =
+function withWireEncoding(coordinator: () => GroupCoordinator): ClassicGroupApi {
+  const wrap =
     <Request, Response>(
       request: Codec<Request>,
       response: Codec<Response>,
       handle: (message: Request, client: ClientContext) => Promise<Response>,
     ) =>
     async (message: Request, client: ClientContext): Promise<Response> =>
-      copyOf(response, await handle(copyOf(request, message, client), client), client);
+      roundTrip(response, await handle(roundTrip(request, message, client), client), client);
   return {
-    joinGroup: trip(joinGroupRequest, joinGroupResponse, (message, client) =>
+    joinGroup: wrap(joinGroupRequest, joinGroupResponse, (message, client) =>
       coordinator().joinGroup(message, client),
     ),
-    syncGroup: trip(syncGroupRequest, syncGroupResponse, (message, client) =>
+    syncGroup: wrap(syncGroupRequest, syncGroupResponse, (message, client) =>
       coordinator().syncGroup(message, client),
     ),
-    heartbeat: trip(heartbeatRequest, heartbeatResponse, (message, client) =>
+    heartbeat: wrap(heartbeatRequest, heartbeatResponse, (message, client) =>
       coordinator().heartbeat(message, client),
     ),
-    leaveGroup: trip(leaveGroupRequest, leaveGroupResponse, (message, client) =>
+    leaveGroup: wrap(leaveGroupRequest, leaveGroupResponse, (message, client) =>
       coordinator().leaveGroup(message, client),
     ),
-    offsetCommit: trip(offsetCommitRequest, offsetCommitResponse, (message, client) =>
+    offsetCommit: wrap(offsetCommitRequest, offsetCommitResponse, (message, client) =>
       coordinator().offsetCommit(message, client),
     ),
-    offsetFetch: trip(offsetFetchRequest, offsetFetchResponse, (message, client) =>
+    offsetFetch: wrap(offsetFetchRequest, offsetFetchResponse, (message, client) =>
       coordinator().offsetFetch(message, client),
     ),
-    offsetDelete: trip(offsetDeleteRequest, offsetDeleteResponse, (message, client) =>
+    offsetDelete: wrap(offsetDeleteRequest, offsetDeleteResponse, (message, client) =>
       coordinator().offsetDelete(message, client),
     ),
-    describeGroups: trip(describeGroupsRequest, describeGroupsResponse, (message, client) =>
+    describeGroups: wrap(describeGroupsRequest, describeGroupsResponse, (message, client) =>
       coordinator().describeGroups(message, client),
     ),
-    listGroups: trip(listGroupsRequest, listGroupsResponse, (message, client) =>
+    listGroups: wrap(listGroupsRequest, listGroupsResponse, (message, client) =>
       coordinator().listGroups(message, client),
     ),
-    txnOffsetCommit: trip(txnOffsetCommitRequest, txnOffsetCommitResponse, (message, client) =>
+    txnOffsetCommit: wrap(txnOffsetCommitRequest, txnOffsetCommitResponse, (message, client) =>
       coordinator().txnOffsetCommit(message, client),
     ),
-    deleteGroups: trip(deleteGroupsRequest, deleteGroupsResponse, (message, client) =>
+    deleteGroups: wrap(deleteGroupsRequest, deleteGroupsResponse, (message, client) =>
       coordinator().deleteGroups(message, client),
     ),
   };
 }
 
-function copyOf<Message>(codec: Codec<Message>, message: Message, { apiVersion }: ClientContext): Message {
+function roundTrip<Message>(codec: Codec<Message>, message: Message, { apiVersion }: ClientContext): Message {
   const writer = new Writer();
   codec.encode(writer, message, apiVersion);
   return codec.decode(new Reader(writer.toBytes()), apiVersion);

@@ -29,16 +29,16 @@ import { memberMetadata } from './classic-group.ts';
 import type { ClassicGroup, ClassicMember } from './classic-group.ts';
 import { CONSUMER_PROTOCOL_TYPE } from './consumer-subscription.ts';
 import { deleteGroups } from './delete-groups.ts';
-import type { DeleteGroupsAnswer } from './delete-groups.ts';
-import { unanswered } from '../unanswered.ts';
+import type { DeleteGroupsResult } from './delete-groups.ts';
+import { toKafkaError } from '../unanswered.ts';
 import type { GroupShards } from './group-shards.ts';
-import { answered } from './group-state.ts';
-import type { GroupState } from './group-state.ts';
+import { respondWith } from './group-state.ts';
+import type { GroupMetadataManager } from './group-state.ts';
 import type { ClientContext } from './membership-requests.ts';
-import { stateOf } from './share/share-group.ts';
-import { forget } from './share/share-offset-requests.ts';
-import type { ShareStates } from './share/share-states.ts';
-import { streamsStateOf } from './streams/streams-group.ts';
+import { getShareGroupState } from './share/share-group.ts';
+import { deleteShareState } from './share/share-offset-requests.ts';
+import type { Persister } from './share/share-states.ts';
+import { getStreamsGroupState } from './streams/streams-group.ts';
 
 /** From this version on, an unknown group returns GROUP_ID_NOT_FOUND in addition to the `Dead` state. */
 const DESCRIBE_NOT_FOUND_VERSION = 6;
@@ -53,34 +53,34 @@ export async function handleDescribeGroups(
   message: DescribeGroupsRequest,
   client: ClientContext,
 ): Promise<DescribeGroupsResponse> {
-  const parts = [...shards.byPartition(message.groups)].map(async ([partition, groupIds]) => {
+  const shardResults = [...shards.byPartition(message.groups)].map(async ([partition, groupIds]) => {
     try {
       return await shards.decideIn<DescribedGroup[]>(partition, (state, context) =>
-        answered(
+        respondWith(
           context,
           groupIds.map((groupId) => describe(state, groupId, client)),
         ),
       );
     } catch (error) {
-      const errorCode = ErrorCode[unanswered(error)];
+      const errorCode = ErrorCode[toKafkaError(error)];
       return groupIds.map((groupId) => newDescribedGroup({ groupId, errorCode }));
     }
   });
-  const described = new Map((await Promise.all(parts)).flat().map((group) => [group.groupId, group]));
+  const described = new Map((await Promise.all(shardResults)).flat().map((group) => [group.groupId, group]));
   return newDescribeGroupsResponse({ groups: [...described.values()] });
 }
 
-function describe(state: GroupState, groupId: string, client: ClientContext): DescribedGroup {
-  const group = state.group(groupId);
+function describe(state: GroupMetadataManager, groupId: string, client: ClientContext): DescribedGroup {
+  const group = state.classicGroup(groupId);
   if (group === undefined) {
-    const problem = state.isOfNewKind(groupId) ? 'is not a classic group' : 'not found';
+    const reason = state.isModernGroup(groupId) ? 'is not a classic group' : 'not found';
     if (client.apiVersion < DESCRIBE_NOT_FOUND_VERSION)
       return newDescribedGroup({ groupId, groupState: 'Dead' });
     return newDescribedGroup({
       groupId,
       groupState: 'Dead',
       errorCode: ErrorCode.GROUP_ID_NOT_FOUND,
-      errorMessage: `Group ${groupId} ${problem}.`,
+      errorMessage: `Group ${groupId} ${reason}.`,
     });
   }
   return newDescribedGroup({
@@ -111,15 +111,15 @@ export async function handleListGroups(
   const types = new Set(message.typesFilter.map((type) => type.trim().toLowerCase()));
   const matches = ({ groupState, groupType }: ListedGroup): boolean =>
     (types.size === 0 || types.has(groupType)) && (states.size === 0 || states.has(groupState.toLowerCase()));
-  const parts = await shards.decideInAll<ListedGroup[]>((state, context) =>
-    answered(context, [...listedGroups(state)].filter(matches)),
+  const shardResults = await shards.decideInAll<ListedGroup[]>((state, context) =>
+    respondWith(context, [...listedGroups(state)].filter(matches)),
   );
   const groups: ListedGroup[] = [];
-  for (const part of parts) {
+  for (const result of shardResults) {
     // Avoid `push(...)`, because the array may exceed the limit on call arguments.
-    if (part.status === 'fulfilled') for (const group of part.value) groups.push(group);
+    if (result.status === 'fulfilled') for (const group of result.value) groups.push(group);
     else {
-      const error = unanswered(part.reason);
+      const error = toKafkaError(result.reason);
       // If the shard has moved, its new coordinator lists those groups.
       if (error !== 'NOT_COORDINATOR') return newListGroupsResponse({ errorCode: ErrorCode[error] });
     }
@@ -127,53 +127,53 @@ export async function handleListGroups(
   return newListGroupsResponse({ groups });
 }
 
-function* listedGroups(state: GroupState): Generator<ListedGroup> {
-  for (const { groupId, protocolType, state: groupState } of state.groups())
+function* listedGroups(state: GroupMetadataManager): Generator<ListedGroup> {
+  for (const { groupId, protocolType, state: groupState } of state.classicGroups())
     yield { groupId, protocolType: protocolType ?? '', groupState, groupType: CLASSIC_TYPE };
-  for (const { groupId, state: groupState } of state.consumers.values())
+  for (const { groupId, state: groupState } of state.consumerGroups.values())
     yield { groupId, protocolType: CONSUMER_PROTOCOL_TYPE, groupState, groupType: CONSUMER_TYPE };
-  for (const group of state.shares.values())
+  for (const group of state.shareGroups.values())
     yield {
       groupId: group.groupId,
       protocolType: SHARE_TYPE,
-      groupState: stateOf(group),
+      groupState: getShareGroupState(group),
       groupType: SHARE_TYPE,
     };
-  for (const group of state.streams.values())
+  for (const group of state.streamsGroups.values())
     yield {
       groupId: group.groupId,
       protocolType: STREAMS_TYPE,
-      groupState: streamsStateOf(group),
+      groupState: getStreamsGroupState(group),
       groupType: STREAMS_TYPE,
     };
 }
 
 /** Reads the latest state, which may not be durable. The delete decision checks the group type again. */
-const shareGroupsOf = (shards: GroupShards, groupIds: readonly string[]): string[] =>
-  groupIds.filter((groupId) => shards.stateOf(groupId).shares.get(groupId) !== undefined);
+const filterShareGroups = (shards: GroupShards, groupIds: readonly string[]): string[] =>
+  groupIds.filter((groupId) => shards.latestState(groupId).shareGroups.get(groupId) !== undefined);
 
 export async function handleDeleteGroups(
   shards: GroupShards,
-  states: ShareStates,
+  persister: Persister,
   message: DeleteGroupsRequest,
 ): Promise<DeleteGroupsResponse> {
-  const parts = [...shards.byPartition(message.groupsNames)].map(
+  const shardResults = [...shards.byPartition(message.groupsNames)].map(
     async ([partition, groupIds]): Promise<DeletableGroupResult[]> => {
       try {
         // If deleting the share state fails, it is orphaned. Nothing reads it, and it is removed with the
         // topic.
-        await Promise.all(shareGroupsOf(shards, groupIds).map((groupId) => forget(shards, states, groupId)));
-        const errors = await shards.decideIn<DeleteGroupsAnswer>(partition, (state, context) =>
+        await Promise.all(filterShareGroups(shards, groupIds).map((groupId) => deleteShareState(shards, persister, groupId)));
+        const errors = await shards.decideIn<DeleteGroupsResult>(partition, (state, context) =>
           deleteGroups(state, context, groupIds),
         );
-        return groupIds.map((groupId, at) =>
-          newDeletableGroupResult({ groupId, errorCode: ErrorCode[errors[at] ?? 'NONE'] }),
+        return groupIds.map((groupId, index) =>
+          newDeletableGroupResult({ groupId, errorCode: ErrorCode[errors[index] ?? 'NONE'] }),
         );
       } catch (error) {
-        const errorCode = ErrorCode[unanswered(error)];
+        const errorCode = ErrorCode[toKafkaError(error)];
         return groupIds.map((groupId) => newDeletableGroupResult({ groupId, errorCode }));
       }
     },
   );
-  return newDeleteGroupsResponse({ results: (await Promise.all(parts)).flat() });
+  return newDeleteGroupsResponse({ results: (await Promise.all(shardResults)).flat() });
 }

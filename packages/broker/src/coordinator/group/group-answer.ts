@@ -8,7 +8,7 @@ export interface JoinedMember {
   readonly metadata: Uint8Array;
 }
 
-export interface JoinAnswer {
+export interface JoinGroupResult {
   readonly error?: ErrorName;
   /** Empty if the client has no valid member ID. */
   readonly memberId: string;
@@ -22,7 +22,7 @@ export interface JoinAnswer {
   readonly members?: readonly JoinedMember[];
 }
 
-export interface SyncAnswer {
+export interface SyncGroupResult {
   readonly error?: ErrorName;
   readonly protocolType?: string | null;
   readonly protocolName?: string | null;

@@ -8,12 +8,12 @@ import { newOffsetFetchRequest } from '@moldau/protocol/generated/offset-fetch.t
 import { newSyncGroupRequest } from '@moldau/protocol/generated/sync-group.ts';
 import { uuidFromString } from '@moldau/protocol/uuid.ts';
 import { MemoryCoordinatorLog } from '../memory-coordinator-log.ts';
-import { CoordinatorWorld, bytes } from './coordinator-world.ts';
+import { GroupCoordinatorFixture, bytes } from './coordinator-world.ts';
 import { GroupTranscript } from './group-transcript.ts';
 
 void test('a consumer joins, gets its assignment, commits, and finds its offsets after a restart', async () => {
-  const world = await CoordinatorWorld.start();
-  const joined = await world.joinAlone('g', 'client');
+  const fixture = await GroupCoordinatorFixture.start();
+  const joined = await fixture.joinFirstMember('g', 'client');
   assert.equal(joined.errorCode, ErrorCode.NONE);
   assert.equal(joined.generationId, 1);
   assert.equal(joined.leader, joined.memberId);
@@ -24,8 +24,8 @@ void test('a consumer joins, gets its assignment, commits, and finds its offsets
 
   const { memberId, generationId } = joined;
   const names = { protocolType: 'consumer', protocolName: 'range' };
-  const synced = await world.durably(
-    world.coordinator.syncGroup(
+  const synced = await fixture.flushAndAwait(
+    fixture.coordinator.syncGroup(
       newSyncGroupRequest({
         groupId: 'g',
         memberId,
@@ -33,20 +33,20 @@ void test('a consumer joins, gets its assignment, commits, and finds its offsets
         ...names,
         assignments: [{ memberId, assignment: bytes('all') }],
       }),
-      world.client(5),
+      fixture.client(5),
     ),
   );
   assert.equal(synced.errorCode, ErrorCode.NONE);
   assert.deepEqual(synced.assignment, bytes('all'));
 
-  const beat = await world.coordinator.heartbeat(
+  const heartbeat = await fixture.coordinator.heartbeat(
     newHeartbeatRequest({ groupId: 'g', memberId, generationId }),
-    world.client(4),
+    fixture.client(4),
   );
-  assert.equal(beat.errorCode, ErrorCode.NONE);
+  assert.equal(heartbeat.errorCode, ErrorCode.NONE);
 
-  const committed = await world.durably(
-    world.coordinator.offsetCommit(
+  const committed = await fixture.flushAndAwait(
+    fixture.coordinator.offsetCommit(
       newOffsetCommitRequest({
         groupId: 'g',
         memberId,
@@ -62,7 +62,7 @@ void test('a consumer joins, gets its assignment, commits, and finds its offsets
           },
         ],
       }),
-      world.client(9),
+      fixture.client(9),
     ),
   );
   assert.deepEqual(
@@ -70,65 +70,65 @@ void test('a consumer joins, gets its assignment, commits, and finds its offsets
     [ErrorCode.NONE, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION],
   );
 
-  await world.restart();
-  const fetched = await world.coordinator.offsetFetch(
+  await fixture.restart();
+  const fetched = await fixture.coordinator.offsetFetch(
     newOffsetFetchRequest({ groups: [{ groupId: 'g', memberId: null, memberEpoch: -1, topics: null }] }),
-    world.client(9),
+    fixture.client(9),
   );
   assert.deepEqual(fetched.groups[0]?.topics[0]?.partitions, [
     { partitionIndex: 1, committedOffset: 42, committedLeaderEpoch: 3, metadata: 'm', errorCode: 0 },
   ]);
-  const beatAgain = await world.coordinator.heartbeat(
+  const secondHeartbeat = await fixture.coordinator.heartbeat(
     newHeartbeatRequest({ groupId: 'g', memberId, generationId }),
-    world.client(4),
+    fixture.client(4),
   );
-  assert.equal(beatAgain.errorCode, ErrorCode.NONE, 'members keep their generation after a restart');
+  assert.equal(secondHeartbeat.errorCode, ErrorCode.NONE, 'members keep their generation after a restart');
 });
 
 /** Sets up members a (the leader) and b in generation 1. The leader's SyncGroup is not yet durable. */
-async function unstored(world: CoordinatorWorld): Promise<GroupTranscript> {
-  const transcript = new GroupTranscript(world.stage());
+async function setUpPendingSync(fixture: GroupCoordinatorFixture): Promise<GroupTranscript> {
+  const transcript = new GroupTranscript(fixture.classicEnv());
   for (const name of ['a', 'a', 'b', 'b']) await transcript.join(name);
-  await transcript.pass(3_000);
+  await transcript.advance(3_000);
   await transcript.sync('b');
-  world.settlesAtOnce = false;
+  fixture.autoFlush = false;
   await transcript.sync('a', { a: 'p0', b: 'p1' });
   return transcript;
 }
 
 void test('holds assignments and all later responses until the assignment record is durable', async () => {
-  const world = await CoordinatorWorld.start();
-  const transcript = await unstored(world);
+  const fixture = await GroupCoordinatorFixture.start();
+  const transcript = await setUpPendingSync(fixture);
   await transcript.heartbeat('b');
   transcript.read();
-  world.log.settle();
-  await world.settle();
+  fixture.log.flush();
+  await fixture.tick();
   assert.equal(transcript.read(), ['  a is assigned: p0', '  b is assigned: p1', '  b: NONE'].join('\n'));
 });
 
 void test('if the assignment record is discarded, the leader must retry and followers keep waiting', async () => {
-  const world = await CoordinatorWorld.start();
-  const transcript = await unstored(world);
+  const fixture = await GroupCoordinatorFixture.start();
+  const transcript = await setUpPendingSync(fixture);
   await transcript.heartbeat('b');
   transcript.read();
-  world.log.discard();
-  await world.settle();
+  fixture.log.discard();
+  await fixture.tick();
   assert.equal(
     transcript.read(),
     ['  a synced: COORDINATOR_NOT_AVAILABLE', '  b: COORDINATOR_NOT_AVAILABLE'].join('\n'),
   );
-  world.settlesAtOnce = true;
+  fixture.autoFlush = true;
   await transcript.sync('a', { a: 'p2', b: 'p3' });
   assert.equal(transcript.read(), ['a syncs', '  a is assigned: p2', '  b is assigned: p3'].join('\n'));
 });
 
 void test('rejects commits while the disk is full and accepts them afterwards', async () => {
-  const world = await CoordinatorWorld.start();
-  const transcript = new GroupTranscript(world.stage());
-  world.log.refusal = new Error('no space');
+  const fixture = await GroupCoordinatorFixture.start();
+  const transcript = new GroupTranscript(fixture.classicEnv());
+  fixture.log.appendError = new Error('no space');
   await transcript.commit(undefined, 1);
   await transcript.fetch();
-  world.log.refusal = undefined;
+  fixture.log.appendError = undefined;
   await transcript.commit(undefined, 2);
   await transcript.fetch();
   assert.equal(
@@ -147,18 +147,18 @@ void test('rejects commits while the disk is full and accepts them afterwards', 
 });
 
 void test('members get a full session timeout after a restart and are removed if they miss it', async () => {
-  const world = await CoordinatorWorld.start();
-  const transcript = new GroupTranscript(world.stage());
+  const fixture = await GroupCoordinatorFixture.start();
+  const transcript = new GroupTranscript(fixture.classicEnv());
   for (const name of ['a', 'a', 'b', 'b']) await transcript.join(name);
-  await transcript.pass(3_000);
+  await transcript.advance(3_000);
   await transcript.sync('a', { a: 'p0', b: 'p1' });
   await transcript.sync('b');
-  await transcript.pass(9_000);
-  await world.restart();
+  await transcript.advance(9_000);
+  await fixture.restart();
   transcript.read();
-  await transcript.pass(9_000);
+  await transcript.advance(9_000);
   await transcript.heartbeat('a');
-  await transcript.pass(2_000);
+  await transcript.advance(2_000);
   await transcript.heartbeat('a');
   await transcript.join('a');
   assert.equal(
@@ -177,13 +177,13 @@ void test('members get a full session timeout after a restart and are removed if
 });
 
 void test('a rebalance that resumes after a restart does not wait for a member that left', async () => {
-  const world = await CoordinatorWorld.start();
-  const transcript = new GroupTranscript(world.stage());
+  const fixture = await GroupCoordinatorFixture.start();
+  const transcript = new GroupTranscript(fixture.classicEnv());
   for (const name of ['a', 'a', 'b', 'b', 'c', 'c']) await transcript.join(name);
-  await transcript.pass(3_000);
+  await transcript.advance(3_000);
   await transcript.sync('a', { a: 'p0', b: 'p1', c: 'p2' });
   await transcript.leave('a');
-  await world.restart();
+  await fixture.restart();
   transcript.read();
   await transcript.heartbeat('b');
   await transcript.join('b');
@@ -202,12 +202,12 @@ void test('a rebalance that resumes after a restart does not wait for a member t
 });
 
 void test('rebalances a group that exceeds the maximum size after a restart and rejects the last member to join', async () => {
-  const world = await CoordinatorWorld.start();
-  const transcript = new GroupTranscript(world.stage());
+  const fixture = await GroupCoordinatorFixture.start();
+  const transcript = new GroupTranscript(fixture.classicEnv());
   for (const name of ['a', 'a', 'b', 'b']) await transcript.join(name);
-  await transcript.pass(3_000);
+  await transcript.advance(3_000);
   await transcript.sync('a', { a: 'p0', b: 'p1' });
-  await world.restart({ maxGroupSize: 1 });
+  await fixture.restart({ maxGroupSize: 1 });
   transcript.read();
   for (const name of ['b', 'a']) await transcript.join(name);
   assert.equal(
@@ -217,10 +217,10 @@ void test('rebalances a group that exceeds the maximum size after a restart and 
 });
 
 void test('a pending SyncGroup fails with UNKNOWN_MEMBER_ID when its member is removed', async () => {
-  const world = await CoordinatorWorld.start();
-  const transcript = new GroupTranscript(world.stage());
+  const fixture = await GroupCoordinatorFixture.start();
+  const transcript = new GroupTranscript(fixture.classicEnv());
   for (const name of ['a', 'a', 'b', 'b']) await transcript.join(name);
-  await transcript.pass(3_000);
+  await transcript.advance(3_000);
   await transcript.sync('b');
   transcript.read();
   await transcript.leave('b');
@@ -228,12 +228,12 @@ void test('a pending SyncGroup fails with UNKNOWN_MEMBER_ID when its member is r
 });
 
 void test('deleting a topic removes its offsets but not those of a new topic with the same name', async () => {
-  const world = await CoordinatorWorld.start();
-  const transcript = new GroupTranscript(world.stage());
-  const id = world.topics.get('orders')?.id ?? '';
+  const fixture = await GroupCoordinatorFixture.start();
+  const transcript = new GroupTranscript(fixture.classicEnv());
+  const id = fixture.topics.get('orders')?.id ?? '';
   await transcript.commit(undefined, 5);
   await transcript.commit(undefined, 6, { topic: 'payments' });
-  world.topics.set('orders', { id: 'AAAAAAAAAAAAAAAAAAAACQ', partitions: 3 });
+  fixture.topics.set('orders', { id: 'AAAAAAAAAAAAAAAAAAAACQ', partitions: 3 });
   transcript.read();
   await transcript.fetch();
   assert.equal(
@@ -242,43 +242,43 @@ void test('deleting a topic removes its offsets but not those of a new topic wit
     'an offset of the old topic is not fetched for the new one',
   );
   await transcript.commit(undefined, 1);
-  await world.durably(world.coordinator.topicsDeleted([{ name: 'orders', id }]));
-  await world.restart();
+  await fixture.flushAndAwait(fixture.coordinator.onTopicsDeleted([{ name: 'orders', id }]));
+  await fixture.restart();
   transcript.read();
   await transcript.fetch();
   assert.equal(transcript.read(), 'fetch\n  offsets: orders-0=1 payments-0=6');
-  const deleted = world.coordinator.topicsDeleted([
-    { name: 'payments', id: world.topics.get('payments')?.id ?? '' },
+  const deleted = fixture.coordinator.onTopicsDeleted([
+    { name: 'payments', id: fixture.topics.get('payments')?.id ?? '' },
   ]);
-  await world.durably(deleted);
+  await fixture.flushAndAwait(deleted);
   await transcript.fetch();
   assert.equal(transcript.read(), 'fetch\n  offsets: orders-0=1');
 });
 
 void test('OffsetCommit and OffsetFetch v10 resolve topics by ID', async () => {
-  const world = await CoordinatorWorld.start();
-  const { coordinator } = world.stage();
-  const known = uuidFromString(world.topics.get('orders')?.id ?? '');
+  const fixture = await GroupCoordinatorFixture.start();
+  const { coordinator } = fixture.classicEnv();
+  const known = uuidFromString(fixture.topics.get('orders')?.id ?? '');
   const unknown = uuidFromString('BBBBBBBBBBBBBBBBBBBBBA');
   const partitions = [
     { partitionIndex: 0, committedOffset: 9, committedLeaderEpoch: 2, committedMetadata: null },
   ];
   const topics = [known, unknown].map((topicId) => ({ name: '', topicId, partitions }));
-  const committed = await world.durably(
-    coordinator.offsetCommit(newOffsetCommitRequest({ groupId: 'g', topics }), world.client(10)),
+  const committed = await fixture.flushAndAwait(
+    coordinator.offsetCommit(newOffsetCommitRequest({ groupId: 'g', topics }), fixture.client(10)),
   );
   assert.deepEqual(
     committed.topics.map(({ partitions: [partition] }) => partition?.errorCode),
     [ErrorCode.NONE, ErrorCode.UNKNOWN_TOPIC_ID],
   );
   const wanted = [unknown, known].map((topicId) => ({ name: '', topicId, partitionIndexes: [0] }));
-  const groups = [wanted, null].map((asked) => ({
+  const groups = [wanted, null].map((requested) => ({
     groupId: 'g',
     memberId: null,
     memberEpoch: -1,
-    topics: asked,
+    topics: requested,
   }));
-  const fetched = await coordinator.offsetFetch(newOffsetFetchRequest({ groups }), world.client(10));
+  const fetched = await coordinator.offsetFetch(newOffsetFetchRequest({ groups }), fixture.client(10));
   assert.deepEqual(
     fetched.groups.map((group) =>
       group.topics.map(({ topicId, partitions: [partition] }) => [
@@ -298,9 +298,9 @@ void test('OffsetCommit and OffsetFetch v10 resolve topics by ID', async () => {
 });
 
 void test('every API returns NOT_COORDINATOR after the broker resigns', async () => {
-  const world = await CoordinatorWorld.start();
-  world.coordinator.onResigned(0);
-  const transcript = new GroupTranscript(world.stage());
+  const fixture = await GroupCoordinatorFixture.start();
+  fixture.coordinator.onResignation(0);
+  const transcript = new GroupTranscript(fixture.classicEnv());
   await transcript.join('a');
   await transcript.sync('a');
   await transcript.heartbeat('a');
@@ -311,17 +311,17 @@ void test('every API returns NOT_COORDINATOR after the broker resigns', async ()
   await transcript.describe();
   await transcript.deleteGroup();
   await transcript.list();
-  const answers = transcript
+  const responses = transcript
     .read()
     .split('\n')
     .filter((line) => line.startsWith(' '));
   assert.deepEqual(
-    answers.slice(0, -1).filter((line) => !line.includes('NOT_COORDINATOR')),
+    responses.slice(0, -1).filter((line) => !line.includes('NOT_COORDINATOR')),
     [],
   );
-  assert.equal(answers.at(-1), '  NONE', 'ListGroups succeeds with no groups');
+  assert.equal(responses.at(-1), '  NONE', 'ListGroups succeeds with no groups');
   const old = newOffsetFetchRequest({ groupId: 'g', topics: [{ name: 'orders', partitionIndexes: [0] }] });
-  const v1 = await world.stage().coordinator.offsetFetch(old, world.client(1));
+  const v1 = await fixture.classicEnv().coordinator.offsetFetch(old, fixture.client(1));
   assert.equal(
     v1.topics[0]?.partitions[0]?.errorCode,
     ErrorCode.NOT_COORDINATOR,
@@ -330,12 +330,12 @@ void test('every API returns NOT_COORDINATOR after the broker resigns', async ()
 });
 
 void test('during loading, heartbeats succeed and other requests fail with COORDINATOR_LOAD_IN_PROGRESS', async () => {
-  const world = await CoordinatorWorld.start({ loadPatienceMs: 0 });
+  const fixture = await GroupCoordinatorFixture.start({ loadWaitMs: 0 });
   let loaded = (): void => {};
   const log = new MemoryCoordinatorLog();
   log.load = () => new Promise((resolve) => (loaded = resolve));
-  const loading = world.coordinator.onLeader(0, 99, log);
-  const transcript = new GroupTranscript(world.stage());
+  const loading = fixture.coordinator.onElection(0, 99, log);
+  const transcript = new GroupTranscript(fixture.classicEnv());
   await transcript.heartbeat('a');
   await transcript.join('a');
   await transcript.list();
@@ -357,10 +357,10 @@ void test('during loading, heartbeats succeed and other requests fail with COORD
 });
 
 void test('rejects oversized member metadata and oversized commits with specific errors', async () => {
-  const world = await CoordinatorWorld.start({ maxMemberMetadataBytes: 100 });
-  const transcript = new GroupTranscript(world.stage());
+  const fixture = await GroupCoordinatorFixture.start({ maxMemberMetadataBytes: 100 });
+  const transcript = new GroupTranscript(fixture.classicEnv());
   await transcript.join('a', { protocols: [`range:${'x'.repeat(100)}`] });
-  world.log.maxBatchBytes = 100;
+  fixture.log.maxBatchBytes = 100;
   await transcript.commit(undefined, 1);
   assert.equal(
     transcript.read(),
@@ -374,11 +374,11 @@ void test('rejects oversized member metadata and oversized commits with specific
 });
 
 void test('at maxStoredBytes, rejects new offsets but still accepts updates to existing ones', async () => {
-  const world = await CoordinatorWorld.start({ maxStoredBytes: 2_000 });
-  const stage = world.stage();
-  const first = new GroupTranscript(stage, 'first');
-  const second = new GroupTranscript(stage, 'second-'.padEnd(1_000, 'x'));
-  const third = new GroupTranscript(stage, 'third');
+  const fixture = await GroupCoordinatorFixture.start({ maxStoredBytes: 2_000 });
+  const env = fixture.classicEnv();
+  const first = new GroupTranscript(env, 'first');
+  const second = new GroupTranscript(env, 'second-'.padEnd(1_000, 'x'));
+  const third = new GroupTranscript(env, 'third');
   await first.commit(undefined, 1);
   await second.commit(undefined, 1);
   await third.commit(undefined, 1);
@@ -391,10 +391,10 @@ void test('at maxStoredBytes, rejects new offsets but still accepts updates to e
 });
 
 void test('rejects new groups beyond maxGroupsPerPartition', async () => {
-  const world = await CoordinatorWorld.start({ maxGroupsPerPartition: 1 });
-  const stage = world.stage();
-  await new GroupTranscript(stage, 'first').commit(undefined, 1);
-  const second = new GroupTranscript(stage, 'second');
+  const fixture = await GroupCoordinatorFixture.start({ maxGroupsPerPartition: 1 });
+  const env = fixture.classicEnv();
+  await new GroupTranscript(env, 'first').commit(undefined, 1);
+  const second = new GroupTranscript(env, 'second');
   await second.commit(undefined, 1);
   await second.join('a');
   assert.equal(

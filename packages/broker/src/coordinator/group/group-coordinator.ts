@@ -66,7 +66,7 @@ import type { PartitionVerifier } from '../transaction/partition-verifier.ts';
 import { handleDeleteGroups, handleDescribeGroups, handleListGroups } from './group-admin-requests.ts';
 import { handleConsumerGroupDescribe, handleConsumerGroupHeartbeat } from './consumer/consumer-requests.ts';
 import type { ConsumerClient } from './consumer/consumer-requests.ts';
-import { PatternMatcher } from './consumer/pattern-matcher.ts';
+import { RegexResolver } from './consumer/pattern-matcher.ts';
 import { GroupShards } from './group-shards.ts';
 import type { GroupShardsOptions } from './group-shards.ts';
 import {
@@ -86,9 +86,9 @@ import {
   handleDeleteShareGroupOffsets,
   handleDescribeShareGroupOffsets,
 } from './share/share-offset-requests.ts';
-import type { ShareStates } from './share/share-states.ts';
+import type { Persister } from './share/share-states.ts';
 import { handleStreamsGroupDescribe } from './streams/streams-description.ts';
-import { handleStreamsGroupHeartbeat, type StreamsHeartbeatAnswer } from './streams/streams-requests.ts';
+import { handleStreamsGroupHeartbeat, type StreamsHeartbeatOutcome } from './streams/streams-requests.ts';
 import { handleTopologyDescriptionUpdate } from './streams/topology-description.ts';
 import { completeTransaction, handleTxnOffsetCommit } from './transaction-requests.ts';
 
@@ -99,7 +99,7 @@ export interface GroupCoordinatorOptions extends GroupShardsOptions {
   /** Verifies transactional offset commits with the transaction coordinator. */
   readonly verifier: PartitionVerifier;
   /** Reads and writes share partition state through the share coordinator. */
-  readonly shareStates: ShareStates;
+  readonly persister: Persister;
 }
 
 /**
@@ -109,17 +109,17 @@ export interface GroupCoordinatorOptions extends GroupShardsOptions {
 export class GroupCoordinator {
   readonly #shards: GroupShards;
   readonly #topics: TopicCatalog;
-  readonly #patterns: PatternMatcher;
+  readonly #patterns: RegexResolver;
   readonly #verifier: PartitionVerifier;
-  readonly #shareStates: ShareStates;
+  readonly #persister: Persister;
   readonly #onError: (error: unknown) => void;
 
   constructor(options: GroupCoordinatorOptions) {
     this.#shards = new GroupShards(options);
     this.#topics = options.topics;
-    this.#patterns = new PatternMatcher(options.topics, options.clock);
+    this.#patterns = new RegexResolver(options.topics, options.clock);
     this.#verifier = options.verifier;
-    this.#shareStates = options.shareStates;
+    this.#persister = options.persister;
     this.#onError = options.onError;
   }
 
@@ -133,20 +133,20 @@ export class GroupCoordinator {
    * resolves, requests may fail with COORDINATOR_LOAD_IN_PROGRESS. If it rejects, they fail with
    * NOT_COORDINATOR until the broker is elected again with a higher epoch.
    */
-  onLeader(partition: number, epoch: number, log: CoordinatorLog): Promise<void> {
-    return this.#shards.lead(partition, epoch, log);
+  onElection(partition: number, epoch: number, log: CoordinatorLog): Promise<void> {
+    return this.#shards.onElection(partition, epoch, log);
   }
 
   /** Unloads a partition that this broker no longer leads. Pending requests fail with NOT_COORDINATOR. */
-  onResigned(partition: number): void {
-    this.#shards.resign(partition);
+  onResignation(partition: number): void {
+    this.#shards.onResignation(partition);
   }
 
   /**
    * Deletes the offsets of deleted topics, but not those of a new topic with the same name. Resolves once the
    * deletion is durable. Failures are reported to `onError`.
    */
-  async topicsDeleted(topics: readonly DeletedTopic[]): Promise<void> {
+  async onTopicsDeleted(topics: readonly DeletedTopic[]): Promise<void> {
     const results = await this.#shards.decideInAll<void>((state, context) =>
       deleteTopicOffsets(state, context, topics),
     );
@@ -203,7 +203,7 @@ export class GroupCoordinator {
   }
 
   deleteGroups(request: DeleteGroupsRequest, _client: ClientContext): Promise<DeleteGroupsResponse> {
-    return handleDeleteGroups(this.#shards, this.#shareStates, request);
+    return handleDeleteGroups(this.#shards, this.#persister, request);
   }
 
   consumerGroupHeartbeat(
@@ -225,7 +225,7 @@ export class GroupCoordinator {
     request: ShareGroupHeartbeatRequest,
     client: ClientContext,
   ): Promise<ShareGroupHeartbeatResponse> {
-    return handleShareGroupHeartbeat(this.#shards, this.#shareStates, request, client);
+    return handleShareGroupHeartbeat(this.#shards, this.#persister, request, client);
   }
 
   shareGroupDescribe(request: ShareGroupDescribeRequest): Promise<ShareGroupDescribeResponse> {
@@ -236,7 +236,7 @@ export class GroupCoordinator {
   streamsGroupHeartbeat(
     request: StreamsGroupHeartbeatRequest,
     client: ClientContext,
-  ): Promise<StreamsHeartbeatAnswer> {
+  ): Promise<StreamsHeartbeatOutcome> {
     return handleStreamsGroupHeartbeat(this.#shards, request, client);
   }
 
@@ -254,15 +254,15 @@ export class GroupCoordinator {
   describeShareGroupOffsets(
     request: DescribeShareGroupOffsetsRequest,
   ): Promise<DescribeShareGroupOffsetsResponse> {
-    return handleDescribeShareGroupOffsets(this.#shards, this.#shareStates, this.#topics, request);
+    return handleDescribeShareGroupOffsets(this.#shards, this.#persister, this.#topics, request);
   }
 
   alterShareGroupOffsets(request: AlterShareGroupOffsetsRequest): Promise<AlterShareGroupOffsetsResponse> {
-    return handleAlterShareGroupOffsets(this.#shards, this.#shareStates, this.#topics, request);
+    return handleAlterShareGroupOffsets(this.#shards, this.#persister, this.#topics, request);
   }
 
   deleteShareGroupOffsets(request: DeleteShareGroupOffsetsRequest): Promise<DeleteShareGroupOffsetsResponse> {
-    return handleDeleteShareGroupOffsets(this.#shards, this.#shareStates, this.#topics, request);
+    return handleDeleteShareGroupOffsets(this.#shards, this.#persister, this.#topics, request);
   }
 
   /** Unloads all shards. Pending requests fail with NOT_COORDINATOR. */

@@ -7,10 +7,10 @@
 // is recomputed when it becomes due and not on every heartbeat.
 import { DeadlineQueue } from '../deadline-queue.ts';
 import type { ClassicGroup } from './classic-group.ts';
-import { PUT_OFF_MS } from './consumer/member-timers.ts';
+import { POSTPONE_MS } from './consumer/member-timers.ts';
 import type { SessionStart } from './group-transition.ts';
 
-export class GroupDeadlines {
+export class ClassicGroupDeadlines {
   /** Session deadlines in monotonic milliseconds, by group ID and then by member ID (joined or pending). */
   readonly #sessions = new Map<string, Map<string, number>>();
   readonly #queue = new DeadlineQueue<string>();
@@ -21,30 +21,30 @@ export class GroupDeadlines {
 
   startSessions(groupId: string, sessions: readonly SessionStart[], nowMs: number): void {
     if (sessions.length === 0) return;
-    let ends = this.#sessions.get(groupId);
-    if (ends === undefined) this.#sessions.set(groupId, (ends = new Map()));
+    let deadlines = this.#sessions.get(groupId);
+    if (deadlines === undefined) this.#sessions.set(groupId, (deadlines = new Map()));
     for (const { memberId, timeoutMs } of sessions) {
       const atMs = nowMs + timeoutMs;
-      ends.set(memberId, atMs);
-      this.#lower(groupId, atMs);
+      deadlines.set(memberId, atMs);
+      this.#scheduleNoLaterThan(groupId, atMs);
     }
   }
 
   /** Schedules the group's join and sync deadlines after the group has changed. */
-  changed(group: ClassicGroup): void {
-    if (group.joinDeadline !== undefined) this.#lower(group.groupId, group.joinDeadline.atMs);
-    if (group.syncDeadlineMs !== undefined) this.#lower(group.groupId, group.syncDeadlineMs);
+  onGroupChanged(group: ClassicGroup): void {
+    if (group.joinDeadline !== undefined) this.#scheduleNoLaterThan(group.groupId, group.joinDeadline.atMs);
+    if (group.syncDeadlineMs !== undefined) this.#scheduleNoLaterThan(group.groupId, group.syncDeadlineMs);
   }
 
   /** Returns the IDs of the members whose sessions have expired. */
-  endedSessions(groupId: string, nowMs: number): string[] {
+  expiredSessions(groupId: string, nowMs: number): string[] {
     return [...(this.#sessions.get(groupId) ?? [])]
       .filter(([, atMs]) => atMs <= nowMs)
       .map(([memberId]) => memberId);
   }
 
   /** Drops the deadlines that have been handled and schedules the group's next one. */
-  settle(group: ClassicGroup, nowMs: number): void {
+  reschedule(group: ClassicGroup, nowMs: number): void {
     const sessions = this.#sessions.get(group.groupId);
     let next = Math.min(group.joinDeadline?.atMs ?? Infinity, group.syncDeadlineMs ?? Infinity);
     for (const [memberId, atMs] of sessions ?? []) {
@@ -66,23 +66,23 @@ export class GroupDeadlines {
         missing.push({ memberId: member.memberId, timeoutMs: member.sessionTimeoutMs });
     }
     this.startSessions(group.groupId, missing, nowMs);
-    this.changed(group);
+    this.onGroupChanged(group);
   }
 
   /** Postpones the group that is due so that others run first. Returns false if no group is due. */
-  putOff(nowMs: number): boolean {
+  postpone(nowMs: number): boolean {
     const due = this.earliest();
     if (due === undefined || due.atMs > nowMs) return false;
-    this.#queue.set(due.key, nowMs + PUT_OFF_MS);
+    this.#queue.set(due.key, nowMs + POSTPONE_MS);
     return true;
   }
 
-  forget(groupId: string): void {
+  remove(groupId: string): void {
     this.#sessions.delete(groupId);
     this.#queue.delete(groupId);
   }
 
-  #lower(groupId: string, atMs: number): void {
+  #scheduleNoLaterThan(groupId: string, atMs: number): void {
     const bound = this.#queue.get(groupId);
     if (bound === undefined || atMs < bound) this.#queue.set(groupId, atMs);
   }

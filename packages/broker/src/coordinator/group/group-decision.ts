@@ -2,10 +2,10 @@
 import type { Decision, DecisionContext } from '../coordinator-shard.ts';
 import type { ClassicGroup } from './classic-group.ts';
 import type { ConsumerChange } from './consumer/consumer-groups.ts';
-import type { MemberGroupChange } from './member-groups.ts';
+import type { ModernGroupChange } from './member-groups.ts';
 import type { ShareGroup } from './share/share-group.ts';
 import type { StreamsGroup } from './streams/streams-group.ts';
-import type { GroupTransition, SessionStart } from './group-transition.ts';
+import type { ClassicGroupTransition, SessionStart } from './group-transition.ts';
 
 /** An in-memory state change that has no record. */
 export type GroupChange =
@@ -17,38 +17,38 @@ export type GroupChange =
       readonly sessions: readonly SessionStart[];
       readonly nowMs: number;
       /** True if all deadlines up to `nowMs` have been handled. */
-      readonly settled: boolean;
+      readonly deadlinesHandled: boolean;
     }
   | ConsumerChange
-  | ({ readonly kind: 'share' } & MemberGroupChange<ShareGroup>)
-  | ({ readonly kind: 'streams' } & MemberGroupChange<StreamsGroup>)
+  | ({ readonly kind: 'share' } & ModernGroupChange<ShareGroup>)
+  | ({ readonly kind: 'streams' } & ModernGroupChange<StreamsGroup>)
   | { readonly kind: 'offsets-checked'; readonly nextCheckMs: number };
 
 export type GroupDecision = Decision<GroupChange>;
 
 /** Converts a finished transition to a decision. `before` is the group at the start of the transition. */
-export function decisionOf(
-  transition: GroupTransition,
+export function toDecision(
+  transition: ClassicGroupTransition,
   before: ClassicGroup | undefined,
-  settled = false,
+  deadlinesHandled = false,
 ): GroupDecision {
   const { group, sessions, records, replies, context } = transition;
   const changed = group !== before;
-  if (!changed && sessions.length === 0 && !settled) return { records, changes: [], replies };
+  if (!changed && sessions.length === 0 && !deadlinesHandled) return { records, changes: [], replies };
   const change: GroupChange = {
     kind: 'group',
     groupId: group.groupId,
     group: changed ? group : undefined,
     sessions,
     nowMs: context.monotonicMs,
-    settled,
+    deadlinesHandled,
   };
   return { records, changes: [change], replies };
 }
 
 /** Creates a decision that responds to the current request and changes nothing. */
-export const answered = (context: DecisionContext, answer: unknown): GroupDecision => ({
+export const respondWith = (context: DecisionContext, response: unknown): GroupDecision => ({
   records: [],
   changes: [],
-  replies: [{ to: context.reply, answer }],
+  replies: [{ to: context.reply, response }],
 });

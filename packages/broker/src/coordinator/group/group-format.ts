@@ -11,47 +11,47 @@ import type { Codec } from '@moldau/protocol/codec.ts';
 import { Reader } from '@moldau/protocol/reader.ts';
 import type { CoordinatorRecord } from '../coordinator-log.ts';
 import type { TargetPartitions } from './consumer/member-partitions.ts';
-import type { MemberGroup } from './member-group.ts';
+import type { ModernGroup } from './member-group.ts';
 import { decodeValue, encode } from './record-codec.ts';
 
 /** The version of every key and value. */
 const VERSION = 0;
 
 /** The codec for one record type, which stores some fields of a group or member. */
-export interface Part<Of> {
+export interface RecordType<State> {
   readonly type: number;
-  readonly keyOf: (names: Partial<PartKey>) => Uint8Array;
-  readonly readKey: (reader: Reader) => PartKey;
-  readonly write: (of: Of) => Uint8Array;
-  readonly read: (value: Uint8Array) => Partial<Of>;
+  readonly encodeKey: (keyFields: Partial<RecordKey>) => Uint8Array;
+  readonly readKey: (reader: Reader) => RecordKey;
+  readonly write: (source: State) => Uint8Array;
+  readonly read: (value: Uint8Array) => Partial<State>;
 }
 
-export interface PartKey {
+export interface RecordKey {
   readonly groupId: string;
   /** Empty for a group-level record. */
   readonly memberId: string;
 }
 
-export const part = <Of, Key, Value>(
+export const defineRecordType = <State, Key, Value>(
   type: number,
   key: Codec<Key>,
   value: Codec<Value>,
-  { write, read }: { readonly write: (of: Of) => Value; readonly read: (value: Value) => Partial<Of> },
-): Part<Of> => ({
+  { write, read }: { readonly write: (source: State) => Value; readonly read: (value: Value) => Partial<State> },
+): RecordType<State> => ({
   type,
-  keyOf: (names) => encode(key, type, VERSION, names as Key),
+  encodeKey: (keyFields) => encode(key, type, VERSION, keyFields as Key),
   readKey: (reader) => ({ groupId: '', memberId: '', ...key.decode(reader, VERSION) }),
-  write: (of) => encode(value, VERSION, VERSION, write(of)),
+  write: (source) => encode(value, VERSION, VERSION, write(source)),
   read: (bytes) => read(decodeValue(value, bytes)),
 });
 
 /** The target assignment epoch record, which has the same fields for every group type. */
-export const targetEpochPart = <Key>(
+export const defineTargetEpochRecord = <Key>(
   type: number,
   key: Codec<Key>,
   value: Codec<{ assignmentEpoch: number; assignmentTimestamp: number }>,
-): Part<Pick<MemberGroup<never>, 'assignmentEpoch' | 'assignedAtMs'>> =>
-  part(type, key, value, {
+): RecordType<Pick<ModernGroup<never>, 'assignmentEpoch' | 'assignedAtMs'>> =>
+  defineRecordType(type, key, value, {
     write: ({ assignmentEpoch, assignedAtMs: assignmentTimestamp }) => ({
       assignmentEpoch,
       assignmentTimestamp,
@@ -65,7 +65,7 @@ export interface Target {
 }
 
 /** A decoded record, as an update to one group. */
-export interface GroupPart<Group> {
+export interface GroupUpdate<Group> {
   readonly groupId: string;
   /**
    * Returns the updated group. Undefined, as the argument or the result, means that the group does not exist.
@@ -73,53 +73,53 @@ export interface GroupPart<Group> {
   apply(group: Group | undefined): Group | undefined;
 }
 
-export interface GroupFormatOptions<Member, Group> {
+export interface ModernGroupSerdeOptions<Member, Group> {
   readonly newGroup: (groupId: string) => Group;
   readonly newMember: (memberId: string) => Member;
-  readonly identity: Part<Member>;
-  readonly target: Part<Target>;
-  readonly assignment: Part<Member>;
-  readonly epoch: Part<Group>;
+  readonly metadata: RecordType<Member>;
+  readonly target: RecordType<Target>;
+  readonly assignment: RecordType<Member>;
+  readonly epoch: RecordType<Group>;
   /** The remaining group-level record types. */
-  readonly others: readonly Part<Group>[];
+  readonly others: readonly RecordType<Group>[];
 }
 
-export class GroupFormat<Member, Group extends MemberGroup<Member>> {
-  readonly #options: GroupFormatOptions<Member, Group>;
+export class ModernGroupSerde<Member, Group extends ModernGroup<Member>> {
+  readonly #options: ModernGroupSerdeOptions<Member, Group>;
 
-  constructor(options: GroupFormatOptions<Member, Group>) {
+  constructor(options: ModernGroupSerdeOptions<Member, Group>) {
     this.#options = options;
   }
 
   /** Returns the records that turn `before` into `after`. Undefined means that the group does not exist. */
-  changes(groupId: string, before: Group | undefined, after: Group | undefined): CoordinatorRecord[] {
-    const { newGroup, identity, target, assignment, epoch, others } = this.#options;
-    const was = before ?? newGroup(groupId);
-    const is = after ?? newGroup(groupId);
+  diff(groupId: string, before: Group | undefined, after: Group | undefined): CoordinatorRecord[] {
+    const { newGroup, metadata, target, assignment, epoch, others } = this.#options;
+    const oldGroup = before ?? newGroup(groupId);
+    const newValue = after ?? newGroup(groupId);
     const records: CoordinatorRecord[] = [];
-    for (const memberId of was.members.keys()) {
-      if (is.members.has(memberId)) continue;
-      for (const one of [assignment, target, identity])
-        records.push({ key: one.keyOf({ groupId, memberId }), value: null });
+    for (const memberId of oldGroup.members.keys()) {
+      if (newValue.members.has(memberId)) continue;
+      for (const recordType of [assignment, target, metadata])
+        records.push({ key: recordType.encodeKey({ groupId, memberId }), value: null });
     }
     if (after === undefined) {
-      for (const one of [...others, epoch]) records.push({ key: one.keyOf({ groupId }), value: null });
+      for (const recordType of [...others, epoch]) records.push({ key: recordType.encodeKey({ groupId }), value: null });
       return records;
     }
-    for (const [memberId, member] of is.members)
-      records.push(...changed(identity, { groupId, memberId }, was.members.get(memberId), member));
-    for (const one of [epoch, ...others]) records.push(...changed(one, { groupId }, before, is));
-    for (const [memberId, to] of is.targets) {
-      const from = was.targets.get(memberId);
+    for (const [memberId, member] of newValue.members)
+      records.push(...recordIfChanged(metadata, { groupId, memberId }, oldGroup.members.get(memberId), member));
+    for (const recordType of [epoch, ...others]) records.push(...recordIfChanged(recordType, { groupId }, before, newValue));
+    for (const [memberId, to] of newValue.targets) {
+      const from = oldGroup.targets.get(memberId);
       if (from !== to)
         records.push(
-          ...changed(target, { groupId, memberId }, from === undefined ? undefined : { target: from }, {
+          ...recordIfChanged(target, { groupId, memberId }, from === undefined ? undefined : { target: from }, {
             target: to,
           }),
         );
     }
-    for (const [memberId, member] of is.members)
-      records.push(...changed(assignment, { groupId, memberId }, was.members.get(memberId), member));
+    for (const [memberId, member] of newValue.members)
+      records.push(...recordIfChanged(assignment, { groupId, memberId }, oldGroup.members.get(memberId), member));
     return records;
   }
 
@@ -127,27 +127,27 @@ export class GroupFormat<Member, Group extends MemberGroup<Member>> {
    * Decodes a record. Returns undefined if it belongs to another group type.
    * @throws DecodeError if the record is malformed
    */
-  read({ key, value }: CoordinatorRecord): GroupPart<Group> | undefined {
+  read({ key, value }: CoordinatorRecord): GroupUpdate<Group> | undefined {
     const reader = new Reader(key);
     const type = reader.int16('type');
-    const { identity, target, assignment, epoch, others } = this.#options;
-    for (const one of [identity, assignment])
-      if (one.type === type) return this.#memberPart(one, one.readKey(reader), value);
-    if (target.type === type) return this.#targetPart(target.readKey(reader), value);
-    const ofGroup = [epoch, ...others].find((other) => other.type === type);
-    if (ofGroup === undefined) return undefined;
-    const { groupId } = ofGroup.readKey(reader);
-    const read = value === null ? undefined : ofGroup.read(value);
-    const isEnd = ofGroup === epoch && value === null;
-    return { groupId, apply: (group) => (isEnd ? undefined : this.#with(group, groupId, read)) };
+    const { metadata, target, assignment, epoch, others } = this.#options;
+    for (const recordType of [metadata, assignment])
+      if (recordType.type === type) return this.#memberUpdate(recordType, recordType.readKey(reader), value);
+    if (target.type === type) return this.#targetUpdate(target.readKey(reader), value);
+    const groupRecordType = [epoch, ...others].find((other) => other.type === type);
+    if (groupRecordType === undefined) return undefined;
+    const { groupId } = groupRecordType.readKey(reader);
+    const read = value === null ? undefined : groupRecordType.read(value);
+    const isDeletion = groupRecordType === epoch && value === null;
+    return { groupId, apply: (group) => (isDeletion ? undefined : this.#update(group, groupId, read)) };
   }
 
-  #with(group: Group | undefined, groupId: string, change: Partial<Group> | undefined): Group | undefined {
+  #update(group: Group | undefined, groupId: string, change: Partial<Group> | undefined): Group | undefined {
     return change === undefined ? group : { ...(group ?? this.#options.newGroup(groupId)), ...change };
   }
 
-  #memberPart(of: Part<Member>, { groupId, memberId }: PartKey, value: Uint8Array | null): GroupPart<Group> {
-    const read = value === null ? undefined : of.read(value);
+  #memberUpdate(source: RecordType<Member>, { groupId, memberId }: RecordKey, value: Uint8Array | null): GroupUpdate<Group> {
+    const read = value === null ? undefined : source.read(value);
     return {
       groupId,
       apply: (group) => {
@@ -160,12 +160,12 @@ export class GroupFormat<Member, Group extends MemberGroup<Member>> {
             ...(members.get(memberId) ?? this.#options.newMember(memberId)),
             ...read,
           });
-        return this.#with(group, groupId, { members } as unknown as Partial<Group>);
+        return this.#update(group, groupId, { members } as unknown as Partial<Group>);
       },
     };
   }
 
-  #targetPart({ groupId, memberId }: PartKey, value: Uint8Array | null): GroupPart<Group> {
+  #targetUpdate({ groupId, memberId }: RecordKey, value: Uint8Array | null): GroupUpdate<Group> {
     const target = value === null ? undefined : this.#options.target.read(value).target;
     return {
       groupId,
@@ -174,21 +174,21 @@ export class GroupFormat<Member, Group extends MemberGroup<Member>> {
         const targets = new Map(group?.targets);
         if (target === undefined) targets.delete(memberId);
         else targets.set(memberId, target);
-        return this.#with(group, groupId, { targets } as unknown as Partial<Group>);
+        return this.#update(group, groupId, { targets } as unknown as Partial<Group>);
       },
     };
   }
 }
 
 /** Returns the record for `after`, or nothing if its serialized value is unchanged. */
-function changed<Of>(
-  { keyOf, write }: Part<Of>,
-  names: Partial<PartKey>,
-  before: Of | undefined,
-  after: Of,
+function recordIfChanged<State>(
+  { encodeKey, write }: RecordType<State>,
+  keyFields: Partial<RecordKey>,
+  before: State | undefined,
+  after: State,
 ): CoordinatorRecord[] {
   if (before === after) return [];
   const value = write(after);
   if (before !== undefined && Buffer.compare(write(before), value) === 0) return [];
-  return [{ key: keyOf(names), value }];
+  return [{ key: encodeKey(keyFields), value }];
 }

@@ -32,30 +32,30 @@ function assertSame(members: GroupMembers, model: ReadonlyMap<string, ClassicMem
   assert.equal(members.awaitingJoin, all.filter(({ awaitingJoin }) => awaitingJoin !== undefined).length);
   for (const name of ['x', 'y']) {
     assert.equal(
-      members.supporters(name),
+      members.countSupporting(name),
       all.filter(({ protocols }) => protocols.some((protocol) => protocol.name === name)).length,
     );
   }
   for (let n = 0; n <= 60; n++) {
     assert.equal(members.get(`m${n}`), model.get(`m${n}`));
     assert.equal(members.has(`m${n}`), model.has(`m${n}`));
-    assert.equal(members.ofInstance(`i${n}`), n % 3 === 0 ? model.get(`m${n}`) : undefined);
+    assert.equal(members.getByInstanceId(`i${n}`), n % 3 === 0 ? model.get(`m${n}`) : undefined);
   }
 }
 
 void test('behaves like a plain map and leaves earlier collections unchanged', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 150, size: 'max' }), (steps) => {
-      let members = GroupMembers.NONE;
+      let members = GroupMembers.EMPTY;
       const model = new Map<string, ClassicMember>();
       const middle = Math.floor(steps.length / 2);
       let earlier: [GroupMembers, ReadonlyMap<string, ClassicMember>] = [members, new Map(model)];
-      for (const [at, { n, names, awaitingJoin, leaves }] of steps.entries()) {
+      for (const [index, { n, names, awaitingJoin, leaves }] of steps.entries()) {
         const next = member(n, names, awaitingJoin);
         members = leaves ? members.without(next.memberId) : members.with(next);
         if (leaves) model.delete(next.memberId);
         else model.set(next.memberId, next);
-        if (at === middle) earlier = [members, new Map(model)];
+        if (index === middle) earlier = [members, new Map(model)];
       }
       assertSame(members, model);
       assertSame(...earlier);
@@ -69,7 +69,7 @@ void test('behaves like a plain map and leaves earlier collections unchanged', (
 });
 
 void test('iterates members in join order', () => {
-  let members = GroupMembers.NONE;
+  let members = GroupMembers.EMPTY;
   for (let n = 0; n < 100; n++) members = members.with(member(n, 'x', undefined));
   for (let n = 0; n < 100; n += 2) members = members.without(`m${n}`);
   members = members.with(member(50, 'x', 1)).with(member(1, 'x', 1));

@@ -11,7 +11,7 @@ import type { ClassicMember } from './classic-member.ts';
 import { memberBytes } from './member-memory.ts';
 
 /** The overlay is merged when its size exceeds both this value and the square root of the base's size. */
-const FEW_CHANGES = 16;
+const MIN_CHANGES_TO_MERGE = 16;
 
 interface Counts {
   /** The number of members with a pending JoinGroup. */
@@ -27,7 +27,7 @@ interface Counts {
 type Changes = ReadonlyMap<string, ClassicMember | undefined>;
 
 export class GroupMembers {
-  static readonly NONE = new GroupMembers(new Map(), new Map(), 0, {
+  static readonly EMPTY = new GroupMembers(new Map(), new Map(), 0, {
     awaitingJoin: 0,
     supporters: new Map(),
     instances: new Map(),
@@ -55,7 +55,7 @@ export class GroupMembers {
   static of(members: Iterable<ClassicMember>): GroupMembers {
     const base = new Map<string, ClassicMember>();
     for (const member of members) base.set(member.memberId, member);
-    return new GroupMembers(base, new Map(), base.size, count(base.values()));
+    return new GroupMembers(base, new Map(), base.size, countMembers(base.values()));
   }
 
   get awaitingJoin(): number {
@@ -76,13 +76,13 @@ export class GroupMembers {
   }
 
   /** Returns the static member with this instance ID. */
-  ofInstance(groupInstanceId: string): ClassicMember | undefined {
+  getByInstanceId(groupInstanceId: string): ClassicMember | undefined {
     const memberId = this.#counts.instances.get(groupInstanceId);
     return memberId === undefined ? undefined : this.get(memberId);
   }
 
   /** How many members support the protocol. */
-  supporters(protocolName: string): number {
+  countSupporting(protocolName: string): number {
     return this.#counts.supporters.get(protocolName) ?? 0;
   }
 
@@ -131,13 +131,13 @@ export class GroupMembers {
 
   #next(changes: Changes, size: number, counts: Counts): GroupMembers {
     const next = new GroupMembers(this.#base, changes, size, counts);
-    if (changes.size <= FEW_CHANGES || changes.size ** 2 <= this.#base.size) return next;
+    if (changes.size <= MIN_CHANGES_TO_MERGE || changes.size ** 2 <= this.#base.size) return next;
     const base = new Map(next.values().map((member) => [member.memberId, member]));
     return new GroupMembers(base, new Map(), size, counts);
   }
 }
 
-function count(members: Iterable<ClassicMember>): Counts {
+function countMembers(members: Iterable<ClassicMember>): Counts {
   let awaitingJoin = 0;
   let bytes = 0;
   const supporters = new Map<string, number>();
@@ -170,12 +170,12 @@ function recount(
     for (const [name, number] of next) if (number === 0) next.delete(name);
     supporters = next;
   }
-  const left = before?.groupInstanceId ?? null;
-  const came = after?.groupInstanceId ?? null;
-  if (left !== came) {
+  const oldInstanceId = before?.groupInstanceId ?? null;
+  const newInstanceId = after?.groupInstanceId ?? null;
+  if (oldInstanceId !== newInstanceId) {
     const next = new Map(instances);
-    if (left !== null) next.delete(left);
-    if (came !== null && after !== undefined) next.set(came, after.memberId);
+    if (oldInstanceId !== null) next.delete(oldInstanceId);
+    if (newInstanceId !== null && after !== undefined) next.set(newInstanceId, after.memberId);
     instances = next;
   }
   return { awaitingJoin, supporters, instances, bytes };

@@ -10,19 +10,19 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
-import { CoordinatorShard } from '../coordinator-shard.ts';
+import { CoordinatorRuntime } from '../coordinator-shard.ts';
 import { MemoryCoordinatorLog } from '../memory-coordinator-log.ts';
 import { UndoLog } from '../undo-log.ts';
 import { memberMetadata } from './classic-group.ts';
 import type { ClassicGroup } from './classic-group.ts';
-import type { JoinAnswer, SyncAnswer } from './group-answer.ts';
-import { DEFAULT_GROUP_SETTINGS } from './group-settings.ts';
-import { GroupState } from './group-state.ts';
+import type { JoinGroupResult, SyncGroupResult } from './group-answer.ts';
+import { DEFAULT_GROUP_COORDINATOR_CONFIG } from './group-settings.ts';
+import { GroupMetadataManager } from './group-state.ts';
 import type { GroupChange, GroupDecision } from './group-state.ts';
 import { decideHeartbeat, decideJoin, decideLeave, decideSync } from './membership-requests.ts';
 import { commitOffsets } from './offset-commit.ts';
 
-const SETTINGS = { ...DEFAULT_GROUP_SETTINGS, maxGroupSize: 3, newMemberJoinTimeoutMs: 60_000 };
+const CONFIG = { ...DEFAULT_GROUP_COORDINATOR_CONFIG, maxGroupSize: 3, newMemberJoinTimeoutMs: 60_000 };
 /** Long enough for all timeouts to expire in sequence. */
 const ALL_TIMEOUTS_MS = 10 * 60_000;
 const GROUP = 'g';
@@ -63,7 +63,7 @@ const step = fc.oneof(
   },
   {
     weight: 4,
-    arbitrary: fc.record({ do: fc.constant('settle' as const), count: fc.integer({ min: 1, max: 3 }) }),
+    arbitrary: fc.record({ do: fc.constant('flush' as const), count: fc.integer({ min: 1, max: 3 }) }),
   },
   { weight: 1, arbitrary: fc.record({ do: fc.constantFrom('discard' as const, 'restart' as const) }) },
 );
@@ -76,7 +76,7 @@ interface Client {
   readonly instance: string | null;
 }
 
-class Run {
+class GroupSimulation {
   readonly clock = new SimulatedClock();
   readonly random = new SeededRandom(3);
   readonly clients: Client[] = [0, 1, 2, 3].map((n) => ({
@@ -89,10 +89,10 @@ class Run {
   /** The leader that was announced, by generation. */
   readonly #leaders = new Map<number, string>();
   #generation = 0;
-  #unanswered = 0;
+  #pendingCount = 0;
 
-  #create(): CoordinatorShard<GroupChange, GroupState> {
-    return new CoordinatorShard(
+  #create(): CoordinatorRuntime<GroupChange, GroupMetadataManager> {
+    return new CoordinatorRuntime(
       {
         log: this.log,
         clock: this.clock,
@@ -101,38 +101,38 @@ class Run {
         retryDelayMs: 100,
         onError: (error) => assert.fail(String(error)),
       },
-      (undo) => new GroupState(SETTINGS, undo),
+      (undo) => new GroupMetadataManager(CONFIG, undo),
     );
   }
 
   get group(): ClassicGroup | undefined {
-    return this.shard.state.group(GROUP);
+    return this.shard.state.classicGroup(GROUP);
   }
 
-  async take(what: Step): Promise<void> {
-    switch (what.do) {
+  async perform(action: Step): Promise<void> {
+    switch (action.do) {
       case 'pass':
-        this.clock.advance(what.ms);
+        this.clock.advance(action.ms);
         break;
-      case 'settle':
-        this.log.settle(what.count);
+      case 'flush':
+        this.log.flush(action.count);
         break;
       case 'discard':
         this.log.discard();
-        this.#forgetGenerations();
+        this.#resetGenerations();
         break;
       case 'restart':
         this.shard.close();
         this.log = this.log.restarted();
         this.shard = this.#create();
         await this.shard.load();
-        this.#forgetGenerations();
+        this.#resetGenerations();
         break;
       case 'form':
-        await this.#form(what.clients, what.sync);
+        await this.#form(action.clients, action.sync);
         break;
       default:
-        this.#request(what);
+        this.#request(action);
     }
     await setImmediate();
     this.check();
@@ -142,34 +142,34 @@ class Run {
   async #form(clients: readonly number[], sync: number): Promise<void> {
     const join = { do: 'join', protocols: 'xy', isOld: false } as const;
     for (const n of [...clients, ...clients])
-      await this.take({ ...join, client: n }).then(() => this.take({ do: 'settle', count: 9 }));
-    await this.take({ do: 'pass', ms: 6_000 });
-    for (const n of clients.slice(0, sync)) await this.take({ do: 'sync', client: n });
+      await this.perform({ ...join, client: n }).then(() => this.perform({ do: 'flush', count: 9 }));
+    await this.perform({ do: 'pass', ms: 6_000 });
+    for (const n of clients.slice(0, sync)) await this.perform({ do: 'sync', client: n });
   }
 
-  #request(what: Extract<Step, { readonly client: number }>): void {
-    const who = this.clients[what.client];
-    assert(who !== undefined);
-    const ids = { memberId: who.memberId, groupInstanceId: who.instance, generationId: who.generationId };
-    if (what.do === 'forget') who.memberId = '';
-    else if (what.do === 'join') this.#join(who, what);
-    else if (what.do === 'sync') {
+  #request(action: Extract<Step, { readonly client: number }>): void {
+    const clientState = this.clients[action.client];
+    assert(clientState !== undefined);
+    const ids = { memberId: clientState.memberId, groupInstanceId: clientState.instance, generationId: clientState.generationId };
+    if (action.do === 'forget') clientState.memberId = '';
+    else if (action.do === 'join') this.#join(clientState, action);
+    else if (action.do === 'sync') {
       const assignments = this.clients.map(({ memberId }) => ({
         memberId,
-        assignment: Uint8Array.of(who.generationId),
+        assignment: Uint8Array.of(clientState.generationId),
       }));
-      void this.#decide<SyncAnswer>((state, context) =>
+      void this.#decide<SyncGroupResult>((state, context) =>
         decideSync(state, context, GROUP, { ...ids, protocolType: null, protocolName: null, assignments }),
       );
-    } else if (what.do === 'heartbeat')
+    } else if (action.do === 'heartbeat')
       void this.#decide((state, context) => decideHeartbeat(state, context, GROUP, ids));
-    else if (what.do === 'leave')
+    else if (action.do === 'leave')
       void this.#decide((state, context) => decideLeave(state, context, GROUP, [ids]));
     else {
       const partition = {
         topic: 't',
         topicId: 'AAAAAAAAAAAAAAAAAAAAAQ',
-        partition: what.client,
+        partition: action.client,
         offset: this.clock.now(),
         leaderEpoch: -1,
         metadata: '',
@@ -179,49 +179,49 @@ class Run {
     }
   }
 
-  #join(who: Client, { protocols, isOld }: { readonly protocols: string; readonly isOld: boolean }): void {
+  #join(clientState: Client, { protocols, isOld }: { readonly protocols: string; readonly isOld: boolean }): void {
     const request = {
       apiVersion: isOld ? 3 : 9,
       clientId: 'c',
       clientHost: '/h',
-      memberId: who.memberId,
-      groupInstanceId: who.instance,
+      memberId: clientState.memberId,
+      groupInstanceId: clientState.instance,
       sessionTimeoutMs: 10_000,
       rebalanceTimeoutMs: 5_000,
       protocolType: 'consumer',
       protocols: Array.from(protocols, (name) => ({ name, metadata: new Uint8Array(6) })),
     };
-    void this.#decide<JoinAnswer>((state, context) => decideJoin(state, context, GROUP, request)).then(
-      (answer) => {
-        if (answer === undefined) return;
-        if (answer.error === 'MEMBER_ID_REQUIRED') who.memberId = answer.memberId;
-        if (answer.error !== undefined) return;
-        who.memberId = answer.memberId;
-        who.generationId = answer.generationId ?? -1;
+    void this.#decide<JoinGroupResult>((state, context) => decideJoin(state, context, GROUP, request)).then(
+      (response) => {
+        if (response === undefined) return;
+        if (response.error === 'MEMBER_ID_REQUIRED') clientState.memberId = response.memberId;
+        if (response.error !== undefined) return;
+        clientState.memberId = response.memberId;
+        clientState.generationId = response.generationId ?? -1;
       },
     );
   }
 
-  #decide<Answer>(
+  #decide<Response>(
     decide: (...parameters: Parameters<Parameters<typeof this.shard.request>[0]>) => GroupDecision,
-  ): Promise<Answer | undefined> {
-    this.#unanswered++;
-    const answered = (answer: Answer | undefined): Answer | undefined => {
-      this.#unanswered--;
-      return answer;
+  ): Promise<Response | undefined> {
+    this.#pendingCount++;
+    const onResponse = (response: Response | undefined): Response | undefined => {
+      this.#pendingCount--;
+      return response;
     };
-    return this.shard.request<Answer>(decide).then(answered, () => answered(undefined));
+    return this.shard.request<Response>(decide).then(onResponse, () => onResponse(undefined));
   }
 
   /** A generation that was never durable may be reused with different members. */
-  #forgetGenerations(): void {
+  #resetGenerations(): void {
     this.#leaders.clear();
     this.#generation = this.group?.generationId ?? 0;
   }
 
   check(): void {
     const { group } = this;
-    assert.equal(this.shard.pendingRequests, this.#unanswered);
+    assert.equal(this.shard.pendingRequests, this.#pendingCount);
     if (group === undefined) return;
     const members = [...group.members.values()];
     assert.equal(group.leaderId === null, members.length === 0, 'a group has a leader exactly when it has members');
@@ -251,22 +251,22 @@ class Run {
 
   /** Checks that replaying the log reproduces the live state. */
   checkRecovery(): void {
-    const recovered = new GroupState(SETTINGS, new UndoLog());
+    const recovered = new GroupMetadataManager(CONFIG, new UndoLog());
     for (const [offset, record] of this.log.records.entries()) recovered.apply(record, offset);
-    assert.deepEqual(offsetsOf(recovered), offsetsOf(this.shard.state));
+    assert.deepEqual(listOffsets(recovered), listOffsets(this.shard.state));
     const live = this.group;
-    const stored = recovered.group(GROUP);
+    const stored = recovered.classicGroup(GROUP);
     if (live === undefined) assert.equal(stored, undefined);
-    else if (live.state === 'Stable') assert.deepEqual(stored && storedPart(stored), storedPart(live));
+    else if (live.state === 'Stable') assert.deepEqual(stored && persistedFields(stored), persistedFields(live));
     else if (live.state === 'Empty' && live.protocolType !== null)
-      assert.deepEqual(stored && storedPart(stored), storedPart(live));
+      assert.deepEqual(stored && persistedFields(stored), persistedFields(live));
   }
 }
 
-const offsetsOf = (state: GroupState): unknown =>
-  [...state.offsets.of(GROUP)].map(([topic, partitions]) => [topic, new Map(partitions)]);
+const listOffsets = (state: GroupMetadataManager): unknown =>
+  [...state.offsets.forGroup(GROUP)].map(([topic, partitions]) => [topic, new Map(partitions)]);
 
-const storedPart = (group: ClassicGroup): unknown => ({
+const persistedFields = (group: ClassicGroup): unknown => ({
   state: group.state,
   stateTimestampMs: group.stateTimestampMs,
   generationId: group.generationId,
@@ -291,15 +291,15 @@ const storedPart = (group: ClassicGroup): unknown => ({
 void test('classic groups keep their invariants under random requests, discards and restarts', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { maxLength: 40, size: 'max' }), async (steps) => {
-      const run = new Run();
+      const run = new GroupSimulation();
       await run.shard.load();
-      for (const what of steps) {
-        await run.take(what);
+      for (const action of steps) {
+        await run.perform(action);
         run.checkRecovery();
       }
       for (let ms = 0; ms < ALL_TIMEOUTS_MS; ms += 5_000) {
         run.clock.advance(5_000);
-        run.log.settle();
+        run.log.flush();
         await setImmediate();
       }
       run.check();

@@ -13,7 +13,7 @@ import {
 
 const fromHex = (hex: string): Uint8Array =>
   Uint8Array.from(hex.match(/../g) ?? [], (byte) => Number.parseInt(byte, 16));
-const inHex = ({ key, value }: CoordinatorRecord): string[] => [
+const recordToHex = ({ key, value }: CoordinatorRecord): string[] => [
   toHex(key),
   value === null ? 'null' : toHex(value),
 ];
@@ -41,8 +41,8 @@ void test('records written by Kafka round-trip to identical bytes', () => {
     ['orders', 0, 2, ''],
   );
   assert.deepEqual(
-    inHex(offsetRecord(offset.groupId, offset.topic, offset.partition, offset.offset)),
-    inHex(KAFKA_OFFSET),
+    recordToHex(offsetRecord(offset.groupId, offset.topic, offset.partition, offset.offset)),
+    recordToHex(KAFKA_OFFSET),
   );
 
   const read = readGroupRecord(KAFKA_GROUP);
@@ -56,13 +56,13 @@ void test('records written by Kafka round-trip to identical bytes', () => {
   const [member] = group.members.values();
   assert.equal(member?.memberId, group.leaderId);
   assert.equal(toHex(member?.assignment ?? new Uint8Array()), toHex(new TextEncoder().encode('p0 p1')));
-  assert.deepEqual(inHex(groupMetadataRecord(group)), inHex(KAFKA_GROUP));
+  assert.deepEqual(recordToHex(groupMetadataRecord(group)), recordToHex(KAFKA_GROUP));
 });
 
 void test('tombstones decode to the deleted group or offset', () => {
   assert.deepEqual(readGroupRecord(groupTombstone('g')), { kind: 'group', groupId: 'g', group: undefined });
-  const gone = readGroupRecord(offsetTombstone('g', 't', 3));
-  assert.deepEqual(gone, { kind: 'offset', groupId: 'g', topic: 't', partition: 3, offset: undefined });
+  const deleted = readGroupRecord(offsetTombstone('g', 't', 3));
+  assert.deepEqual(deleted, { kind: 'offset', groupId: 'g', topic: 't', partition: 3, offset: undefined });
 });
 
 void test('an offset with an expiry is written as version 1, as in Kafka', () => {
@@ -89,13 +89,13 @@ void test('keys of other group types decode as "other"', () => {
 });
 
 void test('decoding a corrupt record throws nothing but DecodeError', () => {
-  const damage = fc.record({ at: fc.nat(), to: fc.integer({ min: 0, max: 255 }), cut: fc.nat() });
+  const corruption = fc.record({ at: fc.nat(), to: fc.integer({ min: 0, max: 255 }), cut: fc.nat() });
   fc.assert(
-    fc.property(fc.constantFrom(KAFKA_OFFSET, KAFKA_GROUP), damage, ({ key, value }, { at, to, cut }) => {
-      const damaged = value.slice(0, value.length - (cut % value.length));
-      damaged[at % damaged.length] = to;
+    fc.property(fc.constantFrom(KAFKA_OFFSET, KAFKA_GROUP), corruption, ({ key, value }, { at, to, cut }) => {
+      const corrupt = value.slice(0, value.length - (cut % value.length));
+      corrupt[at % corrupt.length] = to;
       try {
-        readGroupRecord({ key, value: damaged });
+        readGroupRecord({ key, value: corrupt });
       } catch (error) {
         assert(error instanceof DecodeError, String(error));
       }

@@ -26,8 +26,8 @@ import type { CoordinatorRecord } from '../coordinator-log.ts';
 import { emptyGroup, memberMetadata } from './classic-group.ts';
 import type { ClassicGroup, ClassicMember } from './classic-group.ts';
 import { GroupMembers } from './group-members.ts';
-import type { CommittedOffset } from './committed-offsets.ts';
-import { subscribedTopics } from './consumer-subscription.ts';
+import type { OffsetAndMetadata } from './committed-offsets.ts';
+import { computeSubscribedTopics } from './consumer-subscription.ts';
 import { decodeValue, encode } from './record-codec.ts';
 
 /** The key type of offsets written before Kafka 0.8.2. The layout is the same. */
@@ -51,7 +51,7 @@ export interface OffsetRecord {
   readonly groupId: string;
   readonly topic: string;
   readonly partition: number;
-  readonly offset: Omit<CommittedOffset, 'recordOffset'> | undefined;
+  readonly offset: Omit<OffsetAndMetadata, 'recordOffset'> | undefined;
 }
 
 /** Encodes the durable state of a classic group. */
@@ -98,7 +98,7 @@ export function offsetRecord(
   groupId: string,
   topic: string,
   partition: number,
-  offset: Omit<CommittedOffset, 'recordOffset'>,
+  offset: Omit<OffsetAndMetadata, 'recordOffset'>,
 ): CoordinatorRecord {
   const version = offset.expireTimestampMs === -1 ? OFFSET_VALUE_VERSION : EXPIRING_OFFSET_VALUE_VERSION;
   const value: OffsetCommitValue = {
@@ -152,7 +152,7 @@ export function readGroupRecord(record: CoordinatorRecord): GroupRecord {
   }
 }
 
-const readOffset = (value: OffsetCommitValue): Omit<CommittedOffset, 'recordOffset'> => ({
+const readOffset = (value: OffsetCommitValue): Omit<OffsetAndMetadata, 'recordOffset'> => ({
   offset: value.offset,
   leaderEpoch: value.leaderEpoch,
   metadata: value.metadata,
@@ -187,5 +187,5 @@ function readGroup(groupId: string, value: GroupMetadataValue): ClassicGroup {
     leaderId: value.leader ?? members.values().next().value?.memberId ?? null,
     members,
   };
-  return { ...group, subscribedTopics: subscribedTopics(group) };
+  return { ...group, subscribedTopics: computeSubscribedTopics(group) };
 }

@@ -2,11 +2,11 @@
 // expected transcripts.
 //
 // They require SCENARIO_CONFIG and the topics `orders` and `payments`.
-import type { GroupSettings } from './group-settings.ts';
+import type { GroupCoordinatorConfig } from './group-settings.ts';
 import type { GroupTranscript } from './group-transcript.ts';
 import { TRANSACTION_SCENARIOS } from './transaction-scenarios.ts';
 
-export const SCENARIO_SETTINGS: Partial<GroupSettings> = {
+export const SCENARIO_CONFIG: Partial<GroupCoordinatorConfig> = {
   initialRebalanceDelayMs: 300,
   minSessionTimeoutMs: 500,
   maxSessionTimeoutMs: 60_000,
@@ -25,17 +25,17 @@ async function joinTwice(
 }
 
 /** Brings members a (the leader) and b to generation 1. */
-async function pair(t: GroupTranscript, options: Parameters<GroupTranscript['join']>[1] = {}): Promise<void> {
+async function formTwoMemberGroup(t: GroupTranscript, options: Parameters<GroupTranscript['join']>[1] = {}): Promise<void> {
   await joinTwice(t, 'a', options);
   await joinTwice(t, 'b', options);
-  await t.pass(700);
+  await t.advance(700);
   await t.sync('b');
   await t.sync('a', { a: 'p0', b: 'p1' });
 }
 
 export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   'two members join, sync, heartbeat and leave': async (t) => {
-    await pair(t, { protocols: ['range:orders', 'roundrobin:orders'] });
+    await formTwoMemberGroup(t, { protocols: ['range:orders', 'roundrobin:orders'] });
     await t.heartbeat('a');
     await t.heartbeat('b');
     await t.describe();
@@ -59,7 +59,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.heartbeat('a', { memberId: 'made-up', generation: 1 });
     await t.sync('a', {}, { memberId: 'made-up', generation: 1 });
     await t.leave('a');
-    await pair(t);
+    await formTwoMemberGroup(t);
     await t.join('c', { protocols: ['sticky'] });
     await t.join('c', { type: 'connect' });
     await t.join('a', { protocols: ['sticky'] });
@@ -74,12 +74,12 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   'clients before JoinGroup v4 join without MEMBER_ID_REQUIRED': async (t) => {
     await t.join('a', { version: 3 });
     await t.join('b', { version: 0 });
-    await t.pass(700);
+    await t.advance(700);
     await t.sync('a', { a: 'p0' });
     await t.sync('b');
   },
   'a rejoin triggers a rebalance if it comes from the leader or changes metadata': async (t) => {
-    await pair(t);
+    await formTwoMemberGroup(t);
     // A follower with unchanged metadata gets the current generation. Changed metadata triggers a rebalance.
     await t.join('b');
     await t.heartbeat('a');
@@ -99,52 +99,52 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.join('b', { protocols: ['range:orders,payments'] });
   },
   'members that do not rejoin within the rebalance timeout are removed': async (t) => {
-    await pair(t, { rebalance: 1_000 });
+    await formTwoMemberGroup(t, { rebalance: 1_000 });
     await joinTwice(t, 'c', { rebalance: 1_000 });
     await t.heartbeat('b');
     await t.join('a', { rebalance: 1_000 });
-    await t.pass(1_300);
+    await t.advance(1_300);
     await t.heartbeat('b');
     await t.sync('a', { a: 'p0', c: 'p1' });
     await t.sync('c');
   },
   'a member that misses its heartbeats is removed': async (t) => {
-    await pair(t, { session: 800 });
-    await t.pass(500);
+    await formTwoMemberGroup(t, { session: 800 });
+    await t.advance(500);
     await t.heartbeat('a');
-    await t.pass(500);
+    await t.advance(500);
     await t.heartbeat('a');
     await t.join('a', { session: 800 });
     await t.sync('a', { a: 'p0' });
     await t.commit('a', 5);
-    await t.pass(1_200);
+    await t.advance(1_200);
     await t.describe();
     await t.fetch();
   },
   'an unused member ID delays the rebalance until its session expires': async (t) => {
-    await pair(t, { rebalance: 5_000 });
+    await formTwoMemberGroup(t, { rebalance: 5_000 });
     await t.join('c', { session: 900 });
     await t.heartbeat('a');
     await t.join('a', { rebalance: 5_000 });
     await t.join('b', { protocols: ['range:payments'], rebalance: 5_000 });
-    await t.pass(1_300);
+    await t.advance(1_300);
     await t.sync('b');
   },
   'members that do not sync within the rebalance timeout are removed': async (t) => {
-    await pair(t, { rebalance: 1_000 });
+    await formTwoMemberGroup(t, { rebalance: 1_000 });
     await t.join('a', { rebalance: 1_000 });
     await t.join('b', { rebalance: 1_000 });
     await t.sync('a', { a: 'p0', b: 'p1' });
-    await t.pass(1_300);
+    await t.advance(1_300);
     await t.heartbeat('a');
     await t.heartbeat('b');
   },
   'a leader that does not sync is replaced': async (t) => {
-    await pair(t, { rebalance: 1_000 });
+    await formTwoMemberGroup(t, { rebalance: 1_000 });
     await t.join('a', { rebalance: 1_000 });
     await t.join('b', { rebalance: 1_000 });
     await t.sync('b');
-    await t.pass(1_300);
+    await t.advance(1_300);
     await t.join('b', { rebalance: 1_000 });
     await t.heartbeat('a');
   },
@@ -153,7 +153,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await joinTwice(t, 'b');
     await joinTwice(t, 'c');
     await t.join('d');
-    await t.pass(900);
+    await t.advance(900);
     await t.join('d');
     await t.join('d', { version: 3 });
     await t.sync('a', { a: 'p0' });
@@ -162,25 +162,25 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
   'the initial delay is extended while members keep joining': async (t) => {
     await t.join('a', { rebalance: 1_000, version: 3 });
-    await t.pass(100);
+    await t.advance(100);
     await t.join('b', { rebalance: 1_000, version: 3 });
-    await t.pass(200);
+    await t.advance(200);
     await t.join('c', { rebalance: 1_000, version: 3 });
-    await t.pass(700);
+    await t.advance(700);
   },
   'the protocol with the most votes is selected': async (t) => {
     await joinTwice(t, 'a', { protocols: ['range', 'roundrobin', 'sticky'] });
     await joinTwice(t, 'b', { protocols: ['roundrobin', 'range'] });
     await joinTwice(t, 'c', { protocols: ['roundrobin', 'range'] });
-    await t.pass(1_000);
+    await t.advance(1_000);
   },
   'a restarted static member fences its old member ID': async (t) => {
     await t.join('a', { instance: 'i1' });
     await t.join('b', { instance: 'i2' });
-    await t.pass(700);
+    await t.advance(700);
     await t.sync('a', { a: 'p0', b: 'p1' }, { instance: 'i1' });
     await t.sync('b', {}, { instance: 'i2' });
-    const before = t.idOf('b');
+    const before = t.getMemberId('b');
     await t.join('b', { instance: 'i2', memberId: '' });
     await t.heartbeat('b', { instance: 'i2' });
     await t.heartbeat('b', { instance: 'i2', memberId: before });
@@ -195,7 +195,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   'a restarted static leader rejoins': async (t) => {
     await t.join('a', { instance: 'i1' });
     await t.join('b', { instance: 'i2' });
-    await t.pass(700);
+    await t.advance(700);
     await t.sync('a', { a: 'p0', b: 'p1' }, { instance: 'i1' });
     await t.join('a', { instance: 'i1', memberId: '' });
     await t.sync('a', {}, { instance: 'i1' });
@@ -208,7 +208,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.join('a', { instance: 'i1' });
     await t.join('b', { instance: 'i2' });
     await t.join('b', { instance: 'i2', memberId: '' });
-    await t.pass(700);
+    await t.advance(700);
     await t.sync('b', {}, { instance: 'i2' });
     await t.join('b', { instance: 'i2', memberId: '' });
     await t.join('a', { instance: 'i1' });
@@ -218,19 +218,19 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   'static members survive a rebalance timeout but not a session timeout': async (t) => {
     await t.join('a', { instance: 'i1', session: 1_500, rebalance: 700 });
     await t.join('b', { instance: 'i2', session: 1_500, rebalance: 700 });
-    await t.pass(900);
+    await t.advance(900);
     await t.sync('a', { a: 'p0', b: 'p1' }, { instance: 'i1' });
     await t.sync('b', {}, { instance: 'i2' });
     await t.join('a', { instance: 'i1', session: 1_500, rebalance: 700 });
-    await t.pass(900);
+    await t.advance(900);
     await t.sync('a', { a: 'p0' }, { instance: 'i1' });
-    await t.pass(800);
+    await t.advance(800);
     await t.heartbeat('a', { instance: 'i1' });
   },
   'an administrator removes members': async (t) => {
     await t.join('a', { instance: 'i1' });
     await joinTwice(t, 'b');
-    await t.pass(700);
+    await t.advance(700);
     await t.leave('=i1', '=i9', 'b', 'nobody');
     await t.describe();
     await t.join('c');
@@ -238,7 +238,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.join('c');
   },
   'members leave during a rebalance': async (t) => {
-    await pair(t);
+    await formTwoMemberGroup(t);
     await joinTwice(t, 'c');
     await t.leave('b');
     await t.join('a');
@@ -248,7 +248,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   'offset commits are validated against the membership': async (t) => {
     await t.commit('a', 1, { generation: 3, memberId: 'made-up' });
     await t.commit('a', 1, { generation: 3, memberId: 'made-up', version: 8 });
-    await pair(t);
+    await formTwoMemberGroup(t);
     await t.commit('a', 2);
     await t.commit('a', 3, { metadata: 'x'.repeat(4_096) });
     await t.commit('a', 4, { metadata: 'x'.repeat(4_097) });
@@ -288,7 +288,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.commit(undefined, 3);
     await t.join('a');
     await t.commit(undefined, 4);
-    await t.pass(700);
+    await t.advance(700);
     await t.sync('a', { a: 'p0' });
     await t.deleteGroup();
     await t.leave('a');

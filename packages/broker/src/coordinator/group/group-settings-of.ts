@@ -1,10 +1,10 @@
-import { storedStateBytes, type MemoryPlan } from '../../fairness/memory-plan.ts';
-import type { BrokerSettings } from '../../settings/broker-settings.ts';
+import { coordinatorStateLimits, type MemoryBudget } from '../../fairness/memory-plan.ts';
+import type { BrokerConfig } from '../../settings/broker-settings.ts';
 import type { ConsumerGroupConfig } from '../../settings/consumer-group-config.ts';
 import type { GroupConfigs } from '../../settings/group-configs.ts';
 import type { StreamsGroupConfig } from '../../settings/streams-group-config.ts';
 import { ASSIGNORS, type AssignorName } from './consumer/assignor.ts';
-import { DEFAULT_GROUP_SETTINGS, type GroupSettings } from './group-settings.ts';
+import { DEFAULT_GROUP_COORDINATOR_CONFIG, type GroupCoordinatorConfig } from './group-settings.ts';
 
 /**
  * Derives the group coordinator's config from the broker config.
@@ -12,34 +12,34 @@ import { DEFAULT_GROUP_SETTINGS, type GroupSettings } from './group-settings.ts'
  * @param consumers per-group config of consumer groups
  * @param streams per-group config of streams groups
  */
-export function groupSettingsOf(
-  settings: BrokerSettings,
-  memory: MemoryPlan,
+export function createGroupCoordinatorConfig(
+  config: BrokerConfig,
+  memory: MemoryBudget,
   consumers: GroupConfigs<ConsumerGroupConfig>,
   streams: GroupConfigs<StreamsGroupConfig>,
-): GroupSettings {
-  const assignors = settings.consumer.assignors.filter((name): name is AssignorName => name in ASSIGNORS);
+): GroupCoordinatorConfig {
+  const assignors = config.consumer.assignors.filter((name): name is AssignorName => name in ASSIGNORS);
   return {
-    ...DEFAULT_GROUP_SETTINGS,
+    ...DEFAULT_GROUP_COORDINATOR_CONFIG,
     consumer: {
-      ...settings.consumer,
+      ...config.consumer,
       // Unknown assignor names refer to Java classes and are ignored.
-      assignors: assignors.length === 0 ? DEFAULT_GROUP_SETTINGS.consumer.assignors : assignors,
-      of: (groupId) => consumers.of(groupId),
+      assignors: assignors.length === 0 ? DEFAULT_GROUP_COORDINATOR_CONFIG.consumer.assignors : assignors,
+      forGroup: (groupId) => consumers.get(groupId),
     },
-    streams: { ...settings.streams, of: (groupId) => streams.of(groupId) },
-    minSessionTimeoutMs: settings.groupMinSessionTimeoutMs,
-    maxSessionTimeoutMs: settings.groupMaxSessionTimeoutMs,
-    initialRebalanceDelayMs: settings.groupInitialRebalanceDelayMs,
-    maxGroupSize: settings.groupMaxSize,
-    offsetMetadataMaxBytes: settings.offsetMetadataMaxBytes,
-    offsetsRetentionMs: settings.offsetsRetentionMs,
-    offsetsRetentionCheckIntervalMs: settings.offsetsRetentionCheckIntervalMs,
-    maxGroupsPerPartition: settings.groupMaxGroupsPerPartition,
-    maxMemberMetadataBytes: settings.groupMaxMemberMetadataBytes,
+    streams: { ...config.streams, forGroup: (groupId) => streams.get(groupId) },
+    minSessionTimeoutMs: config.groupMinSessionTimeoutMs,
+    maxSessionTimeoutMs: config.groupMaxSessionTimeoutMs,
+    initialRebalanceDelayMs: config.groupInitialRebalanceDelayMs,
+    maxGroupSize: config.groupMaxSize,
+    offsetMetadataMaxBytes: config.offsetMetadataMaxBytes,
+    offsetsRetentionMs: config.offsetsRetentionMs,
+    offsetsRetentionCheckIntervalMs: config.offsetsRetentionCheckIntervalMs,
+    maxGroupsPerPartition: config.groupMaxGroupsPerPartition,
+    maxMemberMetadataBytes: config.groupMaxMemberMetadataBytes,
     maxMembersBytes: memory.groups,
-    maxStoredBytes: storedStateBytes().offsets,
-    maxPendingMembers: settings.groupMaxPendingMembers,
-    maxPendingRequests: settings.groupMaxPendingRequests,
+    maxStoredBytes: coordinatorStateLimits().offsets,
+    maxPendingMembers: config.groupMaxPendingMembers,
+    maxPendingRequests: config.groupMaxPendingRequests,
   };
 }

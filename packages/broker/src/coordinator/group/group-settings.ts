@@ -1,13 +1,13 @@
 // The group coordinator's config and limits.
 
-import { DEFAULT_CONSUMER_SETTINGS, type ConsumerGroupSettings } from './consumer/consumer-settings.ts';
-import { DEFAULT_SHARE_GROUP_SETTINGS, type ShareGroupSettings } from './share/share-groups.ts';
-import { DEFAULT_STREAMS_SETTINGS, type StreamsGroupSettings } from './streams/streams-groups.ts';
+import { DEFAULT_CONSUMER_COORDINATOR_CONFIG, type ConsumerCoordinatorConfig } from './consumer/consumer-settings.ts';
+import { DEFAULT_SHARE_GROUP_COORDINATOR_CONFIG, type ShareGroupCoordinatorConfig } from './share/share-groups.ts';
+import { DEFAULT_STREAMS_COORDINATOR_CONFIG, type StreamsCoordinatorConfig } from './streams/streams-groups.ts';
 
-export interface GroupSettings {
-  readonly share: ShareGroupSettings;
-  readonly streams: StreamsGroupSettings;
-  readonly consumer: ConsumerGroupSettings;
+export interface GroupCoordinatorConfig {
+  readonly share: ShareGroupCoordinatorConfig;
+  readonly streams: StreamsCoordinatorConfig;
+  readonly consumer: ConsumerCoordinatorConfig;
   /** `group.min.session.timeout.ms` */
   readonly minSessionTimeoutMs: number;
   /** `group.max.session.timeout.ms` */
@@ -44,13 +44,13 @@ export interface GroupSettings {
   /** Delay before retrying a deadline whose records could not be written. */
   readonly retryDelayMs: number;
   /** How long requests wait for a partition to load before they fail with COORDINATOR_LOAD_IN_PROGRESS. */
-  readonly loadPatienceMs: number;
+  readonly loadWaitMs: number;
 }
 
-export const DEFAULT_GROUP_SETTINGS: GroupSettings = {
-  consumer: DEFAULT_CONSUMER_SETTINGS,
-  share: DEFAULT_SHARE_GROUP_SETTINGS,
-  streams: DEFAULT_STREAMS_SETTINGS,
+export const DEFAULT_GROUP_COORDINATOR_CONFIG: GroupCoordinatorConfig = {
+  consumer: DEFAULT_CONSUMER_COORDINATOR_CONFIG,
+  share: DEFAULT_SHARE_GROUP_COORDINATOR_CONFIG,
+  streams: DEFAULT_STREAMS_COORDINATOR_CONFIG,
   minSessionTimeoutMs: 6_000,
   maxSessionTimeoutMs: 1_800_000,
   initialRebalanceDelayMs: 3_000,
@@ -66,5 +66,5 @@ export const DEFAULT_GROUP_SETTINGS: GroupSettings = {
   maxStoredBytes: 512 * 1024 * 1024,
   maxPendingRequests: 100_000,
   retryDelayMs: 1_000,
-  loadPatienceMs: 1_000,
+  loadWaitMs: 1_000,
 };

@@ -4,20 +4,20 @@ import type { Clock, Random } from '@moldau/runtime';
 import { CoordinatorError } from '../coordinator-error.ts';
 import type { CoordinatorLog } from '../coordinator-log.ts';
 import { coordinatorPartition } from '../coordinator-partition.ts';
-import { CoordinatorShard } from '../coordinator-shard.ts';
+import { CoordinatorRuntime } from '../coordinator-shard.ts';
 import type { DecisionContext } from '../coordinator-shard.ts';
 import type { TopicCatalog } from './commit-partitions.ts';
-import type { GroupSettings } from './group-settings.ts';
+import type { GroupCoordinatorConfig } from './group-settings.ts';
 import type { MemberMemory } from './member-memory.ts';
-import { GroupState } from './group-state.ts';
+import { GroupMetadataManager } from './group-state.ts';
 import type { GroupChange, GroupDecision } from './group-state.ts';
 
-type GroupShard = CoordinatorShard<GroupChange, GroupState>;
+type GroupShard = CoordinatorRuntime<GroupChange, GroupMetadataManager>;
 
 export interface GroupShardsOptions {
   readonly clock: Clock;
   readonly random: Random;
-  readonly settings: GroupSettings;
+  readonly config: GroupCoordinatorConfig;
   readonly topics: TopicCatalog;
   /** Returns the partition count of `__consumer_offsets`, which is known only once the topic is created. */
   partitions(): number;
@@ -26,16 +26,16 @@ export interface GroupShardsOptions {
 }
 
 /** A decision on the state of one shard. */
-export type Decide = (state: GroupState, context: DecisionContext) => GroupDecision;
+export type DecideFunction = (state: GroupMetadataManager, context: DecisionContext) => GroupDecision;
 
 export class GroupShards {
-  readonly settings: GroupSettings;
+  readonly config: GroupCoordinatorConfig;
   readonly #options: GroupShardsOptions;
   readonly #shards = new Map<number, { readonly epoch: number; readonly shard: GroupShard }>();
 
   constructor(options: GroupShardsOptions) {
     this.#options = options;
-    this.settings = options.settings;
+    this.config = options.config;
   }
 
   /** Returns the group's partition of `__consumer_offsets`. */
@@ -47,21 +47,21 @@ export class GroupShards {
    * Loads the partition for leader epoch `epoch`. Meanwhile, requests may fail with
    * COORDINATOR_LOAD_IN_PROGRESS.
    */
-  async lead(partition: number, epoch: number, log: CoordinatorLog): Promise<void> {
+  async onElection(partition: number, epoch: number, log: CoordinatorLog): Promise<void> {
     const before = this.#shards.get(partition);
     if (before !== undefined) {
       if (before.epoch >= epoch) return;
       before.shard.close();
     }
-    const { clock, random, settings, topics, onError } = this.#options;
-    const { maxPendingRequests, retryDelayMs, loadPatienceMs } = settings;
-    const shard: GroupShard = new CoordinatorShard(
-      { log, clock, random, maxPendingRequests, retryDelayMs, loadPatienceMs, onError },
+    const { clock, random, config, topics, onError } = this.#options;
+    const { maxPendingRequests, retryDelayMs, loadWaitMs } = config;
+    const shard: GroupShard = new CoordinatorRuntime(
+      { log, clock, random, maxPendingRequests, retryDelayMs, loadWaitMs, onError },
       (undo) =>
-        new GroupState(settings, undo, {
+        new GroupMetadataManager(config, undo, {
           topics,
-          storedInAll: () => this.#storedBytes(),
-          membersInAll: () => this.#memberMemory(),
+          totalStoredBytes: () => this.#storedBytes(),
+          totalMemberMemory: () => this.#memberMemory(),
         }),
     );
     this.#shards.set(partition, { epoch, shard });
@@ -69,7 +69,7 @@ export class GroupShards {
   }
 
   /** Unloads a partition that this broker no longer leads. */
-  resign(partition: number): void {
+  onResignation(partition: number): void {
     this.#shards.get(partition)?.shard.close();
     this.#shards.delete(partition);
   }
@@ -79,10 +79,10 @@ export class GroupShards {
    * never to build a response.
    * @throws CoordinatorError if this broker is not the group's coordinator or is still loading
    */
-  stateOf(groupId: string): GroupState {
+  latestState(groupId: string): GroupMetadataManager {
     const partition = this.partitionFor(groupId);
     const shard = this.#shards.get(partition)?.shard;
-    if (shard === undefined) throw notLed(partition);
+    if (shard === undefined) throw notCoordinatorError(partition);
     shard.assertActive();
     return shard.state;
   }
@@ -94,19 +94,19 @@ export class GroupShards {
   }
 
   #memberMemory(): MemberMemory {
-    const held = { members: 0, bytes: 0 };
+    const total = { members: 0, bytes: 0 };
     for (const { shard } of this.#shards.values()) {
       const { memberMemory } = shard.state;
-      held.members += memberMemory.members;
-      held.bytes += memberMemory.bytes;
+      total.members += memberMemory.members;
+      total.bytes += memberMemory.bytes;
     }
-    return held;
+    return total;
   }
 
   /**
    * Runs a decision on the group's shard. Rejects with a CoordinatorError if the shard cannot complete it.
    */
-  decide<Answer>(groupId: string, decide: Decide): Promise<Answer> {
+  decide<Response>(groupId: string, decide: DecideFunction): Promise<Response> {
     return this.decideIn(this.partitionFor(groupId), decide);
   }
 
@@ -114,15 +114,15 @@ export class GroupShards {
    * Runs a decision on the partition's shard. Rejects with a CoordinatorError if the shard cannot complete
    * it.
    */
-  decideIn<Answer>(partition: number, decide: Decide): Promise<Answer> {
-    const held = this.#shards.get(partition);
-    if (held !== undefined) return held.shard.request<Answer>(decide);
-    return Promise.reject(notLed(partition));
+  decideIn<Response>(partition: number, decide: DecideFunction): Promise<Response> {
+    const entry = this.#shards.get(partition);
+    if (entry !== undefined) return entry.shard.request<Response>(decide);
+    return Promise.reject(notCoordinatorError(partition));
   }
 
   /** Runs the same decision on every shard. */
-  decideInAll<Answer>(decide: Decide): Promise<PromiseSettledResult<Answer>[]> {
-    return Promise.allSettled([...this.#shards.values()].map(({ shard }) => shard.request<Answer>(decide)));
+  decideInAll<Response>(decide: DecideFunction): Promise<PromiseSettledResult<Response>[]> {
+    return Promise.allSettled([...this.#shards.values()].map(({ shard }) => shard.request<Response>(decide)));
   }
 
   /** Groups the distinct group IDs by partition. */
@@ -131,11 +131,11 @@ export class GroupShards {
   }
 
   close(): void {
-    for (const partition of this.#shards.keys()) this.resign(partition);
+    for (const partition of this.#shards.keys()) this.onResignation(partition);
   }
 }
 
-const notLed = (partition: number): CoordinatorError =>
+const notCoordinatorError = (partition: number): CoordinatorError =>
   new CoordinatorError(
     'NOT_COORDINATOR',
     `this broker does not lead partition ${partition} of __consumer_offsets`,

@@ -23,7 +23,7 @@ import type { TransactionalProducer } from '../coordinator-log.ts';
 import type { GroupCoordinator } from './group-coordinator.ts';
 
 /** The classic group APIs, served by Moldau or by Apache Kafka. */
-export type AnyCoordinator = Pick<
+export type ClassicGroupApi = Pick<
   GroupCoordinator,
   | 'joinGroup'
   | 'syncGroup'
@@ -39,18 +39,18 @@ export type AnyCoordinator = Pick<
 >;
 
 /** The environment in which a scenario runs. */
-export interface Stage {
-  coordinator: AnyCoordinator;
+export interface ScenarioEnv {
+  coordinator: ClassicGroupApi;
   /** Waits for all work that does not depend on the clock. */
-  quiet(): Promise<void>;
-  pass(ms: number): Promise<void>;
+  waitUntilIdle(): Promise<void>;
+  advance(ms: number): Promise<void>;
   /** Multiplier for all durations, so that a real broker has time to respond. */
   readonly timeScale: number;
-  readonly transactions: Transactions;
+  readonly transactions: ScenarioTransactions;
 }
 
 /** The transaction coordinator that a scenario uses. */
-export interface Transactions {
+export interface ScenarioTransactions {
   init(transactionalId: string): Promise<TransactionalProducer>;
   addGroup(transactionalId: string, groupId: string): Promise<void>;
   /** Resolves once the markers are written. */
@@ -89,7 +89,7 @@ export interface MemberOptions {
 }
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
-const textOf = (content: Uint8Array): string => new TextDecoder().decode(content);
+const decodeText = (content: Uint8Array): string => new TextDecoder().decode(content);
 
 /** Encodes a version 0 ConsumerProtocolSubscription for the topics. */
 export function subscription(...topics: string[]): Uint8Array {
@@ -101,7 +101,7 @@ const error = (code: number): string => errorName(code);
 
 export class GroupTranscript {
   readonly groupId: string;
-  readonly #stage: Stage;
+  readonly #env: ScenarioEnv;
   /** Responses are formatted lazily, because member names may be unknown when they arrive. */
   readonly #lines: (string | (() => string))[] = [];
   readonly #ids = new Map<string, string>();
@@ -110,8 +110,8 @@ export class GroupTranscript {
   readonly #generations = new Map<string, number>();
   readonly #producers = new Map<string, TransactionalProducer>();
 
-  constructor(stage: Stage, groupId = 'g') {
-    this.#stage = stage;
+  constructor(env: ScenarioEnv, groupId = 'g') {
+    this.#env = env;
     this.groupId = groupId;
   }
 
@@ -120,38 +120,38 @@ export class GroupTranscript {
    */
   read(): string {
     const lines: string[] = [];
-    let answers: string[] = [];
+    let responses: string[] = [];
     for (const line of this.#lines.splice(0)) {
-      if (typeof line === 'function') answers.push(`  ${line()}`);
+      if (typeof line === 'function') responses.push(`  ${line()}`);
       else {
-        lines.push(...answers.toSorted(), line);
-        answers = [];
+        lines.push(...responses.toSorted(), line);
+        responses = [];
       }
     }
-    return [...lines, ...answers.toSorted()].join('\n');
+    return [...lines, ...responses.toSorted()].join('\n');
   }
 
-  idOf(name: string): string {
+  getMemberId(name: string): string {
     return this.#ids.get(name) ?? '';
   }
 
   /** Clears the member's ID, as a client restart does. */
-  forget(name: string): void {
+  clearMemberId(name: string): void {
     this.#ids.delete(name);
   }
 
-  async pass(ms: number): Promise<void> {
+  async advance(ms: number): Promise<void> {
     this.#lines.push(`${ms} ms`);
-    await this.#stage.pass(ms * this.#stage.timeScale);
+    await this.#env.advance(ms * this.#env.timeScale);
   }
 
   async join(name: string, options: JoinOptions = {}): Promise<void> {
     const { version = 9, protocols = ['range'], rebalance = 2_000 } = options;
-    const memberId = options.memberId ?? this.idOf(name);
+    const memberId = options.memberId ?? this.getMemberId(name);
     const request = newJoinGroupRequest({
       groupId: this.groupId,
-      sessionTimeoutMs: (options.session ?? 10_000) * this.#stage.timeScale,
-      rebalanceTimeoutMs: version === 0 ? -1 : rebalance * this.#stage.timeScale,
+      sessionTimeoutMs: (options.session ?? 10_000) * this.#env.timeScale,
+      rebalanceTimeoutMs: version === 0 ? -1 : rebalance * this.#env.timeScale,
       memberId,
       groupInstanceId: options.instance ?? null,
       protocolType: options.type ?? 'consumer',
@@ -160,17 +160,17 @@ export class GroupTranscript {
         return { name: protocolName, metadata: subscription(...topics.split(',')) };
       }),
     });
-    await this.#tell(
+    await this.#logRequest(
       `${name} joins`,
-      this.#stage.coordinator.joinGroup(request, this.#client(name, version)),
+      this.#env.coordinator.joinGroup(request, this.#client(name, version)),
       (response) => {
         if (response.errorCode !== ErrorCode.NONE) return `${name} joined: ${error(response.errorCode)}`;
         const members = response.members
-          .map((member) => `${this.#nameOf(member.memberId)}(${textOf(member.metadata.subarray(8, -4))})`)
+          .map((member) => `${this.#findName(member.memberId)}(${decodeText(member.metadata.subarray(8, -4))})`)
           .toSorted();
         const skip = response.skipAssignment ? ', skip assignment' : '';
         const all = members.length === 0 ? '' : `, members ${members.join(' ')}`;
-        return `${name} joined: generation ${response.generationId} of ${response.protocolType ?? '-'}, ${response.protocolName}, leader ${this.#nameOf(response.leader)}${all}${skip}`;
+        return `${name} joined: generation ${response.generationId} of ${response.protocolType ?? '-'}, ${response.protocolName}, leader ${this.#findName(response.leader)}${all}${skip}`;
       },
       (response) => {
         if (response.errorCode === ErrorCode.NONE) this.#generations.set(name, response.generationId);
@@ -190,26 +190,26 @@ export class GroupTranscript {
       ...this.#member(name, options),
       protocolType: 'consumer',
       protocolName: options.protocol ?? 'range',
-      assignments: Object.entries(assignments).map(([of, assignment]) => ({
-        memberId: this.idOf(of),
+      assignments: Object.entries(assignments).map(([memberName, assignment]) => ({
+        memberId: this.getMemberId(memberName),
         assignment: bytes(assignment),
       })),
     });
-    await this.#tell(
+    await this.#logRequest(
       `${name} syncs`,
-      this.#stage.coordinator.syncGroup(request, this.#client(name, 5)),
+      this.#env.coordinator.syncGroup(request, this.#client(name, 5)),
       (response) =>
         response.errorCode === ErrorCode.NONE
-          ? `${name} is assigned: ${textOf(response.assignment)}`
+          ? `${name} is assigned: ${decodeText(response.assignment)}`
           : `${name} synced: ${error(response.errorCode)}`,
     );
   }
 
   async heartbeat(name: string, options: MemberOptions = {}): Promise<void> {
     const request = newHeartbeatRequest(this.#member(name, options));
-    await this.#tell(
+    await this.#logRequest(
       `${name} beats`,
-      this.#stage.coordinator.heartbeat(request, this.#client(name, 4)),
+      this.#env.coordinator.heartbeat(request, this.#client(name, 4)),
       (response) => `${name}: ${error(response.errorCode)}`,
     );
   }
@@ -220,16 +220,16 @@ export class GroupTranscript {
       groupId: this.groupId,
       members: members.map((name) => {
         if (name.startsWith('=')) return { memberId: '', groupInstanceId: name.slice(1), reason: null };
-        return { memberId: this.idOf(name), groupInstanceId: null, reason: 'done' };
+        return { memberId: this.getMemberId(name), groupInstanceId: null, reason: 'done' };
       }),
     });
-    await this.#tell(
+    await this.#logRequest(
       `${members.join(' and ')} leave`,
-      this.#stage.coordinator.leaveGroup(request, this.#client('admin', 5)),
+      this.#env.coordinator.leaveGroup(request, this.#client('admin', 5)),
       (response) =>
         [
           error(response.errorCode),
-          ...response.members.map((member, at) => `${members[at] ?? ''} ${error(member.errorCode)}`),
+          ...response.members.map((member, index) => `${members[index] ?? ''} ${error(member.errorCode)}`),
         ].join(', '),
     );
   }
@@ -263,9 +263,9 @@ export class GroupTranscript {
       ],
     });
     const version = options.version ?? 9;
-    await this.#tell(
+    await this.#logRequest(
       `${name ?? 'someone'} commits ${offset}`,
-      this.#stage.coordinator.offsetCommit(request, this.#client(name ?? 'x', version)),
+      this.#env.coordinator.offsetCommit(request, this.#client(name ?? 'x', version)),
       (response) =>
         `committed: ${response.topics.flatMap(({ partitions }) => partitions.map(({ errorCode }) => error(errorCode))).join()}`,
     );
@@ -274,23 +274,23 @@ export class GroupTranscript {
   /** Initializes the producer, which aborts its open transaction. */
   async init(producer: string): Promise<void> {
     this.#lines.push(`${producer} begins`);
-    this.#producers.set(producer, await this.#stage.transactions.init(this.#transactionalId(producer)));
+    this.#producers.set(producer, await this.#env.transactions.init(this.#transactionalId(producer)));
   }
 
   /** Adds the group to the producer's transaction (AddOffsetsToTxn). */
   async addGroup(producer: string): Promise<void> {
     this.#lines.push(`${producer} adds the group`);
-    await this.#stage.transactions.addGroup(this.#transactionalId(producer), this.groupId);
+    await this.#env.transactions.addGroup(this.#transactionalId(producer), this.groupId);
   }
 
-  async end(producer: string, how: 'commit' | 'abort'): Promise<void> {
-    this.#lines.push(`${producer}: ${how}`);
-    await this.#stage.transactions.end(this.#transactionalId(producer), how === 'commit');
-    await this.#stage.quiet();
+  async end(producer: string, outcome: 'commit' | 'abort'): Promise<void> {
+    this.#lines.push(`${producer}: ${outcome}`);
+    await this.#env.transactions.end(this.#transactionalId(producer), outcome === 'commit');
+    await this.#env.waitUntilIdle();
   }
 
   /** Commits `offset` for partition 0 of the topic as part of the producer's transaction. */
-  async commitIn(producer: string, offset: number, options: TransactionalCommitOptions = {}): Promise<void> {
+  async commitInTransaction(producer: string, offset: number, options: TransactionalCommitOptions = {}): Promise<void> {
     const { member, topic = 'orders', metadata = null, version = 4 } = options;
     const { producerId, producerEpoch } = this.#producers.get(producer) ?? {
       producerId: -1,
@@ -321,9 +321,9 @@ export class GroupTranscript {
         },
       ],
     });
-    await this.#tell(
+    await this.#logRequest(
       `${producer} commits ${offset} in its transaction`,
-      this.#stage.coordinator.txnOffsetCommit(request, this.#client(producer, version)),
+      this.#env.coordinator.txnOffsetCommit(request, this.#client(producer, version)),
       (response) =>
         `committed: ${response.topics.flatMap(({ partitions }) => partitions.map(({ errorCode }) => error(errorCode))).join()}`,
     );
@@ -336,9 +336,9 @@ export class GroupTranscript {
       groups: [{ groupId: this.groupId, memberId: null, memberEpoch: -1, topics }],
       requireStable,
     });
-    await this.#tell(
+    await this.#logRequest(
       `fetch ${topic}${requireStable ? ', stable' : ''}`,
-      this.#stage.coordinator.offsetFetch(request, this.#client('admin', 9)),
+      this.#env.coordinator.offsetFetch(request, this.#client('admin', 9)),
       ({ groups }) =>
         groups
           .flatMap((group) => group.topics.flatMap(({ partitions }) => partitions))
@@ -353,15 +353,15 @@ export class GroupTranscript {
       groups: [{ groupId: this.groupId, memberId: null, memberEpoch: -1, topics: null }],
       requireStable,
     });
-    await this.#tell(
+    await this.#logRequest(
       requireStable ? 'fetch' : 'fetch, stable or not',
-      this.#stage.coordinator.offsetFetch(request, this.#client('admin', 9)),
+      this.#env.coordinator.offsetFetch(request, this.#client('admin', 9)),
       (response) => {
         const group = response.groups[0];
         const offsets = group?.topics.flatMap(({ name, partitions }) =>
           partitions.map(({ partitionIndex, committedOffset, errorCode }) => {
-            const what = errorCode === ErrorCode.NONE ? String(committedOffset) : error(errorCode);
-            return `${name}-${partitionIndex}=${what}`;
+            const description = errorCode === ErrorCode.NONE ? String(committedOffset) : error(errorCode);
+            return `${name}-${partitionIndex}=${description}`;
           }),
         );
         return `offsets: ${group?.errorCode === ErrorCode.NONE ? (offsets?.toSorted().join(' ') ?? '') : error(group?.errorCode ?? 0)}`;
@@ -374,9 +374,9 @@ export class GroupTranscript {
       groupId: this.groupId,
       topics: [{ name: topic, partitions: [{ partitionIndex: 0 }] }],
     });
-    await this.#tell(
+    await this.#logRequest(
       `delete offsets of ${topic}`,
-      this.#stage.coordinator.offsetDelete(request, this.#client('admin', 0)),
+      this.#env.coordinator.offsetDelete(request, this.#client('admin', 0)),
       (response) =>
         [
           error(response.errorCode),
@@ -387,16 +387,16 @@ export class GroupTranscript {
 
   async describe(version = 6): Promise<void> {
     const request = newDescribeGroupsRequest({ groups: [this.groupId] });
-    await this.#tell(
+    await this.#logRequest(
       'describe',
-      this.#stage.coordinator.describeGroups(request, this.#client('admin', version)),
+      this.#env.coordinator.describeGroups(request, this.#client('admin', version)),
       ({ groups }) =>
         groups
           .map((group) => {
             const members = group.members
               .map(
                 (member) =>
-                  `${this.#nameOf(member.memberId)}(${textOf(member.memberMetadata.subarray(8, -4))}|${textOf(member.memberAssignment)}${member.clientHost})`,
+                  `${this.#findName(member.memberId)}(${decodeText(member.memberMetadata.subarray(8, -4))}|${decodeText(member.memberAssignment)}${member.clientHost})`,
               )
               .toSorted();
             return `${error(group.errorCode)} ${group.groupState} type '${group.protocolType}' protocol '${group.protocolData}' ${group.errorMessage?.replace(this.groupId, 'g') ?? ''} ${members.join(' ')}`.trim();
@@ -407,9 +407,9 @@ export class GroupTranscript {
 
   /** Lists this group if it matches the state and type filters. */
   async list(statesFilter: string[] = [], typesFilter: string[] = []): Promise<void> {
-    await this.#tell(
+    await this.#logRequest(
       `list ${[...statesFilter, ...typesFilter].join()}`,
-      this.#stage.coordinator.listGroups(
+      this.#env.coordinator.listGroups(
         newListGroupsRequest({ statesFilter, typesFilter }),
         this.#client('admin', 5),
       ),
@@ -425,9 +425,9 @@ export class GroupTranscript {
 
   async deleteGroup(): Promise<void> {
     const request = newDeleteGroupsRequest({ groupsNames: [this.groupId] });
-    await this.#tell(
+    await this.#logRequest(
       'delete',
-      this.#stage.coordinator.deleteGroups(request, this.#client('admin', 2)),
+      this.#env.coordinator.deleteGroups(request, this.#client('admin', 2)),
       ({ results }) => `deleted: ${results.map(({ errorCode }) => error(errorCode)).join()}`,
     );
   }
@@ -444,7 +444,7 @@ export class GroupTranscript {
   #member(name: string, { instance, generation, memberId }: MemberOptions) {
     return {
       groupId: this.groupId,
-      memberId: memberId ?? this.idOf(name),
+      memberId: memberId ?? this.getMemberId(name),
       generationId: generation ?? this.#generations.get(name) ?? -1,
       groupInstanceId: instance ?? null,
     };
@@ -457,24 +457,24 @@ export class GroupTranscript {
     this.#names.set(memberId, earlier === 0 ? name : `${name}${earlier + 1}`);
   }
 
-  #nameOf(memberId: string): string {
+  #findName(memberId: string): string {
     return this.#names.get(memberId) ?? (memberId === '' ? '-' : 'somebody');
   }
 
-  async #tell<Response>(
-    what: string,
+  async #logRequest<Response>(
+    description: string,
     response: Promise<Response>,
     describe: (response: Response) => string,
-    note?: (response: Response) => void,
+    onResponse?: (response: Response) => void,
   ): Promise<void> {
-    this.#lines.push(what);
+    this.#lines.push(description);
     void response.then(
-      (answer) => {
-        note?.(answer);
-        this.#lines.push(() => describe(answer));
+      (response) => {
+        onResponse?.(response);
+        this.#lines.push(() => describe(response));
       },
-      (failure: unknown) => this.#lines.push(() => `${what} failed: ${String(failure)}`),
+      (failure: unknown) => this.#lines.push(() => `${description} failed: ${String(failure)}`),
     );
-    await this.#stage.quiet();
+    await this.#env.waitUntilIdle();
   }
 }

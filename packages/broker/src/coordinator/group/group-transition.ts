@@ -4,9 +4,9 @@
 import type { CoordinatorRecord } from '../coordinator-log.ts';
 import type { DecisionContext, Reply, ReplyId } from '../coordinator-shard.ts';
 import type { ClassicGroup, ClassicGroupState, ClassicMember } from './classic-group.ts';
-import type { GroupSettings } from './group-settings.ts';
+import type { GroupCoordinatorConfig } from './group-settings.ts';
 import { groupMetadataRecord, rebalancingGroupRecord } from './group-records.ts';
-import type { JoinAnswer, SyncAnswer } from './group-answer.ts';
+import type { JoinGroupResult, SyncGroupResult } from './group-answer.ts';
 
 /** Restarts a member's session, which then expires `timeoutMs` from now. */
 export interface SessionStart {
@@ -14,18 +14,18 @@ export interface SessionStart {
   readonly timeoutMs: number;
 }
 
-export class GroupTransition {
+export class ClassicGroupTransition {
   readonly context: DecisionContext;
-  readonly settings: GroupSettings;
+  readonly config: GroupCoordinatorConfig;
   readonly records: CoordinatorRecord[] = [];
   readonly replies: Reply[] = [];
   readonly sessions: SessionStart[] = [];
   #group: ClassicGroup;
 
-  constructor(group: ClassicGroup, context: DecisionContext, settings: GroupSettings) {
+  constructor(group: ClassicGroup, context: DecisionContext, config: GroupCoordinatorConfig) {
     this.#group = group;
     this.context = context;
-    this.settings = settings;
+    this.config = config;
   }
 
   /** The working copy of the group. */
@@ -37,7 +37,7 @@ export class GroupTransition {
     this.#group = { ...this.#group, ...changes };
   }
 
-  moveTo(state: ClassicGroupState): void {
+  transitionTo(state: ClassicGroupState): void {
     this.update({ state, stateTimestampMs: this.context.nowMs });
   }
 
@@ -82,18 +82,18 @@ export class GroupTransition {
   }
 
   /** Responds to the member's pending JoinGroup, if any. The caller must clear `awaitingJoin`. */
-  replyToJoin(member: ClassicMember, answer: JoinAnswer): boolean {
-    return this.#replyTo(member.awaitingJoin, answer);
+  replyToJoin(member: ClassicMember, response: JoinGroupResult): boolean {
+    return this.#replyTo(member.awaitingJoin, response);
   }
 
   /** Responds to the member's pending SyncGroup, if any. The caller must clear `awaitingSync`. */
-  replyToSync(member: ClassicMember, answer: SyncAnswer): boolean {
-    return this.#replyTo(member.awaitingSync, answer);
+  replyToSync(member: ClassicMember, response: SyncGroupResult): boolean {
+    return this.#replyTo(member.awaitingSync, response);
   }
 
   /** Responds to the current request. */
-  reply(answer: unknown): void {
-    this.replies.push({ to: this.context.reply, answer });
+  reply(response: unknown): void {
+    this.replies.push({ to: this.context.reply, response });
   }
 
   startSession(memberId: string, timeoutMs: number): void {
@@ -113,9 +113,9 @@ export class GroupTransition {
     if (this.#group.state !== 'Empty') this.records.push(rebalancingGroupRecord(this.#group));
   }
 
-  #replyTo(to: ReplyId | undefined, answer: JoinAnswer | SyncAnswer): boolean {
+  #replyTo(to: ReplyId | undefined, response: JoinGroupResult | SyncGroupResult): boolean {
     if (to === undefined) return false;
-    this.replies.push({ to, answer });
+    this.replies.push({ to, response });
     return true;
   }
 }

@@ -1,8 +1,8 @@
 import { findMember } from './classic-group.ts';
 import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
-import type { GroupTransition } from './group-transition.ts';
+import type { ClassicGroupTransition } from './group-transition.ts';
 
-export interface HeartbeatRequest {
+export interface ClassicHeartbeatRequest {
   readonly memberId: string;
   readonly groupInstanceId: string | null;
   readonly generationId: number;
@@ -12,7 +12,7 @@ export interface HeartbeatRequest {
  * Handles Heartbeat. Extends the member's session and reports whether it must rejoin. Never changes the
  * group.
  */
-export function heartbeat(transition: GroupTransition, request: HeartbeatRequest): ErrorName {
+export function heartbeat(transition: ClassicGroupTransition, request: ClassicHeartbeatRequest): ErrorName {
   const { group } = transition;
   const member = findMember(group, request.memberId, request.groupInstanceId);
   if (typeof member === 'string') return member;

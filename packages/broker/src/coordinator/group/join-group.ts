@@ -11,10 +11,10 @@
 import { findMember, isLeader, NO_ASSIGNMENT, sameProtocols, supportsProtocols } from './classic-group.ts';
 import type { ClassicGroup, ClassicMember, MemberProtocol } from './classic-group.ts';
 import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
-import type { GroupTransition } from './group-transition.ts';
+import type { ClassicGroupTransition } from './group-transition.ts';
 import { protocolBytes } from './member-memory.ts';
 import { newMemberId } from './member-id.ts';
-import { generationAnswer, prepareRebalance, rebalanceOrCompleteJoin } from './rebalance.ts';
+import { buildJoinResult, prepareRebalance, rebalanceOrCompleteJoin } from './rebalance.ts';
 import { replaceStaticMember } from './static-member.ts';
 
 /** A JoinGroup request and the client's identity. */
@@ -37,8 +37,8 @@ const MEMBER_ID_REQUIRED_VERSION = 4;
  * Adds the client to the group, or rejoins an existing member.
  * @param isNewGroup if true, the group is stored, so that it survives a restart even if no join completes
  */
-export function joinGroup(transition: GroupTransition, request: JoinRequest, isNewGroup: boolean): void {
-  const error = refusal(transition, request);
+export function joinGroup(transition: ClassicGroupTransition, request: JoinRequest, isNewGroup: boolean): void {
+  const error = validateJoin(transition, request);
   if (error !== undefined) {
     // Remove the rejected member so that the rebalance does not wait for it.
     if (error === 'GROUP_MAX_SIZE_REACHED') transition.remove(new Set([request.memberId]));
@@ -52,12 +52,12 @@ export function joinGroup(transition: GroupTransition, request: JoinRequest, isN
   else rejoin(transition, request);
 }
 
-function refusal(transition: GroupTransition, request: JoinRequest): ErrorName | undefined {
-  const { group, settings } = transition;
-  if (!hasRoom(group, request.memberId, settings.maxGroupSize)) return 'GROUP_MAX_SIZE_REACHED';
+function validateJoin(transition: ClassicGroupTransition, request: JoinRequest): ErrorName | undefined {
+  const { group, config } = transition;
+  if (!acceptsJoiningMember(group, request.memberId, config.maxGroupSize)) return 'GROUP_MAX_SIZE_REACHED';
   if (!supportsProtocols(group, request.protocolType, request.protocols))
     return 'INCONSISTENT_GROUP_PROTOCOL';
-  if (protocolBytes(request.protocols) > settings.maxMemberMetadataBytes) return 'MESSAGE_TOO_LARGE';
+  if (protocolBytes(request.protocols) > config.maxMemberMetadataBytes) return 'MESSAGE_TOO_LARGE';
   return undefined;
 }
 
@@ -65,22 +65,22 @@ function refusal(transition: GroupTransition, request: JoinRequest): ErrorName |
  * Whether the group has capacity for the member. During a join phase only the members that have rejoined are
  * counted, so after the limit is lowered the last ones to rejoin are rejected.
  */
-function hasRoom(group: ClassicGroup, memberId: string, maxGroupSize: number): boolean {
+function acceptsJoiningMember(group: ClassicGroup, memberId: string, maxGroupSize: number): boolean {
   if (group.state === 'Empty') return true;
   const member = group.members.get(memberId);
   if (group.state !== 'PreparingRebalance') return member !== undefined || group.members.size < maxGroupSize;
   return member?.awaitingJoin !== undefined || group.members.awaitingJoin < maxGroupSize;
 }
 
-function joinWithoutId(transition: GroupTransition, request: JoinRequest): void {
-  const { context, group, settings } = transition;
+function joinWithoutId(transition: ClassicGroupTransition, request: JoinRequest): void {
+  const { context, group, config } = transition;
   const memberId = newMemberId(context.random, request.groupInstanceId ?? request.clientId);
   if (request.groupInstanceId !== null) {
-    const holder = group.members.ofInstance(request.groupInstanceId);
+    const holder = group.members.getByInstanceId(request.groupInstanceId);
     if (holder === undefined) addMember(transition, request, memberId);
     else replaceStaticMember(transition, request, holder, memberId);
   } else if (request.apiVersion < MEMBER_ID_REQUIRED_VERSION) addMember(transition, request, memberId);
-  else if (group.pendingJoin.size >= settings.maxPendingMembers)
+  else if (group.pendingJoin.size >= config.maxPendingMembers)
     transition.reply({ error: 'GROUP_MAX_SIZE_REACHED', memberId: '' });
   else {
     transition.update({ pendingJoin: new Set(group.pendingJoin).add(memberId) });
@@ -89,11 +89,11 @@ function joinWithoutId(transition: GroupTransition, request: JoinRequest): void 
   }
 }
 
-function addMember(transition: GroupTransition, request: JoinRequest, memberId: string): void {
-  const { group, settings } = transition;
+function addMember(transition: ClassicGroupTransition, request: JoinRequest, memberId: string): void {
+  const { group, config } = transition;
   if (group.state === 'PreparingRebalance' && group.initialRebalance)
     transition.update({ newMemberAdded: true });
-  transition.putMember(newMember(transition, request, memberId));
+  transition.putMember(newClassicMember(transition, request, memberId));
   transition.update({
     pendingJoin: group.pendingJoin.has(memberId)
       ? group.pendingJoin.difference(new Set([memberId]))
@@ -101,11 +101,11 @@ function addMember(transition: GroupTransition, request: JoinRequest, memberId: 
     protocolType: group.members.size === 0 ? request.protocolType : group.protocolType,
     leaderId: group.leaderId ?? memberId,
   });
-  transition.startSession(memberId, settings.newMemberJoinTimeoutMs);
+  transition.startSession(memberId, config.newMemberJoinTimeoutMs);
   rebalanceOrCompleteJoin(transition);
 }
 
-const newMember = (transition: GroupTransition, request: JoinRequest, memberId: string): ClassicMember => ({
+const newClassicMember = (transition: ClassicGroupTransition, request: JoinRequest, memberId: string): ClassicMember => ({
   memberId,
   groupInstanceId: request.groupInstanceId,
   clientId: request.clientId,
@@ -119,7 +119,7 @@ const newMember = (transition: GroupTransition, request: JoinRequest, memberId: 
   awaitingSync: undefined,
 });
 
-function rejoin(transition: GroupTransition, request: JoinRequest): void {
+function rejoin(transition: ClassicGroupTransition, request: JoinRequest): void {
   const { group } = transition;
   const member = findMember(group, request.memberId, request.groupInstanceId);
   if (typeof member === 'string') {
@@ -134,20 +134,20 @@ function rejoin(transition: GroupTransition, request: JoinRequest): void {
       return;
     case 'CompletingRebalance':
       // An identical request probably means that the client lost the response.
-      if (!changed) transition.reply(generationAnswer(group, member));
+      if (!changed) transition.reply(buildJoinResult(group, member));
       else rejoinAndRebalance(transition, member, request);
       return;
     case 'Stable':
       // A leader rejoins to request a new assignment, for example after topic metadata has changed.
       if (isLeader(group, member.memberId) || changed) rejoinAndRebalance(transition, member, request);
-      else transition.reply(generationAnswer(group, member));
+      else transition.reply(buildJoinResult(group, member));
       return;
     case 'Empty':
       transition.reply({ error: 'UNKNOWN_MEMBER_ID', memberId: request.memberId });
   }
 }
 
-function rejoinAndRebalance(transition: GroupTransition, member: ClassicMember, request: JoinRequest): void {
+function rejoinAndRebalance(transition: ClassicGroupTransition, member: ClassicMember, request: JoinRequest): void {
   awaitJoin(transition, member, request);
   prepareRebalance(transition);
 }
@@ -156,7 +156,7 @@ function rejoinAndRebalance(transition: GroupTransition, member: ClassicMember, 
  * Makes this request the member's pending JoinGroup. An earlier pending one fails with REBALANCE_IN_PROGRESS.
  */
 export function awaitJoin(
-  transition: GroupTransition,
+  transition: ClassicGroupTransition,
   member: ClassicMember,
   request: JoinRequest,
 ): ClassicMember {

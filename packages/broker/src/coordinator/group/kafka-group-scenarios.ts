@@ -40,37 +40,37 @@ import {
   txnOffsetCommitResponse,
 } from '@moldau/protocol/generated/txn-offset-commit.ts';
 import type { TransactionalProducer } from '../coordinator-log.ts';
-import { asksOf } from '../story-client.ts';
+import { createSenderFactory } from '../story-client.ts';
 import type { ClientContext } from './group-coordinator.ts';
 import { SCENARIOS } from './group-scenarios.ts';
 import { GroupTranscript } from './group-transcript.ts';
-import type { AnyCoordinator, Transactions } from './group-transcript.ts';
+import type { ClassicGroupApi, ScenarioTransactions } from './group-transcript.ts';
 
 const TIME_SCALE = 5;
 /** How long to wait for responses that the broker does not delay. */
-const QUIET_MS = 300;
+const IDLE_MS = 300;
 
-const [address = '127.0.0.1:9092', part = ''] = process.argv.slice(2);
+const [address = '127.0.0.1:9092', filter = ''] = process.argv.slice(2);
 
-const over = asksOf(address);
+const senderFor = createSenderFactory(address);
 
-const coordinator: AnyCoordinator = {
-  joinGroup: over(joinGroupRequest, joinGroupResponse),
-  syncGroup: over(syncGroupRequest, syncGroupResponse),
-  heartbeat: over(heartbeatRequest, heartbeatResponse),
-  leaveGroup: over(leaveGroupRequest, leaveGroupResponse),
-  offsetCommit: over(offsetCommitRequest, offsetCommitResponse),
-  offsetFetch: over(offsetFetchRequest, offsetFetchResponse),
-  offsetDelete: over(offsetDeleteRequest, offsetDeleteResponse),
-  describeGroups: over(describeGroupsRequest, describeGroupsResponse),
-  listGroups: over(listGroupsRequest, listGroupsResponse),
-  txnOffsetCommit: over(txnOffsetCommitRequest, txnOffsetCommitResponse),
-  deleteGroups: over(deleteGroupsRequest, deleteGroupsResponse),
+const coordinator: ClassicGroupApi = {
+  joinGroup: senderFor(joinGroupRequest, joinGroupResponse),
+  syncGroup: senderFor(syncGroupRequest, syncGroupResponse),
+  heartbeat: senderFor(heartbeatRequest, heartbeatResponse),
+  leaveGroup: senderFor(leaveGroupRequest, leaveGroupResponse),
+  offsetCommit: senderFor(offsetCommitRequest, offsetCommitResponse),
+  offsetFetch: senderFor(offsetFetchRequest, offsetFetchResponse),
+  offsetDelete: senderFor(offsetDeleteRequest, offsetDeleteResponse),
+  describeGroups: senderFor(describeGroupsRequest, describeGroupsResponse),
+  listGroups: senderFor(listGroupsRequest, listGroupsResponse),
+  txnOffsetCommit: senderFor(txnOffsetCommitRequest, txnOffsetCommitResponse),
+  deleteGroups: senderFor(deleteGroupsRequest, deleteGroupsResponse),
 };
 
-const initProducerId = over(initProducerIdRequest, initProducerIdResponse);
-const addOffsetsToTxn = over(addOffsetsToTxnRequest, addOffsetsToTxnResponse);
-const endTxn = over(endTxnRequest, endTxnResponse);
+const initProducerId = senderFor(initProducerIdRequest, initProducerIdResponse);
+const addOffsetsToTxn = senderFor(addOffsetsToTxnRequest, addOffsetsToTxnResponse);
+const endTxn = senderFor(endTxnRequest, endTxnResponse);
 /** Versions from before KIP-890, in which ending a transaction does not bump the epoch. */
 const VERSIONS = { initProducerId: 4, addOffsetsToTxn: 3, endTxn: 4 };
 const TRANSACTION_TIMEOUT_MS = 60_000;
@@ -84,18 +84,18 @@ const RETRIABLE: ReadonlySet<number> = new Set([
 ]);
 
 /** Retries on retriable errors, which occur while an earlier transaction is still completing. */
-async function untilDone<Response extends { readonly errorCode: number }>(
-  ask: () => Promise<Response>,
+async function retryUntilSuccess<Response extends { readonly errorCode: number }>(
+  send: () => Promise<Response>,
 ): Promise<Response> {
   for (;;) {
-    const response = await ask();
+    const response = await send();
     if (response.errorCode === ErrorCode.NONE) return response;
     if (!RETRIABLE.has(response.errorCode)) throw new Error(errorName(response.errorCode));
-    await sleep(QUIET_MS);
+    await sleep(IDLE_MS);
   }
 }
 
-class KafkaTransactions implements Transactions {
+class KafkaTransactions implements ScenarioTransactions {
   readonly #producers = new Map<string, TransactionalProducer>();
 
   async init(transactionalId: string): Promise<TransactionalProducer> {
@@ -105,7 +105,7 @@ class KafkaTransactions implements Transactions {
       producerId: -1,
       producerEpoch: -1,
     });
-    const { producerId, producerEpoch } = await untilDone(() =>
+    const { producerId, producerEpoch } = await retryUntilSuccess(() =>
       initProducerId(request, client(VERSIONS.initProducerId)),
     );
     this.#producers.set(transactionalId, { producerId, producerEpoch });
@@ -118,7 +118,7 @@ class KafkaTransactions implements Transactions {
       ...this.#producers.get(transactionalId),
       groupId,
     });
-    await untilDone(() => addOffsetsToTxn(request, client(VERSIONS.addOffsetsToTxn)));
+    await retryUntilSuccess(() => addOffsetsToTxn(request, client(VERSIONS.addOffsetsToTxn)));
   }
 
   async end(transactionalId: string, committed: boolean): Promise<void> {
@@ -127,7 +127,7 @@ class KafkaTransactions implements Transactions {
       ...this.#producers.get(transactionalId),
       committed,
     });
-    await untilDone(() => endTxn(request, client(VERSIONS.endTxn)));
+    await retryUntilSuccess(() => endTxn(request, client(VERSIONS.endTxn)));
     await sleep(MARKERS_MS);
   }
 }
@@ -140,9 +140,9 @@ const client = (apiVersion: number): ClientContext => ({
 
 /** Triggers creation of the internal topics and waits until they have leaders. */
 async function findCoordinators(): Promise<void> {
-  const find = over(findCoordinatorRequest, findCoordinatorResponse);
+  const find = senderFor(findCoordinatorRequest, findCoordinatorResponse);
   for (const keyType of [0, 1]) {
-    await untilDone(async () => {
+    await retryUntilSuccess(async () => {
       const request = newFindCoordinatorRequest({ keyType, coordinatorKeys: ['any'] });
       const { coordinators } = await find(request, client(4));
       return { errorCode: coordinators[0]?.errorCode ?? ErrorCode.COORDINATOR_NOT_AVAILABLE };
@@ -151,21 +151,21 @@ async function findCoordinators(): Promise<void> {
 }
 
 await findCoordinators();
-const run = Date.now();
-const stories = await Promise.all(
+const runId = Date.now();
+const transcripts = await Promise.all(
   Object.entries(SCENARIOS)
-    .filter(([name]) => name.includes(part))
-    .map(async ([name, scenario], at) => {
-      const stage = {
+    .filter(([name]) => name.includes(filter))
+    .map(async ([name, scenario], index) => {
+      const env = {
         coordinator,
-        quiet: () => sleep(QUIET_MS),
-        pass: (ms: number) => sleep(ms),
+        waitUntilIdle: () => sleep(IDLE_MS),
+        advance: (ms: number) => sleep(ms),
         timeScale: TIME_SCALE,
         transactions: new KafkaTransactions(),
       };
-      const transcript = new GroupTranscript(stage, `scenario-${run}-${at}`);
+      const transcript = new GroupTranscript(env, `scenario-${runId}-${index}`);
       await scenario(transcript);
       return `## ${name}\n${transcript.read()}\n`;
     }),
 );
-process.stdout.write(stories.join('\n'), () => process.exit(0));
+process.stdout.write(transcripts.join('\n'), () => process.exit(0));

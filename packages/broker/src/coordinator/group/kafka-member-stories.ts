@@ -14,14 +14,14 @@ import {
   newMetadataRequest,
 } from '@moldau/protocol/generated/metadata.ts';
 import { uuidToString } from '@moldau/protocol/uuid.ts';
-import type { Asks } from '../story-client.ts';
-import type { MemberStage, MemberTranscript, OffsetCoordinator } from './member-transcript.ts';
+import type { SenderFactory } from '../story-client.ts';
+import type { ModernGroupEnv, ModernGroupTranscript, OffsetCoordinator } from './member-transcript.ts';
 
 const TIME_SCALE = 5;
 
 /** Triggers creation of `__consumer_offsets` and waits until it has leaders. */
-export async function findCoordinator(over: Asks): Promise<void> {
-  const find = over(findCoordinatorRequest, findCoordinatorResponse);
+export async function findCoordinator(senderFor: SenderFactory): Promise<void> {
+  const find = senderFor(findCoordinatorRequest, findCoordinatorResponse);
   for (;;) {
     const request = newFindCoordinatorRequest({ keyType: 0, coordinatorKeys: ['any'] });
     const { coordinators } = await find(request, { apiVersion: 4 });
@@ -35,46 +35,46 @@ export async function findCoordinator(over: Asks): Promise<void> {
  * @param filter only scenarios whose names contain this text are run
  * @param idleMs how long to wait for the broker's background work
  */
-export async function tellMemberStories<
+export async function runScenariosOnBroker<
   Coordinator extends OffsetCoordinator,
-  Transcript extends MemberTranscript<Coordinator>,
+  Transcript extends ModernGroupTranscript<Coordinator>,
 >(
-  over: Asks,
+  senderFor: SenderFactory,
   coordinator: Coordinator,
   {
     scenarios,
-    part,
-    quietMs = 0,
+    filter,
+    idleMs = 0,
   }: {
     readonly scenarios: Readonly<Record<string, (transcript: Transcript) => Promise<void>>>;
-    readonly part: string;
-    readonly quietMs?: number;
+    readonly filter: string;
+    readonly idleMs?: number;
   },
-  transcriptOf: (stage: MemberStage<Coordinator>, groupId: string) => Transcript,
+  createTranscript: (env: ModernGroupEnv<Coordinator>, groupId: string) => Transcript,
 ): Promise<void> {
-  await findCoordinator(over);
-  const { topics } = await over(metadataRequest, metadataResponse)(newMetadataRequest({ topics: null }), {
+  await findCoordinator(senderFor);
+  const { topics } = await senderFor(metadataRequest, metadataResponse)(newMetadataRequest({ topics: null }), {
     apiVersion: 12,
   });
-  const stage: MemberStage<Coordinator> = {
+  const env: ModernGroupEnv<Coordinator> = {
     coordinator,
-    quiet: () => sleep(quietMs),
-    pass: (ms) => sleep(ms),
+    waitUntilIdle: () => sleep(idleMs),
+    advance: (ms) => sleep(ms),
     timeScale: TIME_SCALE,
-    topicIdOf(topic) {
+    getTopicId(topic) {
       const found = topics.find((other) => other.name === topic);
       return found === undefined ? '' : uuidToString(found.topicId);
     },
   };
-  const run = Date.now();
-  const stories = await Promise.all(
+  const runId = Date.now();
+  const transcripts = await Promise.all(
     Object.entries(scenarios)
-      .filter(([name]) => name.includes(part))
-      .map(async ([name, scenario], at) => {
-        const transcript = transcriptOf(stage, `scenario-${run}-${at}-`);
+      .filter(([name]) => name.includes(filter))
+      .map(async ([name, scenario], index) => {
+        const transcript = createTranscript(env, `scenario-${runId}-${index}-`);
         await scenario(transcript);
         return `## ${name}\n${transcript.read()}\n`;
       }),
   );
-  process.stdout.write(stories.join('\n'), () => process.exit(0));
+  process.stdout.write(transcripts.join('\n'), () => process.exit(0));
 }

@@ -5,7 +5,7 @@
 // restore the member and wait for its session to expire.
 import { findMember } from './classic-group.ts';
 import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
-import type { GroupTransition } from './group-transition.ts';
+import type { ClassicGroupTransition } from './group-transition.ts';
 import { removeAndRebalance } from './rebalance.ts';
 
 /**
@@ -19,41 +19,41 @@ export interface LeavingMember {
   readonly groupInstanceId: string | null;
 }
 
-export interface LeaveAnswer extends LeavingMember {
+export interface LeaveGroupResult extends LeavingMember {
   readonly error: ErrorName;
 }
 
-export function leaveGroup(transition: GroupTransition, leaving: readonly LeavingMember[]): LeaveAnswer[] {
-  const gone = new Set<string>();
-  const answers = leaving.map(({ memberId, groupInstanceId }) => {
-    const found = find(transition, gone, memberId, groupInstanceId);
-    if (found.error === 'NONE') gone.add(found.memberId);
+export function leaveGroup(transition: ClassicGroupTransition, leaving: readonly LeavingMember[]): LeaveGroupResult[] {
+  const removed = new Set<string>();
+  const responses = leaving.map(({ memberId, groupInstanceId }) => {
+    const found = findLeavingMember(transition, removed, memberId, groupInstanceId);
+    if (found.error === 'NONE') removed.add(found.memberId);
     return { memberId, groupInstanceId, error: found.error };
   });
-  if (gone.size === 0) return answers;
+  if (removed.size === 0) return responses;
   const { members } = transition.group;
-  const stored = [...gone].some((memberId) => members.get(memberId)?.isNew === false);
-  removeAndRebalance(transition, gone);
-  if (stored && members.size <= MAX_STORED_MEMBERS) transition.storeRebalancing();
-  return answers;
+  const wasStored = [...removed].some((memberId) => members.get(memberId)?.isNew === false);
+  removeAndRebalance(transition, removed);
+  if (wasStored && members.size <= MAX_STORED_MEMBERS) transition.storeRebalancing();
+  return responses;
 }
 
-function find(
-  transition: GroupTransition,
-  gone: ReadonlySet<string>,
+function findLeavingMember(
+  transition: ClassicGroupTransition,
+  removed: ReadonlySet<string>,
   memberId: string,
   groupInstanceId: string | null,
 ): { readonly error: ErrorName; readonly memberId: string } {
   const { group } = transition;
-  if (memberId !== '' && group.pendingJoin.has(memberId) && !gone.has(memberId))
+  if (memberId !== '' && group.pendingJoin.has(memberId) && !removed.has(memberId))
     return { error: 'NONE', memberId };
-  const named =
+  const member =
     memberId === ''
-      ? groupInstanceId !== null && group.members.ofInstance(groupInstanceId)
+      ? groupInstanceId !== null && group.members.getByInstanceId(groupInstanceId)
       : findMember(group, memberId, groupInstanceId);
-  if (named === false || named === undefined) return { error: 'UNKNOWN_MEMBER_ID', memberId };
-  if (typeof named === 'string') return { error: named, memberId };
-  return gone.has(named.memberId)
+  if (member === false || member === undefined) return { error: 'UNKNOWN_MEMBER_ID', memberId };
+  if (typeof member === 'string') return { error: member, memberId };
+  return removed.has(member.memberId)
     ? { error: 'UNKNOWN_MEMBER_ID', memberId }
-    : { error: 'NONE', memberId: named.memberId };
+    : { error: 'NONE', memberId: member.memberId };
 }

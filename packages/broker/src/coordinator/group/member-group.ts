@@ -2,7 +2,7 @@
 // common. A group is an immutable value.
 import type { TargetPartitions } from './consumer/member-partitions.ts';
 
-export interface MemberGroup<Member> {
+export interface ModernGroup<Member> {
   readonly groupId: string;
   readonly groupEpoch: number;
   /** Hash of the metadata of the group's topics, as of `groupEpoch`. */
@@ -16,7 +16,7 @@ export interface MemberGroup<Member> {
 }
 
 /** The initial fields of a new group. */
-export const NEW_MEMBER_GROUP = {
+export const NEW_MODERN_GROUP = {
   groupEpoch: 1,
   metadataHash: 0n,
   assignmentEpoch: 1,
@@ -26,7 +26,7 @@ export const NEW_MEMBER_GROUP = {
 };
 
 /** Removes members and bumps the group epoch, so that their partitions are reassigned. */
-export function withoutMembers<Group extends MemberGroup<unknown>>(
+export function withoutMembers<Group extends ModernGroup<unknown>>(
   group: Group,
   memberIds: readonly string[],
 ): Group {

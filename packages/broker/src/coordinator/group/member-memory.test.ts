@@ -11,7 +11,7 @@ import {
   newSubtopology,
 } from '@moldau/protocol/generated/streams-group-heartbeat.ts';
 import { newSyncGroupRequest } from '@moldau/protocol/generated/sync-group.ts';
-import { CoordinatorWorld } from './coordinator-world.ts';
+import { GroupCoordinatorFixture } from './coordinator-world.ts';
 import { GroupTranscript } from './group-transcript.ts';
 import { memberBytes, textBytes } from './member-memory.ts';
 
@@ -30,9 +30,9 @@ test('textBytes counts strings in fields, arrays and nested objects', () => {
 });
 
 test('at the member memory limit, rejects large members in any group but admits ordinary ones', async () => {
-  const world = await CoordinatorWorld.start({ maxMembersBytes: 120_000 });
-  const stage = world.stage();
-  const groups = ['a', 'b', 'c', 'd'].map((name) => new GroupTranscript(stage, name));
+  const fixture = await GroupCoordinatorFixture.start({ maxMembersBytes: 120_000 });
+  const env = fixture.classicEnv();
+  const groups = ['a', 'b', 'c', 'd'].map((name) => new GroupTranscript(env, name));
   const [first, second, third, fourth] = groups as [
     GroupTranscript,
     GroupTranscript,
@@ -52,31 +52,31 @@ test('at the member memory limit, rejects large members in any group but admits 
 
 const LONG = 'x'.repeat(30_000);
 
-async function answerTo<Response>(world: CoordinatorWorld, response: Promise<Response>): Promise<Response> {
-  await world.shareStage().quiet();
+async function awaitResponse<Response>(fixture: GroupCoordinatorFixture, response: Promise<Response>): Promise<Response> {
+  await fixture.shareEnv().waitUntilIdle();
   return response;
 }
 
-async function consumerBeat(world: CoordinatorWorld, groupId: string, more: object) {
-  const joins = { groupId, memberId: 'm', rebalanceTimeoutMs: 1000, topicPartitions: [], ...more };
-  const client = { ...world.client(1), mayDescribe: () => true, pause: () => undefined };
-  return answerTo(
-    world,
-    world.coordinator.consumerGroupHeartbeat(newConsumerGroupHeartbeatRequest(joins), client),
+async function consumerHeartbeat(fixture: GroupCoordinatorFixture, groupId: string, overrides: object) {
+  const fields = { groupId, memberId: 'm', rebalanceTimeoutMs: 1000, topicPartitions: [], ...overrides };
+  const client = { ...fixture.client(1), mayDescribe: () => true, pause: () => undefined };
+  return awaitResponse(
+    fixture,
+    fixture.coordinator.consumerGroupHeartbeat(newConsumerGroupHeartbeatRequest(fields), client),
   );
 }
 
-async function shareBeat(world: CoordinatorWorld, groupId: string, more: object) {
-  const request = newShareGroupHeartbeatRequest({ groupId, memberId: 'm', ...more });
-  return answerTo(world, world.coordinator.shareGroupHeartbeat(request, world.client(1)));
+async function shareHeartbeat(fixture: GroupCoordinatorFixture, groupId: string, overrides: object) {
+  const request = newShareGroupHeartbeatRequest({ groupId, memberId: 'm', ...overrides });
+  return awaitResponse(fixture, fixture.coordinator.shareGroupHeartbeat(request, fixture.client(1)));
 }
 
-async function streamsBeat(
-  world: CoordinatorWorld,
+async function streamsHeartbeat(
+  fixture: GroupCoordinatorFixture,
   groupId: string,
   subtopologyId: string,
   topic: string,
-  more: object = {},
+  overrides: object = {},
 ) {
   const request = newStreamsGroupHeartbeatRequest({
     groupId,
@@ -87,103 +87,103 @@ async function streamsBeat(
     warmupTasks: [],
     topology: {
       epoch: 0,
-      subtopologies: [newSubtopology({ subtopologyId, sourceTopics: [topic], ...more })],
+      subtopologies: [newSubtopology({ subtopologyId, sourceTopics: [topic], ...overrides })],
     },
   });
-  return (await answerTo(world, world.coordinator.streamsGroupHeartbeat(request, world.client(0)))).response;
+  return (await awaitResponse(fixture, fixture.coordinator.streamsGroupHeartbeat(request, fixture.client(0)))).response;
 }
 
-async function classicJoin(world: CoordinatorWorld, apiVersion: number, clientId: string, more: object) {
+async function classicJoin(fixture: GroupCoordinatorFixture, apiVersion: number, clientId: string, overrides: object) {
   const protocols = [{ name: 'range', metadata: new Uint8Array(0) }];
-  const joins = {
+  const fields = {
     sessionTimeoutMs: 600_000,
     rebalanceTimeoutMs: 600_000,
     protocolType: 'p',
     protocols,
-    ...more,
+    ...overrides,
   };
-  return answerTo(
-    world,
-    world.coordinator.joinGroup(newJoinGroupRequest(joins), world.client(apiVersion, clientId)),
+  return awaitResponse(
+    fixture,
+    fixture.coordinator.joinGroup(newJoinGroupRequest(fields), fixture.client(apiVersion, clientId)),
   );
 }
 
 /** Each function creates one group that uses at least 8 KB. */
-const GREEDY: Record<string, (world: CoordinatorWorld, groupId: string) => Promise<{ errorCode: number }>> = {
-  'pending member IDs': (world, groupId) => classicJoin(world, 4, LONG, { groupId }),
-  'client IDs': (world, groupId) => classicJoin(world, 3, LONG, { groupId }),
-  'assignments sent by the leader': async (world, groupId) => {
-    const { memberId, generationId } = await classicJoin(world, 3, 'c', { groupId });
+const LARGE_GROUP_FACTORIES: Record<string, (fixture: GroupCoordinatorFixture, groupId: string) => Promise<{ errorCode: number }>> = {
+  'pending member IDs': (fixture, groupId) => classicJoin(fixture, 4, LONG, { groupId }),
+  'client IDs': (fixture, groupId) => classicJoin(fixture, 3, LONG, { groupId }),
+  'assignments sent by the leader': async (fixture, groupId) => {
+    const { memberId, generationId } = await classicJoin(fixture, 3, 'c', { groupId });
     const assignments = [{ memberId, assignment: new Uint8Array(30_000) }];
     const request = newSyncGroupRequest({ groupId, memberId, generationId, assignments });
-    return answerTo(world, world.coordinator.syncGroup(request, world.client(3)));
+    return awaitResponse(fixture, fixture.coordinator.syncGroup(request, fixture.client(3)));
   },
-  'protocol types of empty groups': async (world, groupId) => {
-    const joined = await classicJoin(world, 3, 'c', { groupId, protocolType: LONG });
+  'protocol types of empty groups': async (fixture, groupId) => {
+    const joined = await classicJoin(fixture, 3, 'c', { groupId, protocolType: LONG });
     const request = newLeaveGroupRequest({ groupId, memberId: joined.memberId });
-    await answerTo(world, world.coordinator.leaveGroup(request, world.client(1)));
+    await awaitResponse(fixture, fixture.coordinator.leaveGroup(request, fixture.client(1)));
     return joined;
   },
-  'partitions assigned to consumers': (world, groupId) =>
-    consumerBeat(world, groupId, { subscribedTopicNames: ['wide'] }),
-  'fields added by later heartbeats': async (world, groupId) => {
-    const { memberEpoch } = await consumerBeat(world, groupId, { subscribedTopicNames: [] });
-    return consumerBeat(world, groupId, { memberEpoch, rackId: LONG });
+  'partitions assigned to consumers': (fixture, groupId) =>
+    consumerHeartbeat(fixture, groupId, { subscribedTopicNames: ['wide'] }),
+  'fields added by later heartbeats': async (fixture, groupId) => {
+    const { memberEpoch } = await consumerHeartbeat(fixture, groupId, { subscribedTopicNames: [] });
+    return consumerHeartbeat(fixture, groupId, { memberEpoch, rackId: LONG });
   },
-  'initialized partitions of empty share groups': async (world, groupId) => {
-    const joined = await shareBeat(world, groupId, { subscribedTopicNames: ['wide'] });
-    await shareBeat(world, groupId, { memberEpoch: -1 });
+  'initialized partitions of empty share groups': async (fixture, groupId) => {
+    const joined = await shareHeartbeat(fixture, groupId, { subscribedTopicNames: ['wide'] });
+    await shareHeartbeat(fixture, groupId, { memberEpoch: -1 });
     return joined;
   },
-  'share group IDs': (world, groupId) =>
-    shareBeat(world, groupId + LONG, { subscribedTopicNames: ['none'] }),
-  topologies: (world, groupId) => streamsBeat(world, groupId, LONG.slice(0, 5_000), 'orders'),
-  'empty lists in topologies': (world, groupId) =>
-    streamsBeat(world, groupId, 's', 'orders', {
+  'share group IDs': (fixture, groupId) =>
+    shareHeartbeat(fixture, groupId + LONG, { subscribedTopicNames: ['none'] }),
+  topologies: (fixture, groupId) => streamsHeartbeat(fixture, groupId, LONG.slice(0, 5_000), 'orders'),
+  'empty lists in topologies': (fixture, groupId) =>
+    streamsHeartbeat(fixture, groupId, 's', 'orders', {
       copartitionGroups: Array.from({ length: 60 }, () => newCopartitionGroup()),
     }),
-  'tasks that are assigned later': async (world, groupId) => {
-    await streamsBeat(world, groupId, 's', 'wide');
-    await world.advance(3_000);
-    return streamsBeat(world, groupId, 's', 'wide');
+  'tasks that are assigned later': async (fixture, groupId) => {
+    await streamsHeartbeat(fixture, groupId, 's', 'wide');
+    await fixture.advance(3_000);
+    return streamsHeartbeat(fixture, groupId, 's', 'wide');
   },
 };
 
-for (const [what, makeGroup] of Object.entries(GREEDY))
-  test(`the memory limit stops groups created by small requests: ${what}`, async () => {
+for (const [label, makeGroup] of Object.entries(LARGE_GROUP_FACTORIES))
+  test(`the memory limit stops groups created by small requests: ${label}`, async () => {
     const limits = { maxMembersBytes: 80_000, maxStoredBytes: 80_000 };
-    const world = await CoordinatorWorld.start({ ...limits, initialRebalanceDelayMs: 0 });
-    world.topics.set('wide', { id: 'AAAAAAAAAAAAAAAAAAAAAw', partitions: 300 });
-    const refused: boolean[] = [];
+    const fixture = await GroupCoordinatorFixture.start({ ...limits, initialRebalanceDelayMs: 0 });
+    fixture.topics.set('wide', { id: 'AAAAAAAAAAAAAAAAAAAAAw', partitions: 300 });
+    const rejected: boolean[] = [];
     for (let i = 0; i < 14; i++)
-      refused.push((await makeGroup(world, `g${i}`)).errorCode === ErrorCode.GROUP_MAX_SIZE_REACHED);
-    assert.deepEqual([refused[0], refused.at(-1)], [false, true]);
-    assert.deepEqual(world.errors, []);
+      rejected.push((await makeGroup(fixture, `g${i}`)).errorCode === ErrorCode.GROUP_MAX_SIZE_REACHED);
+    assert.deepEqual([rejected[0], rejected.at(-1)], [false, true]);
+    assert.deepEqual(fixture.errors, []);
   });
 
 test('an existing group can rebalance after a flood of small members reaches the memory limit', async () => {
-  const world = await CoordinatorWorld.start({ maxMembersBytes: 80_000, initialRebalanceDelayMs: 0 });
+  const fixture = await GroupCoordinatorFixture.start({ maxMembersBytes: 80_000, initialRebalanceDelayMs: 0 });
   const groupId = 'bystander';
-  const { memberId } = await classicJoin(world, 3, 'c', { groupId });
+  const { memberId } = await classicJoin(fixture, 3, 'c', { groupId });
   let flood = 0;
-  while ((await classicJoin(world, 3, 'c', { groupId: `g${flood}` })).errorCode === ErrorCode.NONE)
+  while ((await classicJoin(fixture, 3, 'c', { groupId: `g${flood}` })).errorCode === ErrorCode.NONE)
     flood += 1;
   const protocols = [{ name: 'range', metadata: new Uint8Array(500) }];
-  const { errorCode, generationId } = await classicJoin(world, 3, 'c', { groupId, memberId, protocols });
+  const { errorCode, generationId } = await classicJoin(fixture, 3, 'c', { groupId, memberId, protocols });
   assert.equal(errorCode, ErrorCode.NONE);
   const assignments = [{ memberId, assignment: new Uint8Array(500) }];
   const request = newSyncGroupRequest({ groupId, memberId, generationId, assignments });
-  const synced = await answerTo(world, world.coordinator.syncGroup(request, world.client(3)));
+  const synced = await awaitResponse(fixture, fixture.coordinator.syncGroup(request, fixture.client(3)));
   assert.equal(synced.errorCode, ErrorCode.NONE);
 });
 
 test('subscribed topics computed by a timer use little more memory than the join reserved', async () => {
-  const world = await CoordinatorWorld.start({ maxMembersBytes: 100_000, initialRebalanceDelayMs: 3_000 });
+  const fixture = await GroupCoordinatorFixture.start({ maxMembersBytes: 100_000, initialRebalanceDelayMs: 3_000 });
   const names = Array.from({ length: 2_000 }, (_, index) => `\0\x03${index.toString(36).padStart(3)}`);
   const metadata = Buffer.concat([Uint8Array.of(0, 0, 0, 0, 0x07, 0xd0), Buffer.from(names.join(''))]);
-  const join = async (groupId: string, more: object): Promise<number> => {
-    const joined = classicJoin(world, 3, 'c', { groupId, protocolType: 'consumer', ...more });
-    await world.advance(3_000);
+  const join = async (groupId: string, overrides: object): Promise<number> => {
+    const joined = classicJoin(fixture, 3, 'c', { groupId, protocolType: 'consumer', ...overrides });
+    await fixture.advance(3_000);
     return (await joined).errorCode;
   };
   assert.equal(await join('many', { protocols: [{ name: 'range', metadata }] }), ErrorCode.NONE);

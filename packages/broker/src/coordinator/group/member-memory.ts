@@ -43,16 +43,16 @@ export function memberBytes(member: {
   return MEMBER_BYTES + names + protocolBytes(protocols) + (assignment?.byteLength ?? 0);
 }
 
-const KNOWN_PENDING = new WeakMap<object, number>();
+const PENDING_BYTES_CACHE = new WeakMap<object, number>();
 
 /** Counts the length of each ID, because it starts with a client ID of arbitrary length. */
 function pendingBytes(memberIds: ReadonlySet<string>): number {
   if (memberIds.size === 0) return 0;
-  let bytes = KNOWN_PENDING.get(memberIds);
+  let bytes = PENDING_BYTES_CACHE.get(memberIds);
   if (bytes === undefined) {
     bytes = memberIds.size * PENDING_MEMBER_BYTES;
     for (const { length } of memberIds) bytes += length;
-    KNOWN_PENDING.set(memberIds, bytes);
+    PENDING_BYTES_CACHE.set(memberIds, bytes);
   }
   return bytes;
 }
@@ -65,7 +65,7 @@ export interface MemberMemory {
 
 export const NO_MEMBERS: MemberMemory = { members: 0, bytes: 0 };
 
-export function memoryOfClassic(group: ClassicGroup | undefined): MemberMemory {
+export function classicGroupMemory(group: ClassicGroup | undefined): MemberMemory {
   if (group === undefined) return NO_MEMBERS;
   const { members, pendingJoin, subscribedTopics } = group;
   return {
@@ -75,60 +75,60 @@ export function memoryOfClassic(group: ClassicGroup | undefined): MemberMemory {
 }
 
 /** The memory that a decision would add. */
-export interface Growth {
+export interface MemoryGrowth {
   readonly bytes: number;
   /**
    * Per-member usage after the change, which is compared with the fair share. Using the total prevents a
    * member from exceeding its share in many small steps.
    */
-  readonly ofMember: number;
+  readonly bytesPerMember: number;
   /** True if the decision adds a member. */
-  readonly admits: boolean;
+  readonly addsMember: boolean;
 }
 
-export const NO_GROWTH: Growth = { bytes: 0, ofMember: 0, admits: false };
+export const NO_GROWTH: MemoryGrowth = { bytes: 0, bytesPerMember: 0, addsMember: false };
 
 /** Computes the growth of one group. */
-export function growthOf(before: MemberMemory, after: MemberMemory): Growth {
+export function computeGrowth(before: MemberMemory, after: MemberMemory): MemoryGrowth {
   const bytes = after.bytes - before.bytes;
-  const ofMember = Math.max(bytes, after.bytes / Math.max(1, after.members));
-  return { bytes, ofMember, admits: after.members > before.members };
+  const bytesPerMember = Math.max(bytes, after.bytes / Math.max(1, after.members));
+  return { bytes, bytesPerMember, addsMember: after.members > before.members };
 }
 
 /**
  * Existing members may use this multiple of the fair share. A flood of new members shrinks the share to the
  * minimum member size, but existing members must still be able to rebalance.
  */
-const SHARES_OF_KNOWN = 4;
+const EXISTING_MEMBER_SHARE_FACTOR = 4;
 
-export function hasRoomFor(
-  { bytes, ofMember, admits }: Growth,
-  held: MemberMemory,
+export function fitsMemoryLimit(
+  { bytes, bytesPerMember, addsMember }: MemoryGrowth,
+  used: MemberMemory,
   maxBytes: number,
 ): boolean {
-  const share = maxBytes / (held.members + 1);
-  return held.bytes + bytes <= maxBytes || ofMember <= (admits ? share : SHARES_OF_KNOWN * share);
+  const fairShare = maxBytes / (used.members + 1);
+  return used.bytes + bytes <= maxBytes || bytesPerMember <= (addsMember ? fairShare : EXISTING_MEMBER_SHARE_FACTOR * fairShare);
 }
 
 const TEXT_BYTES = 60;
-const KNOWN_TEXTS = new WeakMap<object, number>();
+const TEXT_BYTES_CACHE = new WeakMap<object, number>();
 
 /**
  * Estimates the memory used by an object's strings, string arrays and arrays of objects with strings. The
  * result is cached, so the object must not change afterwards.
  */
-export function textBytes(said: object): number {
-  let bytes = KNOWN_TEXTS.get(said);
+export function textBytes(fields: object): number {
+  let bytes = TEXT_BYTES_CACHE.get(fields);
   if (bytes === undefined) {
     bytes = 0;
-    for (const value of Object.values(said) as unknown[])
+    for (const value of Object.values(fields) as unknown[])
       if (typeof value === 'string') bytes += value.length;
       else if (Array.isArray(value))
-        for (const one of value as readonly unknown[]) {
-          const texts = typeof one === 'object' && one !== null ? Object.values(one) : [one];
+        for (const item of value as readonly unknown[]) {
+          const texts = typeof item === 'object' && item !== null ? Object.values(item) : [item];
           for (const text of texts) bytes += typeof text === 'string' ? TEXT_BYTES + text.length : 0;
         }
-    KNOWN_TEXTS.set(said, bytes);
+    TEXT_BYTES_CACHE.set(fields, bytes);
   }
   return bytes;
 }

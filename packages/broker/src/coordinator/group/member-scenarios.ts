@@ -1,29 +1,29 @@
 // Scenarios shared by consumer groups and streams groups: joining, leaving, session expiry, revocation and
 // offset commits.
-import type { MemberTranscript, OffsetCoordinator } from './member-transcript.ts';
+import type { ModernGroupTranscript, OffsetCoordinator } from './member-transcript.ts';
 
 /** The transcript methods that these scenarios need. */
-interface Teller extends Pick<MemberTranscript<OffsetCoordinator>, 'pass' | 'commit' | 'fetch'> {
+interface ScenarioDriver extends Pick<ModernGroupTranscript<OffsetCoordinator>, 'advance' | 'commit' | 'fetch'> {
   join(name: string): Promise<void>;
   /** @param overrides a member epoch to send instead of the last one received */
-  beat(name: string, more?: { readonly memberEpoch: number }, how?: string): Promise<void>;
+  heartbeat(name: string, overrides?: { readonly memberEpoch: number }, suffix?: string): Promise<void>;
   /** Like `heartbeat`, but omits the owned partitions or tasks. */
-  beatSilently(name: string, more?: { readonly memberEpoch: number }): Promise<void>;
+  heartbeatWithoutOwned(name: string, overrides?: { readonly memberEpoch: number }): Promise<void>;
   leave(name: string): Promise<void>;
   describe(): Promise<void>;
 }
 
 /** Also used for share groups. */
-export async function silentMembers(
-  t: Pick<Teller, 'join' | 'describe' | 'pass'> & { beat(name: string): Promise<void> },
+export async function sessionExpiryScenario(
+  t: Pick<ScenarioDriver, 'join' | 'describe' | 'advance'> & { heartbeat(name: string): Promise<void> },
 ): Promise<void> {
   await t.join('a');
   await t.join('b');
-  await t.pass(900);
-  await t.beat('b');
-  await t.pass(900);
-  await t.beat('b');
-  await t.beat('a');
+  await t.advance(900);
+  await t.heartbeat('b');
+  await t.advance(900);
+  await t.heartbeat('b');
+  await t.heartbeat('a');
   await t.describe();
 }
 
@@ -33,49 +33,49 @@ export const MEMBER_SCENARIOS = {
     await t.join('a');
     await t.describe();
     await t.commit('a', 7);
-    await t.beat('a');
+    await t.heartbeat('a');
     await t.leave('a');
     await t.describe();
     await t.fetch(null);
     await t.leave('a');
-    await t.beat('a');
+    await t.heartbeat('a');
     await t.join('b');
   },
   'an assignment moves only after the previous owner has revoked it': async (t) => {
     await t.join('a');
     await t.join('b');
     await t.describe();
-    await t.beat('b');
-    await t.beatSilently('a');
+    await t.heartbeat('b');
+    await t.heartbeatWithoutOwned('a');
     await t.describe();
-    await t.beat('b');
-    await t.beat('a');
-    await t.beat('b');
+    await t.heartbeat('b');
+    await t.heartbeat('a');
+    await t.heartbeat('b');
     await t.describe();
     await t.leave('a');
-    await t.beat('b');
+    await t.heartbeat('b');
     await t.describe();
   },
   'heartbeats with the wrong member epoch are fenced': async (t) => {
-    await t.beat('a', { memberEpoch: 1 });
+    await t.heartbeat('a', { memberEpoch: 1 });
     await t.join('a');
     await t.join('b');
-    await t.beat('a', { memberEpoch: 9 });
-    await t.beat('a');
-    await t.beat('a');
-    await t.beat('a', { memberEpoch: 2 }, ' as if the last response was lost');
-    await t.beatSilently('a', { memberEpoch: 2 });
-    await t.beat('a', { memberEpoch: 1 });
+    await t.heartbeat('a', { memberEpoch: 9 });
+    await t.heartbeat('a');
+    await t.heartbeat('a');
+    await t.heartbeat('a', { memberEpoch: 2 }, ' as if the last response was lost');
+    await t.heartbeatWithoutOwned('a', { memberEpoch: 2 });
+    await t.heartbeat('a', { memberEpoch: 1 });
     await t.join('a');
     await t.describe();
   },
-  'members that miss their heartbeats are removed': silentMembers,
+  'members that miss their heartbeats are removed': sessionExpiryScenario,
   'commits with older member epochs': async (t) => {
     await t.join('a');
     await t.join('b');
-    await t.beat('a');
-    await t.beat('a');
-    await t.beat('b');
+    await t.heartbeat('a');
+    await t.heartbeat('a');
+    await t.heartbeat('b');
     await t.commit('a', 1);
     await t.commit('a', 2, { epoch: 2 });
     await t.commit('a', 3, { epoch: 1 });
@@ -90,4 +90,4 @@ export const MEMBER_SCENARIOS = {
     await t.fetch('nobody', 2);
     await t.fetch(null);
   },
-} satisfies Readonly<Record<string, (t: Teller) => Promise<void>>>;
+} satisfies Readonly<Record<string, (t: ScenarioDriver) => Promise<void>>>;

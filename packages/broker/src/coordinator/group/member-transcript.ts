@@ -15,55 +15,55 @@ import type { GroupCoordinator } from './group-coordinator.ts';
 export type OffsetCoordinator = Pick<GroupCoordinator, 'offsetCommit' | 'offsetFetch'>;
 
 /** The environment in which a scenario runs. */
-export interface MemberStage<Coordinator extends OffsetCoordinator> {
+export interface ModernGroupEnv<Coordinator extends OffsetCoordinator> {
   readonly coordinator: Coordinator;
   /** Waits for all work that does not depend on the clock. */
-  quiet(): Promise<void>;
-  pass(ms: number): Promise<void>;
+  waitUntilIdle(): Promise<void>;
+  advance(ms: number): Promise<void>;
   readonly timeScale: number;
   /** Returns the base64url ID of `orders` or `payments`. Both topics have 3 partitions. */
-  topicIdOf(name: string): string;
+  getTopicId(name: string): string;
 }
 
-export abstract class MemberTranscript<Coordinator extends OffsetCoordinator> {
+export abstract class ModernGroupTranscript<Coordinator extends OffsetCoordinator> {
   readonly groupId: string;
-  readonly stage: MemberStage<Coordinator>;
+  readonly env: ModernGroupEnv<Coordinator>;
   readonly #lines: string[] = [];
 
-  constructor(stage: MemberStage<Coordinator>, groupId = 'g') {
-    this.stage = stage;
+  constructor(env: ModernGroupEnv<Coordinator>, groupId = 'g') {
+    this.env = env;
     this.groupId = groupId;
   }
 
   /** Returns the last epoch that the member received. */
-  abstract epochOf(name: string): number | undefined;
+  abstract getEpoch(name: string): number | undefined;
 
   read(): string {
     // Group IDs are unique per run, so normalize them.
     return this.#lines.splice(0).join('\n').replaceAll(this.groupId, 'g');
   }
 
-  async pass(ms: number): Promise<void> {
+  async advance(ms: number): Promise<void> {
     this.#lines.push(`${ms} ms`);
-    await this.stage.pass(ms * this.stage.timeScale);
+    await this.env.advance(ms * this.env.timeScale);
   }
 
   async commit(
     name: string,
     offset: number,
-    more: { epoch?: number; partition?: number } = {},
+    options: { epoch?: number; partition?: number } = {},
   ): Promise<void> {
     const request = newOffsetCommitRequest({
       groupId: this.groupId,
       memberId: name,
-      generationIdOrMemberEpoch: more.epoch ?? this.epochOf(name) ?? -1,
+      generationIdOrMemberEpoch: options.epoch ?? this.getEpoch(name) ?? -1,
       topics: [
         {
           name: '',
-          topicId: uuidFromString(this.stage.topicIdOf('orders')),
+          topicId: uuidFromString(this.env.getTopicId('orders')),
           partitions: [
             {
-              partitionIndex: more.partition ?? 0,
+              partitionIndex: options.partition ?? 0,
               committedOffset: offset,
               committedLeaderEpoch: -1,
               committedMetadata: null,
@@ -72,9 +72,9 @@ export abstract class MemberTranscript<Coordinator extends OffsetCoordinator> {
         },
       ],
     });
-    await this.tell(
-      `${name} commits ${offset}${more.epoch === undefined ? '' : ` in epoch ${more.epoch}`}`,
-      this.stage.coordinator.offsetCommit(request, this.client(10)),
+    await this.logRequest(
+      `${name} commits ${offset}${options.epoch === undefined ? '' : ` in epoch ${options.epoch}`}`,
+      this.env.coordinator.offsetCommit(request, this.client(10)),
       ({ topics }) => `committed: ${errorName(topics[0]?.partitions[0]?.errorCode ?? 0)}`,
     );
   }
@@ -83,9 +83,9 @@ export abstract class MemberTranscript<Coordinator extends OffsetCoordinator> {
     const request = newOffsetFetchRequest({
       groups: [{ groupId: this.groupId, memberId: name, memberEpoch: epoch, topics: null }],
     });
-    await this.tell(
+    await this.logRequest(
       `${name ?? 'somebody'} fetches offsets`,
-      this.stage.coordinator.offsetFetch(request, this.client(9)),
+      this.env.coordinator.offsetFetch(request, this.client(9)),
       ({ groups }) => {
         const offsets = (groups[0]?.topics ?? []).flatMap((topic) =>
           topic.partitions.map(
@@ -97,14 +97,14 @@ export abstract class MemberTranscript<Coordinator extends OffsetCoordinator> {
     );
   }
 
-  async tell<Response>(
+  async logRequest<Response>(
     line: string,
     response: Promise<Response>,
-    inWords: (response: Response) => string,
+    format: (response: Response) => string,
   ): Promise<void> {
     this.#lines.push(line);
-    await this.stage.quiet();
-    this.#lines.push(`  ${inWords(await response)}`);
+    await this.env.waitUntilIdle();
+    this.#lines.push(`  ${format(await response)}`);
   }
 
   client(apiVersion: number): ConsumerClient {

@@ -21,20 +21,20 @@ import {
   decideClassicLeave,
   decideClassicSync,
 } from './consumer/consumer-decisions.ts';
-import type { JoinAnswer, SyncAnswer } from './group-answer.ts';
-import { unanswered } from '../unanswered.ts';
+import type { JoinGroupResult, SyncGroupResult } from './group-answer.ts';
+import { toKafkaError } from '../unanswered.ts';
 import type { GroupShards } from './group-shards.ts';
-import { answered, decisionOf } from './group-state.ts';
-import type { GroupDecision, GroupState } from './group-state.ts';
-import { GroupTransition } from './group-transition.ts';
+import { respondWith, toDecision } from './group-state.ts';
+import type { GroupDecision, GroupMetadataManager } from './group-state.ts';
+import { ClassicGroupTransition } from './group-transition.ts';
 import { heartbeat } from './heartbeat.ts';
-import type { HeartbeatRequest } from './heartbeat.ts';
+import type { ClassicHeartbeatRequest } from './heartbeat.ts';
 import { joinGroup } from './join-group.ts';
 import type { JoinRequest } from './join-group.ts';
-import { growthOf, memoryOfClassic } from './member-memory.ts';
+import { computeGrowth, classicGroupMemory } from './member-memory.ts';
 import { leaveGroup } from './leave-group.ts';
-import type { LeaveAnswer, LeavingMember } from './leave-group.ts';
-import { refusalOfNewGroup } from './offset-commit.ts';
+import type { LeaveGroupResult, LeavingMember } from './leave-group.ts';
+import { validateNewGroup } from './offset-commit.ts';
 import { syncGroup } from './sync-group.ts';
 import type { SyncRequest } from './sync-group.ts';
 
@@ -54,7 +54,7 @@ const SYNC_NAMES_PROTOCOL_VERSION = 5;
 const BATCHED_LEAVE_VERSION = 3;
 
 /** The network layer reuses request buffers, so bytes that the state retains must be copied. */
-const copyOf = (bytes: Uint8Array): Uint8Array => new Uint8Array(bytes);
+const copyBytes = (bytes: Uint8Array): Uint8Array => new Uint8Array(bytes);
 
 export async function handleJoinGroup(
   shards: GroupShards,
@@ -62,10 +62,10 @@ export async function handleJoinGroup(
   client: ClientContext,
 ): Promise<JoinGroupResponse> {
   const { memberId, sessionTimeoutMs, groupId } = message;
-  const { minSessionTimeoutMs, maxSessionTimeoutMs } = shards.settings;
-  if (groupId === '') return joinResponse({ error: 'INVALID_GROUP_ID', memberId }, client);
+  const { minSessionTimeoutMs, maxSessionTimeoutMs } = shards.config;
+  if (groupId === '') return toJoinGroupResponse({ error: 'INVALID_GROUP_ID', memberId }, client);
   if (sessionTimeoutMs < minSessionTimeoutMs || sessionTimeoutMs > maxSessionTimeoutMs) {
-    return joinResponse({ error: 'INVALID_SESSION_TIMEOUT', memberId }, client);
+    return toJoinGroupResponse({ error: 'INVALID_SESSION_TIMEOUT', memberId }, client);
   }
   const request: JoinRequest = {
     apiVersion: client.apiVersion,
@@ -77,78 +77,78 @@ export async function handleJoinGroup(
     // Version 0 uses the session timeout as the rebalance timeout.
     rebalanceTimeoutMs: client.apiVersion === 0 ? sessionTimeoutMs : message.rebalanceTimeoutMs,
     protocolType: message.protocolType,
-    protocols: message.protocols.map(({ name, metadata }) => ({ name, metadata: copyOf(metadata) })),
+    protocols: message.protocols.map(({ name, metadata }) => ({ name, metadata: copyBytes(metadata) })),
   };
   try {
-    return joinResponse(
-      await shards.decide<JoinAnswer>(groupId, (state, context) =>
+    return toJoinGroupResponse(
+      await shards.decide<JoinGroupResult>(groupId, (state, context) =>
         decideJoin(state, context, groupId, request),
       ),
       client,
     );
   } catch (error) {
-    return joinResponse({ error: unanswered(error), memberId }, client);
+    return toJoinGroupResponse({ error: toKafkaError(error), memberId }, client);
   }
 }
 
 export function decideJoin(
-  state: GroupState,
+  state: GroupMetadataManager,
   context: DecisionContext,
   groupId: string,
   request: JoinRequest,
 ): GroupDecision {
-  const consumers = state.consumers.get(groupId);
-  if (consumers !== undefined && consumers.members.size > 0)
-    return decideClassicJoin(state, context, consumers, request);
-  const members = state.offsetGroup(groupId);
-  if (members === undefined ? state.isOfNewKind(groupId) : !members.isEmpty)
-    return answered(context, { error: 'INCONSISTENT_GROUP_PROTOCOL', memberId: '' } satisfies JoinAnswer);
-  const existing = state.group(groupId);
+  const consumerGroup = state.consumerGroups.get(groupId);
+  if (consumerGroup !== undefined && consumerGroup.members.size > 0)
+    return decideClassicJoin(state, context, consumerGroup, request);
+  const modernGroup = state.offsetGroup(groupId);
+  if (modernGroup === undefined ? state.isModernGroup(groupId) : !modernGroup.isEmpty)
+    return respondWith(context, { error: 'INCONSISTENT_GROUP_PROTOCOL', memberId: '' } satisfies JoinGroupResult);
+  const existing = state.classicGroup(groupId);
   if (existing === undefined) {
     // The member ID is invalid or belongs to a deleted group. The client must rejoin without it.
     if (request.memberId !== '')
-      return answered(context, {
+      return respondWith(context, {
         error: 'UNKNOWN_MEMBER_ID',
         memberId: request.memberId,
-      } satisfies JoinAnswer);
-    if (members === undefined && refusalOfNewGroup(state) !== 'NONE') {
-      return answered(context, { error: 'GROUP_MAX_SIZE_REACHED', memberId: '' } satisfies JoinAnswer);
+      } satisfies JoinGroupResult);
+    if (modernGroup === undefined && validateNewGroup(state) !== 'NONE') {
+      return respondWith(context, { error: 'GROUP_MAX_SIZE_REACHED', memberId: '' } satisfies JoinGroupResult);
     }
   }
   const group = existing ?? emptyGroup(groupId, context.nowMs);
-  const transition = new GroupTransition(group, context, state.settings);
+  const transition = new ClassicGroupTransition(group, context, state.config);
   // Convert an empty consumer or streams group to a classic group.
-  if (members !== undefined) transition.records.push(...members.tombstones());
+  if (modernGroup !== undefined) transition.records.push(...modernGroup.tombstones());
   joinGroup(transition, request, existing === undefined);
-  return hasRoom(state, group, transition.group)
-    ? decisionOf(transition, group)
-    : answered(context, { error: 'GROUP_MAX_SIZE_REACHED', memberId: '' } satisfies JoinAnswer);
+  return fitsMemoryLimits(state, group, transition.group)
+    ? toDecision(transition, group)
+    : respondWith(context, { error: 'GROUP_MAX_SIZE_REACHED', memberId: '' } satisfies JoinGroupResult);
 }
 
 /**
  * An empty group retains its protocol type. The fixed size estimate per group covers this many characters.
  */
-const USUAL_PROTOCOL_TYPE = 100;
+const TYPICAL_PROTOCOL_TYPE_LENGTH = 100;
 
-function hasRoom(state: GroupState, before: ClassicGroup, after: ClassicGroup): boolean {
+function fitsMemoryLimits(state: GroupMetadataManager, before: ClassicGroup, after: ClassicGroup): boolean {
   const length = after.protocolType === before.protocolType ? 0 : (after.protocolType?.length ?? 0);
-  if (length > USUAL_PROTOCOL_TYPE && length > state.room) return false;
-  const growth = growthOf(memoryOfClassic(before), memoryOfClassic(after));
+  if (length > TYPICAL_PROTOCOL_TYPE_LENGTH && length > state.availableStoredBytes) return false;
+  const growth = computeGrowth(classicGroupMemory(before), classicGroupMemory(after));
   // A pending member ID that becomes a member counts as a new member.
-  return state.hasRoomFor({ ...growth, admits: growth.admits || after.members.size > before.members.size });
+  return state.hasMemoryFor({ ...growth, addsMember: growth.addsMember || after.members.size > before.members.size });
 }
 
-function joinResponse(answer: JoinAnswer, { apiVersion }: ClientContext): JoinGroupResponse {
-  const protocolName = answer.protocolName ?? null;
+function toJoinGroupResponse(result: JoinGroupResult, { apiVersion }: ClientContext): JoinGroupResponse {
+  const protocolName = result.protocolName ?? null;
   return newJoinGroupResponse({
-    errorCode: ErrorCode[answer.error ?? 'NONE'],
-    generationId: answer.generationId ?? -1,
-    protocolType: answer.protocolType ?? null,
+    errorCode: ErrorCode[result.error ?? 'NONE'],
+    generationId: result.generationId ?? -1,
+    protocolType: result.protocolType ?? null,
     protocolName: apiVersion >= NULLABLE_PROTOCOL_NAME_VERSION ? protocolName : (protocolName ?? ''),
-    leader: answer.leader ?? '',
-    skipAssignment: answer.skipAssignment ?? false,
-    memberId: answer.memberId,
-    members: (answer.members ?? []).map((member) => ({ ...member })),
+    leader: result.leader ?? '',
+    skipAssignment: result.skipAssignment ?? false,
+    memberId: result.memberId,
+    members: (result.members ?? []).map((member) => ({ ...member })),
   });
 }
 
@@ -159,9 +159,9 @@ export async function handleSyncGroup(
 ): Promise<SyncGroupResponse> {
   const { groupId, protocolType, protocolName } = message;
   if (client.apiVersion >= SYNC_NAMES_PROTOCOL_VERSION && (protocolType === null || protocolName === null)) {
-    return syncResponse({ error: 'INCONSISTENT_GROUP_PROTOCOL' });
+    return toSyncGroupResponse({ error: 'INCONSISTENT_GROUP_PROTOCOL' });
   }
-  if (groupId === '') return syncResponse({ error: 'INVALID_GROUP_ID' });
+  if (groupId === '') return toSyncGroupResponse({ error: 'INVALID_GROUP_ID' });
   const request: SyncRequest = {
     memberId: message.memberId,
     groupInstanceId: message.groupInstanceId,
@@ -170,43 +170,43 @@ export async function handleSyncGroup(
     protocolName,
     assignments: message.assignments.map(({ memberId, assignment }) => ({
       memberId,
-      assignment: copyOf(assignment),
+      assignment: copyBytes(assignment),
     })),
   };
   try {
-    return syncResponse(
-      await shards.decide<SyncAnswer>(groupId, (state, context) =>
+    return toSyncGroupResponse(
+      await shards.decide<SyncGroupResult>(groupId, (state, context) =>
         decideSync(state, context, groupId, request),
       ),
     );
   } catch (error) {
-    return syncResponse({ error: unanswered(error) });
+    return toSyncGroupResponse({ error: toKafkaError(error) });
   }
 }
 
 export function decideSync(
-  state: GroupState,
+  state: GroupMetadataManager,
   context: DecisionContext,
   groupId: string,
   request: SyncRequest,
 ): GroupDecision {
-  const consumers = state.consumers.get(groupId);
-  if (consumers !== undefined) return decideClassicSync(state, context, consumers, request);
-  const group = state.group(groupId);
-  if (group === undefined) return answered(context, { error: 'UNKNOWN_MEMBER_ID' } satisfies SyncAnswer);
-  const transition = new GroupTransition(group, context, state.settings);
+  const consumerGroup = state.consumerGroups.get(groupId);
+  if (consumerGroup !== undefined) return decideClassicSync(state, context, consumerGroup, request);
+  const group = state.classicGroup(groupId);
+  if (group === undefined) return respondWith(context, { error: 'UNKNOWN_MEMBER_ID' } satisfies SyncGroupResult);
+  const transition = new ClassicGroupTransition(group, context, state.config);
   syncGroup(transition, request);
-  return hasRoom(state, group, transition.group)
-    ? decisionOf(transition, group)
-    : answered(context, { error: 'GROUP_MAX_SIZE_REACHED' } satisfies SyncAnswer);
+  return fitsMemoryLimits(state, group, transition.group)
+    ? toDecision(transition, group)
+    : respondWith(context, { error: 'GROUP_MAX_SIZE_REACHED' } satisfies SyncGroupResult);
 }
 
-const syncResponse = (answer: SyncAnswer): SyncGroupResponse =>
+const toSyncGroupResponse = (result: SyncGroupResult): SyncGroupResponse =>
   newSyncGroupResponse({
-    errorCode: ErrorCode[answer.error ?? 'NONE'],
-    protocolType: answer.protocolType ?? null,
-    protocolName: answer.protocolName ?? null,
-    ...(answer.assignment === undefined ? {} : { assignment: answer.assignment }),
+    errorCode: ErrorCode[result.error ?? 'NONE'],
+    protocolType: result.protocolType ?? null,
+    protocolName: result.protocolName ?? null,
+    ...(result.assignment === undefined ? {} : { assignment: result.assignment }),
   });
 
 export async function handleHeartbeat(
@@ -224,25 +224,25 @@ export async function handleHeartbeat(
       ),
     );
   } catch (error) {
-    const name = unanswered(error);
+    const name = toKafkaError(error);
     // Sessions start only after loading, so it is safe to report success.
     return response(name === 'COORDINATOR_LOAD_IN_PROGRESS' ? 'NONE' : name);
   }
 }
 
 export function decideHeartbeat(
-  state: GroupState,
+  state: GroupMetadataManager,
   context: DecisionContext,
   groupId: string,
-  request: HeartbeatRequest,
+  request: ClassicHeartbeatRequest,
 ): GroupDecision {
-  const consumers = state.consumers.get(groupId);
-  if (consumers !== undefined) return decideClassicHeartbeat(state, context, consumers, request);
-  const group = state.group(groupId);
-  if (group === undefined) return answered(context, 'UNKNOWN_MEMBER_ID' satisfies ErrorName);
-  const transition = new GroupTransition(group, context, state.settings);
+  const consumerGroup = state.consumerGroups.get(groupId);
+  if (consumerGroup !== undefined) return decideClassicHeartbeat(state, context, consumerGroup, request);
+  const group = state.classicGroup(groupId);
+  if (group === undefined) return respondWith(context, 'UNKNOWN_MEMBER_ID' satisfies ErrorName);
+  const transition = new ClassicGroupTransition(group, context, state.config);
   transition.reply(heartbeat(transition, request));
-  return decisionOf(transition, group);
+  return toDecision(transition, group);
 }
 
 export async function handleLeaveGroup(
@@ -255,37 +255,37 @@ export async function handleLeaveGroup(
   const isBatch = client.apiVersion >= BATCHED_LEAVE_VERSION;
   const leaving = isBatch ? message.members : [{ memberId: message.memberId, groupInstanceId: null }];
   try {
-    const answers = await shards.decide<LeaveAnswer[]>(groupId, (state, context) =>
+    const results = await shards.decide<LeaveGroupResult[]>(groupId, (state, context) =>
       decideLeave(state, context, groupId, leaving),
     );
-    if (!isBatch) return newLeaveGroupResponse({ errorCode: ErrorCode[answers[0]?.error ?? 'NONE'] });
-    const members = answers.map(({ memberId, groupInstanceId, error }) =>
+    if (!isBatch) return newLeaveGroupResponse({ errorCode: ErrorCode[results[0]?.error ?? 'NONE'] });
+    const members = results.map(({ memberId, groupInstanceId, error }) =>
       newMemberResponse({ memberId, groupInstanceId, errorCode: ErrorCode[error] }),
     );
     return newLeaveGroupResponse({ members });
   } catch (error) {
-    return newLeaveGroupResponse({ errorCode: ErrorCode[unanswered(error)] });
+    return newLeaveGroupResponse({ errorCode: ErrorCode[toKafkaError(error)] });
   }
 }
 
 export function decideLeave(
-  state: GroupState,
+  state: GroupMetadataManager,
   context: DecisionContext,
   groupId: string,
   leaving: readonly LeavingMember[],
 ): GroupDecision {
-  const consumers = state.consumers.get(groupId);
-  if (consumers !== undefined) return decideClassicLeave(state, context, consumers, leaving);
-  const group = state.group(groupId);
+  const consumerGroup = state.consumerGroups.get(groupId);
+  if (consumerGroup !== undefined) return decideClassicLeave(state, context, consumerGroup, leaving);
+  const group = state.classicGroup(groupId);
   if (group === undefined) {
-    const unknown = leaving.map(({ memberId, groupInstanceId }): LeaveAnswer => ({
+    const unknown = leaving.map(({ memberId, groupInstanceId }): LeaveGroupResult => ({
       memberId,
       groupInstanceId,
       error: 'UNKNOWN_MEMBER_ID',
     }));
-    return answered(context, unknown);
+    return respondWith(context, unknown);
   }
-  const transition = new GroupTransition(group, context, state.settings);
+  const transition = new ClassicGroupTransition(group, context, state.config);
   transition.reply(leaveGroup(transition, leaving));
-  return decisionOf(transition, group);
+  return toDecision(transition, group);
 }

@@ -9,12 +9,12 @@ import { findMember } from './classic-group.ts';
 import type { ClassicGroup } from './classic-group.ts';
 import type { CommitPartition } from './commit-partitions.ts';
 import { offsetBytes } from './committed-offsets.ts';
-import type { CommittedOffset } from './committed-offsets.ts';
+import type { OffsetAndMetadata } from './committed-offsets.ts';
 import { offsetRecord } from './group-records.ts';
-import { answered } from './group-state.ts';
-import type { GroupDecision, GroupState } from './group-state.ts';
+import { respondWith } from './group-state.ts';
+import type { GroupDecision, GroupMetadataManager } from './group-state.ts';
 import type { SessionStart } from './group-transition.ts';
-import { refusalOfCommit } from './offset-group.ts';
+import { validateOffsetCommit } from './offset-group.ts';
 
 export interface CommitRequest {
   readonly apiVersion: number;
@@ -31,30 +31,30 @@ export interface CommitRequest {
 
 
 /** One error per partition, in request order. */
-export type CommitAnswer = readonly ErrorName[];
+export type CommitResult = readonly ErrorName[];
 
 /** From this version on, an unknown group returns GROUP_ID_NOT_FOUND. */
 const GROUP_ID_NOT_FOUND_VERSION = 9;
 
 export function commitOffsets(
-  state: GroupState,
+  state: GroupMetadataManager,
   context: DecisionContext,
   request: CommitRequest,
 ): GroupDecision {
-  const members = state.offsetGroup(request.groupId);
-  const group = state.group(request.groupId);
+  const modernGroup = state.offsetGroup(request.groupId);
+  const group = state.classicGroup(request.groupId);
   const error =
-    members !== undefined
-      ? refusalOfCommit(members, request, request.apiVersion)
+    modernGroup !== undefined
+      ? validateOffsetCommit(modernGroup, request, request.apiVersion)
       : group !== undefined
-        ? refusal(group, request)
-        : state.shares.get(request.groupId) === undefined
-          ? refusalWithoutGroup(state, request)
+        ? validateClassicCommit(group, request)
+        : state.shareGroups.get(request.groupId) === undefined
+          ? validateCommitWithoutGroup(state, request)
           : 'GROUP_ID_NOT_FOUND';
   if (error !== 'NONE')
-    return answered(context, request.partitions.map((): ErrorName => error) satisfies CommitAnswer);
-  const { records, answer } = storedOffsets(state, context, request, request.retentionTimeMs);
-  const sessions = group === undefined ? [] : keptAlive(group, request.memberId);
+    return respondWith(context, request.partitions.map((): ErrorName => error) satisfies CommitResult);
+  const { records, errors } = buildOffsetRecords(state, context, request, request.retentionTimeMs);
+  const sessions = group === undefined ? [] : sessionsToExtend(group, request.memberId);
   const { groupId } = request;
   return {
     records,
@@ -68,16 +68,16 @@ export function commitOffsets(
               group: undefined,
               sessions,
               nowMs: context.monotonicMs,
-              settled: false,
+              deadlinesHandled: false,
             },
           ],
-    replies: [{ to: context.reply, answer }],
+    replies: [{ to: context.reply, response: errors }],
   };
 }
 
 /** Builds the records of a commit and the result for each partition. */
-export function storedOffsets(
-  state: GroupState,
+export function buildOffsetRecords(
+  state: GroupMetadataManager,
   context: DecisionContext,
   {
     groupId,
@@ -85,42 +85,42 @@ export function storedOffsets(
     producer,
   }: Pick<CommitRequest, 'groupId' | 'partitions'> & { readonly producer?: TransactionalProducer },
   retentionTimeMs: number,
-): { readonly records: readonly CoordinatorRecord[]; readonly answer: CommitAnswer } {
+): { readonly records: readonly CoordinatorRecord[]; readonly errors: CommitResult } {
   const records: CoordinatorRecord[] = [];
-  let { room } = state;
-  const answer = partitions.map((partition): ErrorName => {
+  let { availableStoredBytes: availableBytes } = state;
+  const errors = partitions.map((partition): ErrorName => {
     const { metadata, topic, partition: index } = partition;
-    if (metadata !== null && metadata.length > state.settings.offsetMetadataMaxBytes)
+    if (metadata !== null && metadata.length > state.config.offsetMetadataMaxBytes)
       return 'OFFSET_METADATA_TOO_LARGE';
-    const offset = committedOffset(partition, retentionTimeMs, context.nowMs);
+    const offset = toOffsetAndMetadata(partition, retentionTimeMs, context.nowMs);
     const committed = state.offsets.get(groupId, topic, index);
     // A transactional commit replaces only the same producer's pending offset. It is stored in addition to
     // the others.
     const replaced =
-      producer === undefined ? committed : state.pending.get(producer.producerId, groupId, topic, index);
-    const more = offsetBytes(offset) - offsetBytes(replaced);
+      producer === undefined ? committed : state.pendingOffsets.get(producer.producerId, groupId, topic, index);
+    const extraBytes = offsetBytes(offset) - offsetBytes(replaced);
     // An existing offset can be updated even at the memory limit, but by only one transaction at a time.
-    const isKnown = (): boolean =>
-      offsetBytes(offset) <= offsetBytes(committed) && !state.pending.has(groupId, topic, index);
-    if (more > 0 && more > room && !isKnown()) return 'POLICY_VIOLATION';
-    room -= more;
+    const isUpdate = (): boolean =>
+      offsetBytes(offset) <= offsetBytes(committed) && !state.pendingOffsets.has(groupId, topic, index);
+    if (extraBytes > 0 && extraBytes > availableBytes && !isUpdate()) return 'POLICY_VIOLATION';
+    availableBytes -= extraBytes;
     records.push(offsetRecord(groupId, topic, index, offset));
     return 'NONE';
   });
-  return { records, answer };
+  return { records, errors };
 }
 
-function refusalWithoutGroup(state: GroupState, request: CommitRequest): ErrorName {
+function validateCommitWithoutGroup(state: GroupMetadataManager, request: CommitRequest): ErrorName {
   if (request.generationId >= 0)
     return request.apiVersion >= GROUP_ID_NOT_FOUND_VERSION ? 'GROUP_ID_NOT_FOUND' : 'ILLEGAL_GENERATION';
-  return refusalOfNewGroup(state);
+  return validateNewGroup(state);
 }
 
 /** Checks the limits on creating a group. A commit to an unknown group creates it. */
-export const refusalOfNewGroup = (state: GroupState): ErrorName =>
-  state.groupCount >= state.settings.maxGroupsPerPartition || state.room <= 0 ? 'POLICY_VIOLATION' : 'NONE';
+export const validateNewGroup = (state: GroupMetadataManager): ErrorName =>
+  state.groupCount >= state.config.maxGroupsPerPartition || state.availableStoredBytes <= 0 ? 'POLICY_VIOLATION' : 'NONE';
 
-function refusal(group: ClassicGroup, request: CommitRequest): ErrorName {
+function validateClassicCommit(group: ClassicGroup, request: CommitRequest): ErrorName {
   const { generationId, memberId, groupInstanceId } = request;
   if (generationId < 0 && group.state === 'Empty') return 'NONE';
   if (generationId < 0 && memberId === '' && groupInstanceId === null) return 'UNKNOWN_MEMBER_ID';
@@ -132,16 +132,16 @@ function refusal(group: ClassicGroup, request: CommitRequest): ErrorName {
 }
 
 /** A commit extends the member's session, like a heartbeat. */
-function keptAlive(group: ClassicGroup, memberId: string): SessionStart[] {
+function sessionsToExtend(group: ClassicGroup, memberId: string): SessionStart[] {
   const member = group.members.get(memberId);
   return member === undefined ? [] : [{ memberId, timeoutMs: member.sessionTimeoutMs }];
 }
 
-const committedOffset = (
+const toOffsetAndMetadata = (
   partition: CommitPartition,
   retentionTimeMs: number,
   nowMs: number,
-): Omit<CommittedOffset, 'recordOffset'> => ({
+): Omit<OffsetAndMetadata, 'recordOffset'> => ({
   offset: partition.offset,
   leaderEpoch: partition.leaderEpoch,
   metadata: partition.metadata ?? '',

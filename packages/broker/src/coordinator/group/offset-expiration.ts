@@ -12,18 +12,18 @@
 // unless it has pending offsets.
 import type { CoordinatorRecord } from '../coordinator-log.ts';
 import type { ClassicGroup } from './classic-group.ts';
-import type { CommittedOffset, CommittedOffsets } from './committed-offsets.ts';
+import type { OffsetAndMetadata, CommittedOffsets } from './committed-offsets.ts';
 import { CONSUMER_PROTOCOL_TYPE, isSubscribedTo } from './consumer-subscription.ts';
 import { groupTombstone, offsetTombstone } from './group-records.ts';
-import type { GroupSettings } from './group-settings.ts';
+import type { GroupCoordinatorConfig } from './group-settings.ts';
 import type { OffsetGroup } from './offset-group.ts';
 import type { TransactionalOffsets } from './transactional-offsets.ts';
 
 export interface ExpirableOffsets {
-  readonly settings: GroupSettings;
+  readonly config: GroupCoordinatorConfig;
   readonly offsets: CommittedOffsets;
-  readonly pending: TransactionalOffsets;
-  groups(): Iterable<ClassicGroup>;
+  readonly pendingOffsets: TransactionalOffsets;
+  classicGroups(): Iterable<ClassicGroup>;
   offsetGroups(): Iterable<OffsetGroup>;
 }
 
@@ -32,61 +32,61 @@ export interface ExpirableOffsets {
  */
 export function expireOffsets(state: ExpirableOffsets, nowMs: number): CoordinatorRecord[] {
   const records: CoordinatorRecord[] = [];
-  for (const group of state.groups()) {
-    const allGone = expireGroup(state, group, nowMs, records);
-    if (allGone && group.state === 'Empty' && group.pendingJoin.size === 0)
+  for (const group of state.classicGroups()) {
+    const allExpired = expireClassicGroupOffsets(state, group, nowMs, records);
+    if (allExpired && group.state === 'Empty' && group.pendingJoin.size === 0)
       records.push(groupTombstone(group.groupId));
   }
   for (const group of state.offsetGroups()) {
-    const expires = (topic: string, { commitTimestampMs }: CommittedOffset): boolean =>
-      nowMs - commitTimestampMs >= state.settings.offsetsRetentionMs && !group.isSubscribedTo(topic);
-    const allGone = expireOffsetsOf(state, group.groupId, expires, records);
-    if (allGone && group.isEmpty) records.push(...group.tombstones());
+    const expires = (topic: string, { commitTimestampMs }: OffsetAndMetadata): boolean =>
+      nowMs - commitTimestampMs >= state.config.offsetsRetentionMs && !group.isSubscribedTo(topic);
+    const allExpired = expireGroupOffsets(state, group.groupId, expires, records);
+    if (allExpired && group.isEmpty) records.push(...group.tombstones());
   }
   return records;
 }
 
-function expireGroup(
+function expireClassicGroupOffsets(
   state: ExpirableOffsets,
   group: ClassicGroup,
   nowMs: number,
   records: CoordinatorRecord[],
 ): boolean {
-  const expires = (topic: string, offset: CommittedOffset): boolean =>
-    !isSubscribedTo(group, topic) && isExpired(group, offset, nowMs, state.settings.offsetsRetentionMs);
-  return expireOffsetsOf(state, group.groupId, expires, records);
+  const expires = (topic: string, offset: OffsetAndMetadata): boolean =>
+    !isSubscribedTo(group, topic) && isExpired(group, offset, nowMs, state.config.offsetsRetentionMs);
+  return expireGroupOffsets(state, group.groupId, expires, records);
 }
 
 /** Adds tombstones for the group's expired offsets. Returns true if the group has no offsets left. */
-function expireOffsetsOf(
+function expireGroupOffsets(
   state: ExpirableOffsets,
   groupId: string,
-  expires: (topic: string, offset: CommittedOffset) => boolean,
+  expires: (topic: string, offset: OffsetAndMetadata) => boolean,
   records: CoordinatorRecord[],
 ): boolean {
-  let allGone = !state.pending.hasAny(groupId);
-  for (const [topic, partitions] of state.offsets.of(groupId)) {
+  let allExpired = !state.pendingOffsets.hasOffsets(groupId);
+  for (const [topic, partitions] of state.offsets.forGroup(groupId)) {
     for (const [partition, offset] of partitions) {
-      if (expires(topic, offset) && !state.pending.has(groupId, topic, partition)) {
+      if (expires(topic, offset) && !state.pendingOffsets.has(groupId, topic, partition)) {
         records.push(offsetTombstone(groupId, topic, partition));
-      } else allGone = false;
+      } else allExpired = false;
     }
   }
-  return allGone;
+  return allExpired;
 }
 
 function isExpired(
   group: ClassicGroup,
-  offset: CommittedOffset,
+  offset: OffsetAndMetadata,
   nowMs: number,
   retentionMs: number,
 ): boolean {
-  const since = countsFrom(group, offset);
+  const since = retentionStartMs(group, offset);
   if (since === undefined) return false;
   return offset.expireTimestampMs === -1 ? nowMs - since >= retentionMs : nowMs >= offset.expireTimestampMs;
 }
 
-function countsFrom(group: ClassicGroup, offset: CommittedOffset): number | undefined {
+function retentionStartMs(group: ClassicGroup, offset: OffsetAndMetadata): number | undefined {
   if (group.protocolType === null) return offset.commitTimestampMs;
   if (group.state === 'Empty')
     return group.stateTimestampMs === -1 ? offset.commitTimestampMs : group.stateTimestampMs;

@@ -3,8 +3,8 @@
 // A member that is newly assigned a partition requests stable offsets (KIP-447). No offset is returned while
 // a transaction has one pending. Otherwise the member would reprocess records that the transaction is about
 // to commit.
-import type { CommittedOffset } from './committed-offsets.ts';
-import type { GroupState } from './group-state.ts';
+import type { OffsetAndMetadata } from './committed-offsets.ts';
+import type { GroupMetadataManager } from './group-state.ts';
 
 export interface FetchTopic {
   readonly topic: string;
@@ -17,7 +17,7 @@ export interface FetchedTopic {
   readonly topic: string;
   readonly partitions: readonly {
     readonly partition: number;
-    readonly offset: CommittedOffset | undefined;
+    readonly offset: OffsetAndMetadata | undefined;
     /** True if a stable offset was requested and an open transaction has one pending. */
     readonly isUnstable: boolean;
   }[];
@@ -25,7 +25,7 @@ export interface FetchedTopic {
 
 /** Returns the offsets of the given partitions, in request order. */
 export const fetchOffsets = (
-  state: GroupState,
+  state: GroupMetadataManager,
   groupId: string,
   topics: readonly FetchTopic[],
   requireStable: boolean,
@@ -34,26 +34,26 @@ export const fetchOffsets = (
     topic,
     partitions: partitions.map((partition) => ({
       partition,
-      offset: current(state.offsets.get(groupId, topic, partition), topicId),
-      isUnstable: requireStable && state.pending.has(groupId, topic, partition),
+      offset: ifCurrentTopic(state.offsets.get(groupId, topic, partition), topicId),
+      isUnstable: requireStable && state.pendingOffsets.has(groupId, topic, partition),
     })),
   }));
 
 /** Returns all offsets of the group. `getTopicId` returns a topic's current ID. */
 export function fetchAllOffsets(
-  state: GroupState,
+  state: GroupMetadataManager,
   groupId: string,
-  topicIdOf: (topic: string) => string | undefined,
+  getTopicId: (topic: string) => string | undefined,
   requireStable: boolean,
 ): FetchedTopic[] {
   const topics: FetchedTopic[] = [];
-  for (const [topic, byPartition] of state.offsets.of(groupId)) {
-    const topicId = topicIdOf(topic);
+  for (const [topic, byPartition] of state.offsets.forGroup(groupId)) {
+    const topicId = getTopicId(topic);
     const partitions = [...byPartition]
       .map(([partition, offset]) => ({
         partition,
-        offset: current(offset, topicId),
-        isUnstable: requireStable && state.pending.has(groupId, topic, partition),
+        offset: ifCurrentTopic(offset, topicId),
+        isUnstable: requireStable && state.pendingOffsets.has(groupId, topic, partition),
       }))
       .filter(({ offset }) => offset !== undefined);
     if (partitions.length > 0) topics.push({ topic, partitions });
@@ -61,8 +61,8 @@ export function fetchAllOffsets(
   return topics;
 }
 
-const current = (
-  offset: CommittedOffset | undefined,
+const ifCurrentTopic = (
+  offset: OffsetAndMetadata | undefined,
   topicId: string | undefined,
-): CommittedOffset | undefined =>
+): OffsetAndMetadata | undefined =>
   offset?.topicId !== undefined && topicId !== undefined && offset.topicId !== topicId ? undefined : offset;

@@ -6,8 +6,8 @@ import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
 import type { CoordinatorRecord } from '../coordinator-log.ts';
 import { consumerGroupTombstones } from './consumer/consumer-deletion.ts';
 import type { ConsumerGroup } from './consumer/consumer-group.ts';
-import { subtopologyOf, type StreamsGroup } from './streams/streams-group.ts';
-import { STREAMS_GROUP_FORMAT } from './streams/streams-group-records.ts';
+import { findSubtopologyForTopic, type StreamsGroup } from './streams/streams-group.ts';
+import { STREAMS_GROUP_SERDE } from './streams/streams-group-records.ts';
 import { taskKey } from './streams/tasks.ts';
 
 interface Partition {
@@ -23,7 +23,7 @@ interface CommittingMember {
   /**
    * Returns the epoch at which the partition was assigned to the member, or undefined if it does not own it.
    */
-  ownsSince(partition: Partition): number | undefined;
+  assignmentEpoch(partition: Partition): number | undefined;
 }
 
 export interface OffsetGroup {
@@ -36,7 +36,7 @@ export interface OffsetGroup {
   tombstones(): CoordinatorRecord[];
 }
 
-export const offsetsOfConsumers = (group: ConsumerGroup): OffsetGroup => ({
+export const consumerOffsetGroup = (group: ConsumerGroup): OffsetGroup => ({
   groupId: group.groupId,
   isEmpty: group.members.size === 0,
   isSubscribedTo: (topic) => group.isSubscribedTo(topic),
@@ -47,17 +47,17 @@ export const offsetsOfConsumers = (group: ConsumerGroup): OffsetGroup => ({
     return {
       memberEpoch,
       isClassic: classic !== undefined,
-      ownsSince: ({ topicId, partition }) =>
+      assignmentEpoch: ({ topicId, partition }) =>
         assigned.get(topicId)?.get(partition) ?? revoking.get(topicId)?.get(partition),
     };
   },
   tombstones: () => consumerGroupTombstones(group),
 });
 
-export const offsetsOfStreams = (group: StreamsGroup): OffsetGroup => ({
+export const streamsOffsetGroup = (group: StreamsGroup): OffsetGroup => ({
   groupId: group.groupId,
   isEmpty: group.members.size === 0,
-  isSubscribedTo: (topic) => group.members.size > 0 && subtopologyOf(group, topic) !== undefined,
+  isSubscribedTo: (topic) => group.members.size > 0 && findSubtopologyForTopic(group, topic) !== undefined,
   member(memberId) {
     const member = group.members.get(memberId);
     if (member === undefined) return undefined;
@@ -65,13 +65,13 @@ export const offsetsOfStreams = (group: StreamsGroup): OffsetGroup => ({
     return {
       memberEpoch,
       isClassic: false,
-      ownsSince({ topic, partition }) {
-        const key = taskKey('active', subtopologyOf(group, topic) ?? '');
+      assignmentEpoch({ topic, partition }) {
+        const key = taskKey('active', findSubtopologyForTopic(group, topic) ?? '');
         return assigned.get(key)?.get(partition) ?? revoking.get(key)?.get(partition);
       },
     };
   },
-  tombstones: () => STREAMS_GROUP_FORMAT.changes(group.groupId, group, undefined),
+  tombstones: () => STREAMS_GROUP_SERDE.diff(group.groupId, group, undefined),
 });
 
 export interface MemberCommit {
@@ -86,7 +86,7 @@ export interface MemberCommit {
 const MEMBER_EPOCH_VERSION = 9;
 
 /** @param apiVersion the OffsetCommit version, or undefined for a transactional commit */
-export function refusalOfCommit(
+export function validateOffsetCommit(
   group: OffsetGroup,
   { memberId, groupInstanceId, generationId, partitions }: MemberCommit,
   apiVersion: number | undefined,
@@ -101,15 +101,15 @@ export function refusalOfCommit(
   if (generationId === memberEpoch) return 'NONE';
   const stale = isClassic ? 'ILLEGAL_GENERATION' : 'STALE_MEMBER_EPOCH';
   if (generationId > memberEpoch) return stale;
-  const isItsSince = (partition: Partition): boolean =>
-    generationId >= (member.ownsSince(partition) ?? Infinity);
-  return partitions.every(isItsSince) ? 'NONE' : stale;
+  const wasOwnedAtEpoch = (partition: Partition): boolean =>
+    generationId >= (member.assignmentEpoch(partition) ?? Infinity);
+  return partitions.every(wasOwnedAtEpoch) ? 'NONE' : stale;
 }
 
 /**
  * A null `memberId` with `memberEpoch` -1 identifies a client that is not a member, such as an admin client.
  */
-export function refusalOfFetch(group: OffsetGroup, memberId: string | null, memberEpoch: number): ErrorName {
+export function validateOffsetFetch(group: OffsetGroup, memberId: string | null, memberEpoch: number): ErrorName {
   if (memberId === null && memberEpoch < 0) return 'NONE';
   const member = group.member(memberId ?? '');
   if (member === undefined) return 'UNKNOWN_MEMBER_ID';

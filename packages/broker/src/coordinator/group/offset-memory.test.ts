@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { UndoLog } from '../undo-log.ts';
-import { CommittedOffsets, type CommittedOffset } from './committed-offsets.ts';
+import { CommittedOffsets, type OffsetAndMetadata } from './committed-offsets.ts';
 import { TransactionalOffsets } from './transactional-offsets.ts';
 
-const OFFSET: CommittedOffset = {
+const OFFSET: OffsetAndMetadata = {
   offset: 1,
   leaderEpoch: -1,
   metadata: '',

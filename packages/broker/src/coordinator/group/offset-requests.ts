@@ -26,19 +26,19 @@ import type {
   OffsetFetchResponseTopics,
 } from '@moldau/protocol/generated/offset-fetch.ts';
 import { isZeroUuid, uuidFromString, uuidToString, ZERO_UUID } from '@moldau/protocol/uuid.ts';
-import { CommitPartitions, isPartitionOf } from './commit-partitions.ts';
+import { CommitPartitions, hasPartition } from './commit-partitions.ts';
 import type { TopicCatalog } from './commit-partitions.ts';
-import type { CommittedOffset } from './committed-offsets.ts';
-import { unanswered } from '../unanswered.ts';
+import type { OffsetAndMetadata } from './committed-offsets.ts';
+import { toKafkaError } from '../unanswered.ts';
 import type { GroupShards } from './group-shards.ts';
-import { refusalOfFetch } from './offset-group.ts';
-import { answered, type GroupState } from './group-state.ts';
+import { validateOffsetFetch } from './offset-group.ts';
+import { respondWith, type GroupMetadataManager } from './group-state.ts';
 import type { ClientContext } from './membership-requests.ts';
 import { commitOffsets } from './offset-commit.ts';
-import type { CommitAnswer, CommitRequest } from './offset-commit.ts';
+import type { CommitResult, CommitRequest } from './offset-commit.ts';
 import type { CommitPartition } from './commit-partitions.ts';
 import { deleteOffsets } from './offset-delete.ts';
-import type { OffsetDeleteAnswer } from './offset-delete.ts';
+import type { OffsetDeleteResult } from './offset-delete.ts';
 import { fetchAllOffsets, fetchOffsets } from './offset-fetch.ts';
 import type { FetchedTopic, FetchTopic } from './offset-fetch.ts';
 
@@ -51,7 +51,7 @@ const FETCH_GROUPS_VERSION = 8;
 const FETCH_ERROR_VERSION = 2;
 
 /** Returns the name of a requested topic, or undefined if its ID is unknown. */
-function nameOf(
+function resolveTopicName(
   catalog: TopicCatalog,
   topic: { readonly name: string; readonly topicId: Uint8Array },
   byId: boolean,
@@ -70,9 +70,9 @@ export async function handleOffsetCommit(
   const topics = message.topics.map((topic): OffsetCommitResponseTopic => ({
     name: topic.name,
     topicId: topic.topicId,
-    partitions: partitions.add(nameOf(catalog, topic, byId), topic.partitions),
+    partitions: partitions.add(resolveTopicName(catalog, topic, byId), topic.partitions),
   }));
-  if (partitions.known.length > 0) partitions.settle(await commit(shards, message, client, partitions.known));
+  if (partitions.known.length > 0) partitions.complete(await commit(shards, message, client, partitions.known));
   return newOffsetCommitResponse({ topics });
 }
 
@@ -81,7 +81,7 @@ async function commit(
   message: OffsetCommitRequest,
   client: ClientContext,
   partitions: readonly CommitPartition[],
-): Promise<CommitAnswer> {
+): Promise<CommitResult> {
   const request: CommitRequest = {
     apiVersion: client.apiVersion,
     groupId: message.groupId,
@@ -92,11 +92,11 @@ async function commit(
     partitions,
   };
   try {
-    return await shards.decide<CommitAnswer>(message.groupId, (state, context) =>
+    return await shards.decide<CommitResult>(message.groupId, (state, context) =>
       commitOffsets(state, context, request),
     );
   } catch (error) {
-    const name = unanswered(error);
+    const name = toKafkaError(error);
     return partitions.map(() => (name === 'UNKNOWN_SERVER_ERROR' ? 'INVALID_COMMIT_OFFSET_SIZE' : name));
   }
 }
@@ -152,25 +152,25 @@ async function fetchGroup(
 ): Promise<OffsetFetchResponseGroup> {
   const { groupId, topics } = request;
   try {
-    if (topics === null) return await fetchWholeGroup(shards, catalog, request, options);
-    const known = topics.map((topic) => fetchTopicOf(catalog, topic, options.byId));
-    const wanted = known.filter((topic) => topic !== undefined);
+    if (topics === null) return await fetchAllGroupOffsets(shards, catalog, request, options);
+    const known = topics.map((topic) => toFetchTopic(catalog, topic, options.byId));
+    const requested = known.filter((topic) => topic !== undefined);
     const fetched = await shards.decide<FetchedTopic[] | ErrorName>(groupId, (state, context) => {
-      const refusal = refusalOf(state, request);
-      return answered(context, refusal ?? fetchOffsets(state, groupId, wanted, options.requireStable));
+      const error = validateFetch(state, request);
+      return respondWith(context, error ?? fetchOffsets(state, groupId, requested, options.requireStable));
     });
     if (typeof fetched === 'string')
       return newOffsetFetchResponseGroup({ groupId, errorCode: ErrorCode[fetched] });
     // Kafka lists topics with unknown ids last.
-    const answers = [
+    const topicResponses = [
       ...topics
         .filter((_, at) => known[at] !== undefined)
         .map((topic, at) => topicOffsets(topic, fetched[at])),
       ...topics.filter((_, at) => known[at] === undefined).map(unknownTopicId),
     ];
-    return newOffsetFetchResponseGroup({ groupId, topics: answers });
+    return newOffsetFetchResponseGroup({ groupId, topics: topicResponses });
   } catch (error) {
-    const name = unanswered(error);
+    const name = toKafkaError(error);
     // Consumers before 3.9 cannot handle COORDINATOR_NOT_AVAILABLE in this response.
     return newOffsetFetchResponseGroup({
       groupId,
@@ -183,29 +183,29 @@ async function fetchGroup(
  * Returns the error if the member may not fetch offsets. Only consumer and streams groups validate the
  * member.
  */
-function refusalOf(state: GroupState, request: OffsetFetchRequestGroup): ErrorName | undefined {
+function validateFetch(state: GroupMetadataManager, request: OffsetFetchRequestGroup): ErrorName | undefined {
   const group = state.offsetGroup(request.groupId);
   if (group === undefined) return undefined;
-  const error = refusalOfFetch(group, request.memberId, request.memberEpoch);
+  const error = validateOffsetFetch(group, request.memberId, request.memberEpoch);
   return error === 'NONE' ? undefined : error;
 }
 
-async function fetchWholeGroup(
+async function fetchAllGroupOffsets(
   shards: GroupShards,
   catalog: TopicCatalog,
   request: OffsetFetchRequestGroup,
   { byId, requireStable }: FetchOptions,
 ): Promise<OffsetFetchResponseGroup> {
   const { groupId } = request;
-  const topicIdOf = (topic: string): string | undefined => catalog.topic(topic)?.id;
+  const getTopicId = (topic: string): string | undefined => catalog.topic(topic)?.id;
   const fetched = await shards.decide<FetchedTopic[] | ErrorName>(groupId, (state, context) => {
-    const refusal = refusalOf(state, request);
-    return answered(context, refusal ?? fetchAllOffsets(state, groupId, topicIdOf, requireStable));
+    const error = validateFetch(state, request);
+    return respondWith(context, error ?? fetchAllOffsets(state, groupId, getTopicId, requireStable));
   });
   if (typeof fetched === 'string')
     return newOffsetFetchResponseGroup({ groupId, errorCode: ErrorCode[fetched] });
   const topics = fetched.map((topic) => {
-    const id = topicIdOf(topic.topic);
+    const id = getTopicId(topic.topic);
     return topicOffsets(
       { name: topic.topic, topicId: id === undefined ? ZERO_UUID : uuidFromString(id) },
       topic,
@@ -218,12 +218,12 @@ async function fetchWholeGroup(
   });
 }
 
-function fetchTopicOf(
+function toFetchTopic(
   catalog: TopicCatalog,
   topic: OffsetFetchRequestTopics,
   byId: boolean,
 ): FetchTopic | undefined {
-  const name = nameOf(catalog, topic, byId);
+  const name = resolveTopicName(catalog, topic, byId);
   return name === undefined
     ? undefined
     : { topic: name, topicId: catalog.topic(name)?.id, partitions: topic.partitionIndexes };
@@ -253,7 +253,7 @@ const unknownTopicId = (topic: OffsetFetchRequestTopics): OffsetFetchResponseTop
 /** Builds a partition's response. The offset is -1 if none is committed. */
 function partitionOffset(
   partitionIndex: number,
-  offset: CommittedOffset | undefined,
+  offset: OffsetAndMetadata | undefined,
   errorCode: number = ErrorCode.NONE,
 ): OffsetFetchResponseTopics['partitions'][number] {
   return {
@@ -273,23 +273,23 @@ export async function handleOffsetDelete(
   const { groupId } = message;
   if (groupId === '') return newOffsetDeleteResponse({ errorCode: ErrorCode.INVALID_GROUP_ID });
   const exists = (topic: string, partition: number): boolean =>
-    isPartitionOf(catalog.topic(topic) ?? { partitions: 0 }, partition);
-  const wanted = message.topics.map(({ name, partitions }) => ({
+    hasPartition(catalog.topic(topic) ?? { partitions: 0 }, partition);
+  const requested = message.topics.map(({ name, partitions }) => ({
     topic: name,
     partitions: partitions
       .map(({ partitionIndex }) => partitionIndex)
       .filter((partition) => exists(name, partition)),
   }));
-  let answer: OffsetDeleteAnswer;
+  let result: OffsetDeleteResult;
   try {
-    answer = await shards.decide<OffsetDeleteAnswer>(groupId, (state, context) =>
-      deleteOffsets(state, context, groupId, wanted),
+    result = await shards.decide<OffsetDeleteResult>(groupId, (state, context) =>
+      deleteOffsets(state, context, groupId, requested),
     );
   } catch (error) {
-    answer = unanswered(error);
+    result = toKafkaError(error);
   }
-  if (typeof answer === 'string') return newOffsetDeleteResponse({ errorCode: ErrorCode[answer] });
-  const errors = answer;
+  if (typeof result === 'string') return newOffsetDeleteResponse({ errorCode: ErrorCode[result] });
+  const errors = result;
   const topics = message.topics.map(({ name, partitions }, at): OffsetDeleteResponseTopic => ({
     name,
     partitions: partitions.map(({ partitionIndex }) => ({

@@ -15,10 +15,10 @@ export class PackedNames {
   readonly #ends: readonly number[];
 
   constructor(names: ReadonlySet<string>) {
-    const inOrder = [...names].toSorted();
+    const sorted = [...names].toSorted();
     let end = 0;
-    this.#text = inOrder.join('');
-    this.#ends = inOrder.map(({ length }) => (end += length));
+    this.#text = sorted.join('');
+    this.#ends = sorted.map(({ length }) => (end += length));
   }
 
   /** Estimated memory usage. */
@@ -30,7 +30,7 @@ export class PackedNames {
     let [low, high] = [0, this.#ends.length];
     while (low < high) {
       const middle = (low + high) >>> 1;
-      const found = this.#at(middle);
+      const found = this.#nameAt(middle);
       if (found === name) return true;
       if (found < name) low = middle + 1;
       else high = middle;
@@ -39,10 +39,10 @@ export class PackedNames {
   }
 
   *[Symbol.iterator](): Generator<string> {
-    for (const index of this.#ends.keys()) yield this.#at(index);
+    for (const index of this.#ends.keys()) yield this.#nameAt(index);
   }
 
-  #at(index: number): string {
+  #nameAt(index: number): string {
     return this.#text.slice(this.#ends[index - 1] ?? 0, this.#ends[index]);
   }
 }

@@ -13,37 +13,37 @@ import {
   selectProtocol,
 } from './classic-group.ts';
 import type { ClassicGroup, ClassicMember } from './classic-group.ts';
-import { subscribedTopics } from './consumer-subscription.ts';
-import type { JoinAnswer, JoinedMember } from './group-answer.ts';
-import type { GroupTransition } from './group-transition.ts';
+import { computeSubscribedTopics } from './consumer-subscription.ts';
+import type { JoinGroupResult, JoinedMember } from './group-answer.ts';
+import type { ClassicGroupTransition } from './group-transition.ts';
 
 /** Starts a rebalance. If one is already in progress, completes its join phase if possible. */
-export function rebalanceOrCompleteJoin(transition: GroupTransition): void {
+export function rebalanceOrCompleteJoin(transition: ClassicGroupTransition): void {
   if (transition.group.state === 'PreparingRebalance') maybeCompleteJoin(transition);
   else prepareRebalance(transition);
 }
 
 /** Ends the join phase once all members have joined. An initial rebalance always waits for its delay. */
-export function maybeCompleteJoin(transition: GroupTransition): void {
+export function maybeCompleteJoin(transition: ClassicGroupTransition): void {
   const { group } = transition;
   if (group.state === 'PreparingRebalance' && !group.initialRebalance && allMembersJoined(group))
     completeJoin(transition);
 }
 
 /** Starts the join phase. */
-export function prepareRebalance(transition: GroupTransition): void {
-  const { context, settings } = transition;
-  const from = transition.group.state;
-  assert(from !== 'PreparingRebalance', 'the group is already in PreparingRebalance');
-  if (from === 'CompletingRebalance') refuseSyncs(transition);
+export function prepareRebalance(transition: ClassicGroupTransition): void {
+  const { context, config } = transition;
+  const previousState = transition.group.state;
+  assert(previousState !== 'PreparingRebalance', 'the group is already in PreparingRebalance');
+  if (previousState === 'CompletingRebalance') failPendingSyncs(transition);
   transition.update({
     pendingSync: new Set(),
     syncDeadlineMs: undefined,
-    initialRebalance: from === 'Empty',
+    initialRebalance: previousState === 'Empty',
   });
-  transition.moveTo('PreparingRebalance');
-  if (from === 'Empty') {
-    const delayMs = settings.initialRebalanceDelayMs;
+  transition.transitionTo('PreparingRebalance');
+  if (previousState === 'Empty') {
+    const delayMs = config.initialRebalanceDelayMs;
     const remainingMs = Math.max(rebalanceTimeoutMs(transition.group) - delayMs, 0);
     transition.update({
       joinDeadline: { kind: 'initial', atMs: context.monotonicMs + delayMs, delayMs, remainingMs },
@@ -53,13 +53,13 @@ export function prepareRebalance(transition: GroupTransition): void {
 }
 
 /** Sets the deadline of the join phase. */
-export function awaitJoins(transition: GroupTransition): void {
+export function awaitJoins(transition: ClassicGroupTransition): void {
   const atMs = transition.context.monotonicMs + rebalanceTimeoutMs(transition.group);
   transition.update({ joinDeadline: { kind: 'rebalance', atMs } });
 }
 
 /** Fails all pending SyncGroup requests, so that the members rejoin. */
-function refuseSyncs(transition: GroupTransition): void {
+function failPendingSyncs(transition: ClassicGroupTransition): void {
   transition.mapMembers((member) => {
     if (transition.replyToSync(member, { error: 'REBALANCE_IN_PROGRESS' }))
       transition.startSession(member.memberId, member.sessionTimeoutMs);
@@ -72,7 +72,7 @@ function refuseSyncs(transition: GroupTransition): void {
  * sessions expire. If no members remain, the group is stored as Empty. Otherwise it responds to the pending
  * joins and waits for the leader's SyncGroup.
  */
-export function completeJoin(transition: GroupTransition): void {
+export function completeJoin(transition: ClassicGroupTransition): void {
   transition.update({ joinDeadline: undefined });
   const missing = [...transition.group.members.values()].filter(
     (member) => member.awaitingJoin === undefined && member.groupInstanceId === null,
@@ -91,21 +91,21 @@ export function completeJoin(transition: GroupTransition): void {
     protocolName: null,
   });
   if (transition.group.members.size === 0) {
-    transition.update({ subscribedTopics: subscribedTopics(transition.group) });
-    transition.moveTo('Empty');
+    transition.update({ subscribedTopics: computeSubscribedTopics(transition.group) });
+    transition.transitionTo('Empty');
     transition.store();
     return;
   }
   const protocolName = selectProtocol(transition.group);
   assert(protocolName !== undefined, 'the members must have a protocol in common');
   transition.update({ protocolName });
-  transition.update({ subscribedTopics: subscribedTopics(transition.group) });
-  transition.moveTo('CompletingRebalance');
+  transition.update({ subscribedTopics: computeSubscribedTopics(transition.group) });
+  transition.transitionTo('CompletingRebalance');
   announceGeneration(transition);
 }
 
 /** Ensures that the leader is a member that has rejoined. Returns false if no member has. */
-function electJoinedLeader(transition: GroupTransition): boolean {
+function electJoinedLeader(transition: ClassicGroupTransition): boolean {
   const { leaderId, members } = transition.group;
   if (leaderId === null) return false;
   if (members.get(leaderId)?.awaitingJoin !== undefined) return true;
@@ -117,10 +117,10 @@ function electJoinedLeader(transition: GroupTransition): boolean {
   return false;
 }
 
-function announceGeneration(transition: GroupTransition): void {
+function announceGeneration(transition: ClassicGroupTransition): void {
   const { group } = transition;
   transition.mapMembers((member) => {
-    transition.replyToJoin(member, generationAnswer(group, member));
+    transition.replyToJoin(member, buildJoinResult(group, member));
     transition.startSession(member.memberId, member.sessionTimeoutMs);
     return { ...member, awaitingJoin: undefined, isNew: false };
   });
@@ -128,7 +128,7 @@ function announceGeneration(transition: GroupTransition): void {
 }
 
 /** Builds a member's JoinGroup result for the current generation. Only the leader gets the member list. */
-export function generationAnswer(group: ClassicGroup, member: ClassicMember): JoinAnswer {
+export function buildJoinResult(group: ClassicGroup, member: ClassicMember): JoinGroupResult {
   return {
     memberId: member.memberId,
     generationId: group.generationId,
@@ -147,7 +147,7 @@ export const joinedMembers = (group: ClassicGroup): JoinedMember[] =>
   }));
 
 /** Removes members and rebalances the remaining ones if necessary. */
-export function removeAndRebalance(transition: GroupTransition, memberIds: ReadonlySet<string>): void {
+export function removeAndRebalance(transition: ClassicGroupTransition, memberIds: ReadonlySet<string>): void {
   const removesMembers = [...memberIds].some((memberId) => transition.group.members.has(memberId));
   transition.remove(memberIds);
   const { state } = transition.group;
@@ -160,14 +160,14 @@ export function removeAndRebalance(transition: GroupTransition, memberIds: Reado
  * @param expiredSessions member IDs, joined or pending, whose sessions have expired. A member with a pending
  *   request is not removed, unless it is new.
  */
-export function expireDeadlines(transition: GroupTransition, endedSessions: Iterable<string>): void {
+export function expireDeadlines(transition: ClassicGroupTransition, expiredSessions: Iterable<string>): void {
   const { members, pendingJoin, state } = transition.group;
-  const gone = [...endedSessions].filter((memberId) => {
+  const expired = [...expiredSessions].filter((memberId) => {
     const member = members.get(memberId);
     return member === undefined ? pendingJoin.has(memberId) : !isWaiting(member);
   });
-  if (gone.length > 0) {
-    transition.remove(new Set(gone));
+  if (expired.length > 0) {
+    transition.remove(new Set(expired));
     // As in Kafka, a session expiry (unlike a leave) ends the initial join phase if all remaining members
     // have joined.
     if (state === 'PreparingRebalance') {
@@ -181,15 +181,15 @@ export function expireDeadlines(transition: GroupTransition, endedSessions: Iter
 const isWaiting = (member: ClassicMember): boolean =>
   !member.isNew && (member.awaitingJoin !== undefined || member.awaitingSync !== undefined);
 
-function expireJoinPhase(transition: GroupTransition): void {
-  const { context, settings, group } = transition;
+function expireJoinPhase(transition: ClassicGroupTransition): void {
+  const { context, config, group } = transition;
   const deadline = group.joinDeadline;
   if (deadline === undefined || deadline.atMs > context.monotonicMs) return;
   if (deadline.kind === 'rebalance' || !group.newMemberAdded || deadline.remainingMs === 0) {
     completeJoin(transition);
     return;
   }
-  const delayMs = Math.min(settings.initialRebalanceDelayMs, deadline.remainingMs);
+  const delayMs = Math.min(config.initialRebalanceDelayMs, deadline.remainingMs);
   const remainingMs = Math.max(deadline.remainingMs - deadline.delayMs, 0);
   transition.update({
     newMemberAdded: false,
@@ -197,7 +197,7 @@ function expireJoinPhase(transition: GroupTransition): void {
   });
 }
 
-function expireSyncs(transition: GroupTransition): void {
+function expireSyncs(transition: ClassicGroupTransition): void {
   const { context, group } = transition;
   if (group.syncDeadlineMs === undefined || group.syncDeadlineMs > context.monotonicMs) return;
   transition.update({ syncDeadlineMs: undefined });

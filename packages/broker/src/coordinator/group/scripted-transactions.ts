@@ -14,12 +14,12 @@ interface Transaction {
 const FIRST_PRODUCER_ID = 1000;
 const COORDINATOR_EPOCH = 0;
 
-export class ScriptedTransactions implements PartitionVerifier {
+export class FakeTransactionCoordinator implements PartitionVerifier {
   readonly #open = new Map<string, Transaction>();
   readonly #partitionFor: (groupId: string) => number;
   readonly #complete: (partition: number, marker: TransactionMarker) => Promise<ErrorCode>;
   /** The mode of each verification request, in order. */
-  readonly asked: string[] = [];
+  readonly verifications: string[] = [];
 
   constructor(
     partitionFor: (groupId: string) => number,
@@ -61,12 +61,12 @@ export class ScriptedTransactions implements PartitionVerifier {
     partitions.clear();
   }
 
-  async ask(wanted: TransactionPartition, mode: 'verify' | 'add'): Promise<ErrorCode> {
-    this.asked.push(mode);
-    const transaction = this.#open.get(wanted.transactionalId);
-    if (transaction?.producer.producerId !== wanted.producerId) return ErrorCode.INVALID_PRODUCER_ID_MAPPING;
-    if (transaction.producer.producerEpoch !== wanted.producerEpoch) return ErrorCode.INVALID_PRODUCER_EPOCH;
-    if (mode === 'add') transaction.partitions.add(wanted.partition);
-    return transaction.partitions.has(wanted.partition) ? ErrorCode.NONE : ErrorCode.TRANSACTION_ABORTABLE;
+  async verifyOrAdd(request: TransactionPartition, mode: 'verify' | 'add'): Promise<ErrorCode> {
+    this.verifications.push(mode);
+    const transaction = this.#open.get(request.transactionalId);
+    if (transaction?.producer.producerId !== request.producerId) return ErrorCode.INVALID_PRODUCER_ID_MAPPING;
+    if (transaction.producer.producerEpoch !== request.producerEpoch) return ErrorCode.INVALID_PRODUCER_EPOCH;
+    if (mode === 'add') transaction.partitions.add(request.partition);
+    return transaction.partitions.has(request.partition) ? ErrorCode.NONE : ErrorCode.TRANSACTION_ABORTABLE;
   }
 }

@@ -2,7 +2,7 @@
 // the old member under a new member ID and inherits its assignment. The old member ID is fenced.
 import { isLeader, selectProtocol } from './classic-group.ts';
 import type { ClassicMember } from './classic-group.ts';
-import type { GroupTransition } from './group-transition.ts';
+import type { ClassicGroupTransition } from './group-transition.ts';
 import type { JoinRequest } from './join-group.ts';
 import { joinedMembers, maybeCompleteJoin, prepareRebalance } from './rebalance.ts';
 
@@ -11,17 +11,17 @@ const SKIP_ASSIGNMENT_VERSION = 9;
 
 /** Replaces `holder` with the joining client, under `memberId`. */
 export function replaceStaticMember(
-  transition: GroupTransition,
+  transition: ClassicGroupTransition,
   request: JoinRequest,
   holder: ClassicMember,
   memberId: string,
 ): void {
-  const leaderBefore = transition.group.leaderId;
-  takePlace(transition, request, holder, memberId);
+  const previousLeaderId = transition.group.leaderId;
+  swapMember(transition, request, holder, memberId);
   switch (transition.group.state) {
     case 'Stable':
       if (selectProtocol(transition.group) === transition.group.protocolName)
-        keepGeneration(transition, request, memberId, leaderBefore);
+        keepGeneration(transition, request, memberId, previousLeaderId);
       else prepareRebalance(transition);
       return;
     case 'CompletingRebalance':
@@ -34,8 +34,8 @@ export function replaceStaticMember(
   }
 }
 
-function takePlace(
-  transition: GroupTransition,
+function swapMember(
+  transition: ClassicGroupTransition,
   request: JoinRequest,
   holder: ClassicMember,
   memberId: string,
@@ -69,18 +69,18 @@ function takePlace(
  * generation.
  */
 function keepGeneration(
-  transition: GroupTransition,
+  transition: ClassicGroupTransition,
   request: JoinRequest,
   memberId: string,
-  leaderBefore: string | null,
+  previousLeaderId: string | null,
 ): void {
   const member = transition.group.members.get(memberId);
   if (member === undefined) return;
   transition.updateMember(member, { awaitingJoin: undefined });
   const { group } = transition;
   transition.store();
-  const knowsToSkip = request.apiVersion >= SKIP_ASSIGNMENT_VERSION;
-  const leads = knowsToSkip && isLeader(group, memberId);
+  const supportsSkipAssignment = request.apiVersion >= SKIP_ASSIGNMENT_VERSION;
+  const isSkippingLeader = supportsSkipAssignment && isLeader(group, memberId);
   transition.reply({
     memberId,
     generationId: group.generationId,
@@ -88,8 +88,8 @@ function keepGeneration(
     protocolName: group.protocolName,
     // An older client would compute a needless assignment if it saw itself as leader, so it gets the old
     // leader ID.
-    leader: (knowsToSkip ? group.leaderId : leaderBefore) ?? '',
-    skipAssignment: leads,
-    members: leads ? joinedMembers(group) : [],
+    leader: (supportsSkipAssignment ? group.leaderId : previousLeaderId) ?? '',
+    skipAssignment: isSkippingLeader,
+    members: isSkippingLeader ? joinedMembers(group) : [],
   });
 }

@@ -4,9 +4,9 @@
 // and the members receive their assignments once the record is durable.
 import type { ClassicGroup } from './classic-group.ts';
 import { findMember, isLeader, NO_ASSIGNMENT } from './classic-group.ts';
-import type { SyncAnswer } from './group-answer.ts';
+import type { SyncGroupResult } from './group-answer.ts';
 import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
-import type { GroupTransition } from './group-transition.ts';
+import type { ClassicGroupTransition } from './group-transition.ts';
 
 export interface SyncRequest {
   readonly memberId: string;
@@ -18,22 +18,22 @@ export interface SyncRequest {
   readonly assignments: readonly { readonly memberId: string; readonly assignment: Uint8Array }[];
 }
 
-export function syncGroup(transition: GroupTransition, request: SyncRequest): void {
-  const error = refusal(transition.group, request);
+export function syncGroup(transition: ClassicGroupTransition, request: SyncRequest): void {
+  const error = validateSync(transition.group, request);
   if (error !== undefined) {
-    transition.reply({ error } satisfies SyncAnswer);
+    transition.reply({ error } satisfies SyncGroupResult);
     return;
   }
   removePendingSync(transition, request.memberId);
   if (transition.group.state === 'Stable') {
-    transition.reply(assignmentAnswer(transition.group, request.memberId));
+    transition.reply(buildSyncResult(transition.group, request.memberId));
     return;
   }
   awaitSync(transition, request.memberId);
   if (isLeader(transition.group, request.memberId)) assign(transition, request);
 }
 
-function refusal(group: ClassicGroup, request: SyncRequest): ErrorName | undefined {
+function validateSync(group: ClassicGroup, request: SyncRequest): ErrorName | undefined {
   if (group.state === 'Empty') return 'UNKNOWN_MEMBER_ID';
   const member = findMember(group, request.memberId, request.groupInstanceId);
   if (typeof member === 'string') return member;
@@ -44,17 +44,17 @@ function refusal(group: ClassicGroup, request: SyncRequest): ErrorName | undefin
   return undefined;
 }
 
-const differs = (claimed: string | null, actual: string | null): boolean =>
-  claimed !== null && actual !== null && claimed !== actual;
+const differs = (received: string | null, actual: string | null): boolean =>
+  received !== null && actual !== null && received !== actual;
 
-function removePendingSync(transition: GroupTransition, memberId: string): void {
+function removePendingSync(transition: ClassicGroupTransition, memberId: string): void {
   const pendingSync = new Set(transition.group.pendingSync);
   if (!pendingSync.delete(memberId)) return;
   transition.update({ pendingSync });
   if (pendingSync.size === 0) transition.update({ syncDeadlineMs: undefined });
 }
 
-function awaitSync(transition: GroupTransition, memberId: string): void {
+function awaitSync(transition: ClassicGroupTransition, memberId: string): void {
   const member = transition.group.members.get(memberId);
   if (member === undefined) return;
   // Fail any earlier SyncGroup of this member. Its connection is probably closed.
@@ -66,7 +66,7 @@ function awaitSync(transition: GroupTransition, memberId: string): void {
  * Applies the leader's assignments and responds to pending SyncGroup requests. Omitted members get an empty
  * assignment.
  */
-function assign(transition: GroupTransition, request: SyncRequest): void {
+function assign(transition: ClassicGroupTransition, request: SyncRequest): void {
   const assignments = new Map(request.assignments.map(({ memberId, assignment }) => [memberId, assignment]));
   transition.mapMembers((member) => ({
     ...member,
@@ -74,15 +74,15 @@ function assign(transition: GroupTransition, request: SyncRequest): void {
   }));
   const assigned = transition.group;
   transition.mapMembers((member) => {
-    if (transition.replyToSync(member, assignmentAnswer(assigned, member.memberId)))
+    if (transition.replyToSync(member, buildSyncResult(assigned, member.memberId)))
       transition.startSession(member.memberId, member.sessionTimeoutMs);
     return { ...member, awaitingSync: undefined };
   });
-  transition.moveTo('Stable');
+  transition.transitionTo('Stable');
   transition.store();
 }
 
-const assignmentAnswer = (group: ClassicGroup, memberId: string): SyncAnswer => ({
+const buildSyncResult = (group: ClassicGroup, memberId: string): SyncGroupResult => ({
   protocolType: group.protocolType,
   protocolName: group.protocolName,
   assignment: group.members.get(memberId)?.assignment ?? NO_ASSIGNMENT,

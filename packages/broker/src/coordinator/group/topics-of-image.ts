@@ -3,7 +3,7 @@ import type { TopicCatalog } from './commit-partitions.ts';
 import { topicHash } from './consumer/topic-hash.ts';
 
 /** Implements TopicCatalog on top of the metadata image. */
-export class TopicsOfImage implements TopicCatalog {
+export class ImageTopicCatalog implements TopicCatalog {
   readonly #image: () => MetadataImage;
   /** Keyed by identity, because any change to a topic creates a new TopicImage. */
   #hashes = new WeakMap<TopicImage, bigint>();
@@ -43,17 +43,17 @@ export class TopicsOfImage implements TopicCatalog {
   }
 
   get version(): object {
-    this.#notice();
+    this.#refresh();
     return this.#version;
   }
 
   hash(name: string): bigint | undefined {
-    this.#notice();
+    this.#refresh();
     const { topics, brokers } = this.#image();
     const topic = topics.get(name);
     if (topic === undefined) return undefined;
-    const known = this.#hashes.get(topic);
-    if (known !== undefined) return known;
+    const cached = this.#hashes.get(topic);
+    if (cached !== undefined) return cached;
     const racks = topic.partitions.map(({ replicas }) =>
       replicas.map((id) => brokers.get(id)?.rack).filter((rack) => typeof rack === 'string'),
     );
@@ -62,7 +62,7 @@ export class TopicsOfImage implements TopicCatalog {
     return hash;
   }
 
-  #notice(): void {
+  #refresh(): void {
     const { topics, brokers } = this.#image();
     if (topics === this.#topics && brokers === this.#brokers) return;
     // Broker racks are part of every topic hash.

@@ -17,16 +17,16 @@ import type {
 import { uuidToString } from '@moldau/protocol/uuid.ts';
 import type { TransactionMarker } from '../../partition/transaction-marker.ts';
 import { GROUP_METADATA_TOPIC } from '../../settings/internal-topics.ts';
-import { appendErrorOf, CoordinatorError } from '../coordinator-error.ts';
+import { findAppendErrorCode, CoordinatorError } from '../coordinator-error.ts';
 import type { PartitionVerifier } from '../transaction/partition-verifier.ts';
 import { CommitPartitions } from './commit-partitions.ts';
 import type { TopicCatalog } from './commit-partitions.ts';
-import { unanswered } from '../unanswered.ts';
+import { toKafkaError } from '../unanswered.ts';
 import type { GroupShards } from './group-shards.ts';
-import { answered } from './group-state.ts';
-import type { GroupState } from './group-state.ts';
+import { respondWith } from './group-state.ts';
+import type { GroupMetadataManager } from './group-state.ts';
 import type { ClientContext } from './membership-requests.ts';
-import type { CommitAnswer } from './offset-commit.ts';
+import type { CommitResult } from './offset-commit.ts';
 import { commitTransactionalOffsets } from './txn-offset-commit.ts';
 import type { TxnCommitRequest } from './txn-offset-commit.ts';
 
@@ -66,15 +66,15 @@ export async function handleTxnOffsetCommit(
       partitions: partitions.known,
     };
     const mode = client.apiVersion >= ADDS_PARTITION_VERSION ? 'add' : 'verify';
-    const answer = await commit(shards, verifier, message.transactionalId, mode, request);
-    const errors = typeof answer === 'string' ? partitions.known.map(() => answer) : answer;
-    partitions.settle(errors.map((error) => asKnownBy(client.apiVersion, error)));
+    const result = await commit(shards, verifier, message.transactionalId, mode, request);
+    const errors = typeof result === 'string' ? partitions.known.map(() => result) : result;
+    partitions.complete(errors.map((error) => errorForVersion(client.apiVersion, error)));
   }
   return newTxnOffsetCommitResponse({ topics });
 }
 
 /** Replaces errors that clients of this version cannot handle. */
-function asKnownBy(apiVersion: number, error: ErrorName): ErrorName {
+function errorForVersion(apiVersion: number, error: ErrorName): ErrorName {
   if (error === 'COORDINATOR_LOAD_IN_PROGRESS' && apiVersion < LOADING_VERSION)
     return 'COORDINATOR_NOT_AVAILABLE';
   if (error === 'TRANSACTION_ABORTABLE' && apiVersion < ABORTABLE_VERSION) return 'INVALID_TXN_STATE';
@@ -89,31 +89,31 @@ async function commit(
   transactionalId: string,
   mode: 'verify' | 'add',
   request: TxnCommitRequest,
-): Promise<ErrorName | CommitAnswer> {
+): Promise<ErrorName | CommitResult> {
   const { groupId, producer } = request;
   if (groupId === '') return 'INVALID_GROUP_ID';
   try {
     for (;;) {
-      const state = shards.stateOf(groupId);
-      if (state.pending.isOpen(producer)) {
-        const answer = await decide(shards, request, (now) => now.pending.isOpen(producer));
-        if (answer !== undefined) return answer;
+      const state = shards.latestState(groupId);
+      if (state.pendingOffsets.isOpen(producer)) {
+        const result = await decide(shards, request, (latest) => latest.pendingOffsets.isOpen(producer));
+        if (result !== undefined) return result;
       }
       const verification = state.verifications.begin(producer.producerId);
       try {
         const partition = shards.partitionFor(groupId);
-        const asked = { transactionalId, ...producer, topic: GROUP_METADATA_TOPIC, partition };
-        const error = await verifier.ask(asked, mode);
-        if (error !== ErrorCode.NONE) return notVerified(error);
-        const answer = await decide(shards, request, (now) => now.verifications.isValid(verification));
-        if (answer !== undefined) return answer;
+        const target = { transactionalId, ...producer, topic: GROUP_METADATA_TOPIC, partition };
+        const error = await verifier.verifyOrAdd(target, mode);
+        if (error !== ErrorCode.NONE) return toVerificationError(error);
+        const result = await decide(shards, request, (latest) => latest.verifications.isValid(verification));
+        if (result !== undefined) return result;
       } finally {
         state.verifications.end(verification);
       }
     }
   } catch (error) {
     if (!(error instanceof CoordinatorError)) throw error;
-    return fencedBy(error) ?? unanswered(error);
+    return findFencingError(error) ?? toKafkaError(error);
   }
 }
 
@@ -123,28 +123,28 @@ async function commit(
 const decide = (
   shards: GroupShards,
   request: TxnCommitRequest,
-  mayCommit: (state: GroupState) => boolean,
-): Promise<CommitAnswer | undefined> =>
-  shards.decide<CommitAnswer | undefined>(request.groupId, (state, context) =>
-    mayCommit(state) ? commitTransactionalOffsets(state, context, request) : answered(context, undefined),
+  mayCommit: (state: GroupMetadataManager) => boolean,
+): Promise<CommitResult | undefined> =>
+  shards.decide<CommitResult | undefined>(request.groupId, (state, context) =>
+    mayCommit(state) ? commitTransactionalOffsets(state, context, request) : respondWith(context, undefined),
   );
 
 /** Every ErrorCode has a name. */
-const nameOf = (code: ErrorCode): ErrorName => errorName(code) as ErrorName;
+const toErrorName = (code: ErrorCode): ErrorName => errorName(code) as ErrorName;
 
 /** Maps a retriable verification failure to an error that clients of all versions retry. */
-const notVerified = (error: ErrorCode): ErrorName =>
-  error === ErrorCode.NOT_ENOUGH_REPLICAS ? 'COORDINATOR_LOAD_IN_PROGRESS' : nameOf(error);
+const toVerificationError = (error: ErrorCode): ErrorName =>
+  error === ErrorCode.NOT_ENOUGH_REPLICAS ? 'COORDINATOR_LOAD_IN_PROGRESS' : toErrorName(error);
 
 /** Returns the error if the append failed because the producer or the transaction coordinator is fenced. */
-function fencedBy(error: unknown): ErrorName | undefined {
-  const code = appendErrorOf(error);
+function findFencingError(error: unknown): ErrorName | undefined {
+  const code = findAppendErrorCode(error);
   switch (code) {
     case ErrorCode.INVALID_PRODUCER_EPOCH:
     case ErrorCode.PRODUCER_FENCED:
     case ErrorCode.INVALID_TXN_STATE:
     case ErrorCode.TRANSACTION_COORDINATOR_FENCED:
-      return nameOf(code);
+      return toErrorName(code);
     default:
       return undefined;
   }
@@ -163,12 +163,12 @@ export async function completeTransaction(
     return await shards.decideIn<ErrorCode>(partition, (_state, context) => ({
       records: [],
       changes: [],
-      replies: [{ to: context.reply, answer: ErrorCode.NONE }],
+      replies: [{ to: context.reply, response: ErrorCode.NONE }],
       marker,
     }));
   } catch (error) {
     if (!(error instanceof CoordinatorError)) throw error;
-    const fenced = fencedBy(error);
+    const fenced = findFencingError(error);
     // On NOT_LEADER_OR_FOLLOWER, the transaction coordinator finds the leader again and resends the marker.
     return fenced === undefined ? ErrorCode.NOT_LEADER_OR_FOLLOWER : ErrorCode[fenced];
   }

@@ -11,7 +11,7 @@ export interface Verification {
   readonly producerId: number;
 }
 
-export class TransactionVerifications {
+export class OffsetCommitVerifications {
   readonly #valid = new Map<number, Set<Verification>>();
 
   begin(producerId: number): Verification {
@@ -35,7 +35,7 @@ export class TransactionVerifications {
   }
 
   /** Invalidates the producer's verifications because its transaction has ended. */
-  ended(producerId: number): void {
+  onTransactionEnd(producerId: number): void {
     this.#valid.delete(producerId);
   }
 }

@@ -13,14 +13,14 @@ import fc from 'fast-check';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
 import type { TransactionalProducer } from '../coordinator-log.ts';
-import { CoordinatorShard } from '../coordinator-shard.ts';
+import { CoordinatorRuntime } from '../coordinator-shard.ts';
 import { MemoryCoordinatorLog } from '../memory-coordinator-log.ts';
 import type { StoredEntry } from '../memory-coordinator-log.ts';
 import { UndoLog } from '../undo-log.ts';
 import { deleteGroups } from './delete-groups.ts';
 import { readGroupRecord } from './group-records.ts';
-import { DEFAULT_GROUP_SETTINGS } from './group-settings.ts';
-import { answered, GroupState } from './group-state.ts';
+import { DEFAULT_GROUP_COORDINATOR_CONFIG } from './group-settings.ts';
+import { respondWith, GroupMetadataManager } from './group-state.ts';
 import type { GroupChange, GroupDecision } from './group-state.ts';
 import { commitOffsets } from './offset-commit.ts';
 import { deleteOffsets, deleteTopicOffsets } from './offset-delete.ts';
@@ -48,7 +48,7 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.record({ do: fc.constant('delete-topic' as const), topic }) },
   {
     weight: 4,
-    arbitrary: fc.record({ do: fc.constant('settle' as const), count: fc.integer({ min: 1, max: 3 }) }),
+    arbitrary: fc.record({ do: fc.constant('flush' as const), count: fc.integer({ min: 1, max: 3 }) }),
   },
   { weight: 1, arbitrary: fc.record({ do: fc.constant('discard' as const) }) },
   { weight: 1, arbitrary: fc.record({ do: fc.constant('restart' as const) }) },
@@ -65,9 +65,9 @@ interface KeyRecord {
 }
 
 /** Reference model that computes the offsets from the whole log. */
-function offsetsIn(entries: readonly StoredEntry[]): Offsets {
+function offsetsFromLog(entries: readonly StoredEntry[]): Offsets {
   const records = recordsByKey(entries);
-  const outcomeOf = (record: KeyRecord): 'committed' | 'aborted' | 'open' => {
+  const getOutcome = (record: KeyRecord): 'committed' | 'aborted' | 'open' => {
     if (record.producerId === undefined) return 'committed';
     const marker = entries.find(
       (entry, at) => at > record.at && 'marker' in entry && entry.marker.producerId === record.producerId,
@@ -78,11 +78,11 @@ function offsetsIn(entries: readonly StoredEntry[]): Offsets {
   const offsets: Offsets = {};
   for (const groupId of GROUPS) {
     for (const name of TOPICS) {
-      const ofKey = records.get(`${groupId}/${name}`) ?? [];
-      const tombstone = ofKey.findLast(({ value }) => value === undefined)?.at ?? -1;
+      const keyRecords = records.get(`${groupId}/${name}`) ?? [];
+      const tombstone = keyRecords.findLast(({ value }) => value === undefined)?.at ?? -1;
       offsets[`${groupId}/${name}`] = {
-        committed: ofKey.findLast((record) => outcomeOf(record) === 'committed')?.value,
-        pending: ofKey.some((record) => record.at > tombstone && outcomeOf(record) === 'open'),
+        committed: keyRecords.findLast((record) => getOutcome(record) === 'committed')?.value,
+        pending: keyRecords.some((record) => record.at > tombstone && getOutcome(record) === 'open'),
       };
     }
   }
@@ -103,20 +103,20 @@ function recordsByKey(entries: readonly StoredEntry[]): Map<string, KeyRecord[]>
 }
 
 /** Reads the offsets from the coordinator's state. */
-function offsetsOf(state: GroupState): Offsets {
+function offsetsFromState(state: GroupMetadataManager): Offsets {
   const offsets: Offsets = {};
   for (const groupId of GROUPS)
     for (const name of TOPICS)
       offsets[`${groupId}/${name}`] = {
         committed: state.offsets.get(groupId, name, 0)?.offset,
-        pending: state.pending.has(groupId, name, 0),
+        pending: state.pendingOffsets.has(groupId, name, 0),
       };
   return offsets;
 }
 
 /** Replays the log. `keeps` selects the entries that survived compaction. */
-function recovered(entries: readonly StoredEntry[], keeps: (at: number) => boolean = () => true): GroupState {
-  const state = new GroupState(DEFAULT_GROUP_SETTINGS, new UndoLog());
+function replay(entries: readonly StoredEntry[], keeps: (at: number) => boolean = () => true): GroupMetadataManager {
+  const state = new GroupMetadataManager(DEFAULT_GROUP_COORDINATOR_CONFIG, new UndoLog());
   for (const [at, entry] of entries.entries()) {
     if (!keeps(at)) continue;
     if ('marker' in entry) state.applyMarker(entry.marker.producerId, entry.marker.committed);
@@ -155,15 +155,15 @@ function survivesCompaction(entries: readonly StoredEntry[]): (at: number) => bo
   return (at) => at >= lastStable || kept.has(at) || 'marker' in (entries[at] as StoredEntry);
 }
 
-class Run {
+class OffsetSimulation {
   readonly clock = new SimulatedClock();
   log = new MemoryCoordinatorLog();
   shard = this.#create();
   readonly #epochs = [0, 0, 0];
   #next = 1;
 
-  #create(): CoordinatorShard<GroupChange, GroupState> {
-    return new CoordinatorShard(
+  #create(): CoordinatorRuntime<GroupChange, GroupMetadataManager> {
+    return new CoordinatorRuntime(
       {
         log: this.log,
         clock: this.clock,
@@ -172,32 +172,32 @@ class Run {
         retryDelayMs: 100,
         onError: (error) => assert.fail(String(error)),
       },
-      (undo) => new GroupState(DEFAULT_GROUP_SETTINGS, undo),
+      (undo) => new GroupMetadataManager(DEFAULT_GROUP_COORDINATOR_CONFIG, undo),
     );
   }
 
-  async take(what: Step): Promise<void> {
-    if (what.do === 'settle') this.log.settle(what.count);
-    else if (what.do === 'discard') this.log.discard();
-    else if (what.do === 'restart') {
+  async perform(action: Step): Promise<void> {
+    if (action.do === 'flush') this.log.flush(action.count);
+    else if (action.do === 'discard') this.log.discard();
+    else if (action.do === 'restart') {
       this.shard.close();
       this.log = this.log.restarted();
       this.shard = this.#create();
       await this.shard.load();
-    } else if (what.do === 'fetch') this.#fetch(what.group);
-    else this.#request(what);
+    } else if (action.do === 'fetch') this.#fetch(action.group);
+    else this.#request(action);
     await setImmediate();
     this.#check();
   }
 
   /** Checks that a fetch returns the offsets as of the request, and only once they are durable. */
   #fetch(groupId: string): void {
-    const expected = offsetsIn(this.log.entries);
+    const expected = offsetsFromLog(this.log.entries);
     const { log } = this;
     const seen = [...log.entries];
     void this.shard
       .request<FetchedTopic[]>((state, context) =>
-        answered(
+        respondWith(
           context,
           fetchOffsets(
             state,
@@ -221,47 +221,47 @@ class Run {
       );
   }
 
-  #request(what: Exclude<Step, { readonly do: 'settle' | 'discard' | 'restart' | 'fetch' }>): void {
+  #request(action: Exclude<Step, { readonly do: 'flush' | 'discard' | 'restart' | 'fetch' }>): void {
     void this.shard
       .request((state, context): GroupDecision => {
-        switch (what.do) {
+        switch (action.do) {
           case 'commit':
             return commitOffsets(state, context, {
-              ...this.#commit(what),
+              ...this.#commit(action),
               apiVersion: 9,
               retentionTimeMs: -1,
             });
           case 'transactional':
             return commitTransactionalOffsets(state, context, {
-              ...this.#commit(what),
-              producer: this.#producer(what.producer),
+              ...this.#commit(action),
+              producer: this.#producer(action.producer),
               acceptsGroupNotFound: false,
             });
           case 'delete-offsets':
-            return deleteOffsets(state, context, what.group, [{ topic: what.topic, partitions: [0] }]);
+            return deleteOffsets(state, context, action.group, [{ topic: action.topic, partitions: [0] }]);
           case 'delete-group':
-            return deleteGroups(state, context, [what.group]);
+            return deleteGroups(state, context, [action.group]);
           case 'delete-topic':
-            return deleteTopicOffsets(state, context, [{ name: what.topic, id: TOPIC_ID }]);
+            return deleteTopicOffsets(state, context, [{ name: action.topic, id: TOPIC_ID }]);
           default: {
             const marker = {
-              ...this.#producer(what.producer),
+              ...this.#producer(action.producer),
               coordinatorEpoch: 0,
-              committed: what.committed,
+              committed: action.committed,
               transactionVersion: 1,
             };
-            return { ...answered(context, ''), marker };
+            return { ...respondWith(context, ''), marker };
           }
         }
       })
       .catch(() => undefined);
   }
 
-  #commit(what: { readonly group: string; readonly topic: string }) {
+  #commit(action: { readonly group: string; readonly topic: string }) {
     const offset = this.#next++;
-    const partition = { topic: what.topic, topicId: TOPIC_ID, partition: 0, leaderEpoch: -1, metadata: '' };
+    const partition = { topic: action.topic, topicId: TOPIC_ID, partition: 0, leaderEpoch: -1, metadata: '' };
     return {
-      groupId: what.group,
+      groupId: action.group,
       memberId: '',
       groupInstanceId: null,
       generationId: -1,
@@ -275,17 +275,17 @@ class Run {
 
   #check(): void {
     const { entries } = this.log;
-    const expected = offsetsIn(entries);
-    assert.deepEqual(offsetsOf(this.shard.state), expected);
-    assert.deepEqual(offsetsOf(recovered(entries)), expected, 'recovered');
+    const expected = offsetsFromLog(entries);
+    assert.deepEqual(offsetsFromState(this.shard.state), expected);
+    assert.deepEqual(offsetsFromState(replay(entries)), expected, 'recovered');
     assert.deepEqual(
-      offsetsOf(recovered(entries, survivesCompaction(entries))),
+      offsetsFromState(replay(entries, survivesCompaction(entries))),
       expected,
       'recovered from the compacted log',
     );
     for (const groupId of GROUPS) {
       const pending = TOPICS.some((name) => expected[`${groupId}/${name}`]?.pending === true);
-      assert.equal(this.shard.state.pending.hasAny(groupId), pending);
+      assert.equal(this.shard.state.pendingOffsets.hasOffsets(groupId), pending);
     }
   }
 }
@@ -293,9 +293,9 @@ class Run {
 void test('offsets match the log across discards, restarts and compaction', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { maxLength: 40, size: 'max' }), async (steps) => {
-      const run = new Run();
+      const run = new OffsetSimulation();
       await run.shard.load();
-      for (const what of steps) await run.take(what);
+      for (const action of steps) await run.perform(action);
     }),
     { numRuns: Number(process.env['GROUP_PROPERTY_RUNS'] ?? 300) },
   );

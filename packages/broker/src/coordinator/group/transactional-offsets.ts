@@ -13,7 +13,7 @@ import { UndoMap } from '../undo-log.ts';
 import type { UndoLog } from '../undo-log.ts';
 import type { TransactionalProducer } from '../coordinator-log.ts';
 import { CommittedOffsets } from './committed-offsets.ts';
-import type { CommittedOffset } from './committed-offsets.ts';
+import type { OffsetAndMetadata } from './committed-offsets.ts';
 
 interface OpenTransaction {
   readonly producerEpoch: number;
@@ -25,7 +25,7 @@ const TRANSACTION_BYTES = 300;
 /** Estimated size of a transaction's map for one group and its entry in `#producers`. */
 const GROUP_BYTES = 400;
 
-const bytesOf = (open: OpenTransaction | undefined): number =>
+const transactionBytes = (open: OpenTransaction | undefined): number =>
   open === undefined ? 0 : TRANSACTION_BYTES + open.offsets.bytes;
 
 export class TransactionalOffsets {
@@ -43,7 +43,7 @@ export class TransactionalOffsets {
   constructor(undo: UndoLog) {
     this.#undo = undo;
     this.#open = new UndoMap(undo, (before, after) => {
-      this.#bytes += bytesOf(after) - bytesOf(before);
+      this.#bytes += transactionBytes(after) - transactionBytes(before);
     });
     this.#producers = new UndoMap(undo);
   }
@@ -59,7 +59,7 @@ export class TransactionalOffsets {
   }
 
   /** Whether any transaction has pending offsets for the group. */
-  hasAny(groupId: string): boolean {
+  hasOffsets(groupId: string): boolean {
     return this.#producers.get(groupId) !== undefined;
   }
 
@@ -71,7 +71,7 @@ export class TransactionalOffsets {
     return false;
   }
 
-  get(producerId: number, groupId: string, topic: string, partition: number): CommittedOffset | undefined {
+  get(producerId: number, groupId: string, topic: string, partition: number): OffsetAndMetadata | undefined {
     return this.#open.get(producerId)?.offsets.get(groupId, topic, partition);
   }
 
@@ -80,7 +80,7 @@ export class TransactionalOffsets {
     groupId: string,
     topic: string,
     partition: number,
-    offset: CommittedOffset,
+    offset: OffsetAndMetadata,
   ): void {
     let open = this.#open.get(producerId);
     if (open?.producerEpoch !== producerEpoch) {
@@ -101,7 +101,7 @@ export class TransactionalOffsets {
       const offsets = this.#open.get(producerId)?.offsets;
       if (offsets?.get(groupId, topic, partition) === undefined) continue;
       offsets.delete(groupId, topic, partition);
-      if (!offsets.hasAny(groupId)) this.#forget(groupId, producerId);
+      if (!offsets.hasOffsets(groupId)) this.#removeProducer(groupId, producerId);
     }
   }
 
@@ -110,7 +110,7 @@ export class TransactionalOffsets {
     const open = this.#open.get(producerId);
     if (open === undefined) return undefined;
     this.#open.delete(producerId);
-    for (const groupId of open.offsets.groupIds()) this.#forget(groupId, producerId);
+    for (const groupId of open.offsets.groupIds()) this.#removeProducer(groupId, producerId);
     return open.offsets;
   }
 
@@ -118,9 +118,9 @@ export class TransactionalOffsets {
    * Yields the group's pending offsets. A partition appears once for each transaction that has an offset for
    * it.
    */
-  *of(groupId: string): Generator<{ topic: string; partition: number; offset: CommittedOffset }> {
+  *forGroup(groupId: string): Generator<{ topic: string; partition: number; offset: OffsetAndMetadata }> {
     for (const producerId of this.#producers.get(groupId)?.keys() ?? []) {
-      for (const [topic, partitions] of this.#open.get(producerId)?.offsets.of(groupId) ?? []) {
+      for (const [topic, partitions] of this.#open.get(producerId)?.offsets.forGroup(groupId) ?? []) {
         for (const [partition, offset] of partitions) yield { topic, partition, offset };
       }
     }
@@ -132,8 +132,8 @@ export class TransactionalOffsets {
   }
 
   #newOffsets(): CommittedOffsets {
-    return new CommittedOffsets(this.#undo, (more) => {
-      this.#bytes += more;
+    return new CommittedOffsets(this.#undo, (delta) => {
+      this.#bytes += delta;
     });
   }
 
@@ -143,7 +143,7 @@ export class TransactionalOffsets {
     });
   }
 
-  #forget(groupId: string, producerId: number): void {
+  #removeProducer(groupId: string, producerId: number): void {
     const producers = this.#producers.get(groupId);
     producers?.delete(producerId);
     if (producers?.size === 0) this.#producers.delete(groupId);

@@ -6,11 +6,11 @@ import type { TransactionalProducer } from '../coordinator-log.ts';
 import type { DecisionContext } from '../coordinator-shard.ts';
 import { findMember } from './classic-group.ts';
 import type { ClassicGroup } from './classic-group.ts';
-import { answered } from './group-state.ts';
-import type { GroupDecision, GroupState } from './group-state.ts';
-import { refusalOfNewGroup, storedOffsets } from './offset-commit.ts';
-import type { CommitAnswer, CommitRequest } from './offset-commit.ts';
-import { refusalOfCommit } from './offset-group.ts';
+import { respondWith } from './group-state.ts';
+import type { GroupDecision, GroupMetadataManager } from './group-state.ts';
+import { validateNewGroup, buildOffsetRecords } from './offset-commit.ts';
+import type { CommitResult, CommitRequest } from './offset-commit.ts';
+import { validateOffsetCommit } from './offset-group.ts';
 
 export type TxnCommitRequest = Pick<
   CommitRequest,
@@ -22,32 +22,32 @@ export type TxnCommitRequest = Pick<
 };
 
 export function commitTransactionalOffsets(
-  state: GroupState,
+  state: GroupMetadataManager,
   context: DecisionContext,
   request: TxnCommitRequest,
 ): GroupDecision {
-  const members = state.offsetGroup(request.groupId);
-  const group = state.group(request.groupId);
+  const modernGroup = state.offsetGroup(request.groupId);
+  const group = state.classicGroup(request.groupId);
   const error =
-    members !== undefined
-      ? refusalOfCommit(members, request, undefined)
+    modernGroup !== undefined
+      ? validateOffsetCommit(modernGroup, request, undefined)
       : group === undefined
-        ? refusalWithoutGroup(state, request)
-        : refusal(group, request);
+        ? validateTxnCommitWithoutGroup(state, request)
+        : validateClassicTxnCommit(group, request);
   if (error !== 'NONE')
-    return answered(context, request.partitions.map((): ErrorName => error) satisfies CommitAnswer);
-  const { records, answer } = storedOffsets(state, context, request, -1);
-  return { records, changes: [], replies: [{ to: context.reply, answer }], producer: request.producer };
+    return respondWith(context, request.partitions.map((): ErrorName => error) satisfies CommitResult);
+  const { records, errors } = buildOffsetRecords(state, context, request, -1);
+  return { records, changes: [], replies: [{ to: context.reply, response: errors }], producer: request.producer };
 }
 
-function refusalWithoutGroup(state: GroupState, request: TxnCommitRequest): ErrorName {
+function validateTxnCommitWithoutGroup(state: GroupMetadataManager, request: TxnCommitRequest): ErrorName {
   const { groupId, generationId, acceptsGroupNotFound } = request;
-  if (state.shares.get(groupId) !== undefined) return 'GROUP_ID_NOT_FOUND';
-  if (generationId < 0) return refusalOfNewGroup(state);
+  if (state.shareGroups.get(groupId) !== undefined) return 'GROUP_ID_NOT_FOUND';
+  if (generationId < 0) return validateNewGroup(state);
   return acceptsGroupNotFound ? 'GROUP_ID_NOT_FOUND' : 'ILLEGAL_GENERATION';
 }
 
-function refusal(group: ClassicGroup, request: TxnCommitRequest): ErrorName {
+function validateClassicTxnCommit(group: ClassicGroup, request: TxnCommitRequest): ErrorName {
   const { generationId, memberId, groupInstanceId } = request;
   if (generationId < 0 && group.state === 'Empty') return 'NONE';
   if (generationId < 0 && memberId === '' && groupInstanceId === null) return 'NONE';

@@ -8,7 +8,7 @@ import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
 import { MemoryCoordinatorLog } from '../memory-coordinator-log.ts';
 import { ShareCoordinator } from './share-coordinator.ts';
 import { readShareRecord } from './share-records.ts';
-import { DEFAULT_SHARE_STATE_SETTINGS, type ShareStateSettings } from './share-state-settings.ts';
+import { DEFAULT_SHARE_COORDINATOR_CONFIG, type ShareCoordinatorConfig } from './share-state-settings.ts';
 
 const TOPIC = 'AAAAAAAAAAAAAAAAAAAAAQ';
 const topicId = uuidFromString(TOPIC);
@@ -21,15 +21,15 @@ class PrunedLog extends MemoryCoordinatorLog {
   };
 }
 
-class World {
+class Fixture {
   readonly clock = new SimulatedClock();
   log: MemoryCoordinatorLog = new PrunedLog();
-  readonly settings: ShareStateSettings;
+  readonly config: ShareCoordinatorConfig;
   coordinator: ShareCoordinator;
   partitions = 10;
 
-  constructor(settings: Partial<ShareStateSettings> = {}) {
-    this.settings = { ...DEFAULT_SHARE_STATE_SETTINGS, ...settings };
+  constructor(config: Partial<ShareCoordinatorConfig> = {}) {
+    this.config = { ...DEFAULT_SHARE_COORDINATOR_CONFIG, ...config };
     this.coordinator = this.#create();
   }
 
@@ -37,7 +37,7 @@ class World {
     return new ShareCoordinator({
       clock: this.clock,
       random: new SeededRandom(1),
-      settings: this.settings,
+      config: this.config,
       partitions: () => 1,
       hasPartition: (id, partition) => id === TOPIC && partition < this.partitions,
       onError: (error) => assert.fail(String(error)),
@@ -48,18 +48,18 @@ class World {
     this.coordinator.close();
     this.log = this.log.restarted();
     this.coordinator = this.#create();
-    await this.coordinator.onLeader(0, 1, this.log);
+    await this.coordinator.onElection(0, 1, this.log);
   }
 
-  async durable<Answer>(asked: Promise<Answer>): Promise<Answer> {
+  async flushAndAwait<Response>(pending: Promise<Response>): Promise<Response> {
     await setImmediate();
-    this.log.settle();
-    return asked;
+    this.log.flush();
+    return pending;
   }
 
   async initialize(stateEpoch = 1, startOffset = 0, partition = 0): Promise<string> {
     const topics = [{ topicId, partitions: [{ partition, stateEpoch, startOffset }] }];
-    return errorOf(await this.durable(this.coordinator.initialize({ groupId: 'g', topics })));
+    return firstError(await this.flushAndAwait(this.coordinator.initialize({ groupId: 'g', topics })));
   }
 
   async write(written: {
@@ -80,15 +80,15 @@ class World {
     const partitions = [
       { partition: 0, stateEpoch, leaderEpoch, startOffset, deliveryCompleteCount: 7, stateBatches },
     ];
-    return errorOf(
-      await this.durable(this.coordinator.write({ groupId: 'g', topics: [{ topicId, partitions }] })),
+    return firstError(
+      await this.flushAndAwait(this.coordinator.write({ groupId: 'g', topics: [{ topicId, partitions }] })),
     );
   }
 
   async read(leaderEpoch = 0): Promise<string> {
     const topics = [{ topicId, partitions: [{ partition: 0, leaderEpoch }] }];
-    const response = await this.durable(this.coordinator.read({ groupId: 'g', topics }));
-    const error = errorOf(response);
+    const response = await this.flushAndAwait(this.coordinator.read({ groupId: 'g', topics }));
+    const error = firstError(response);
     if (error !== 'NONE') return error;
     const [read] = response.results[0]?.partitions ?? [];
     const batches = read?.stateBatches.map((batch) => Object.values(batch).join(' '));
@@ -100,78 +100,78 @@ class World {
   }
 }
 
-const errorOf = ({ results }: { results: { partitions: { errorCode: number }[] }[] }): string =>
+const firstError = ({ results }: { results: { partitions: { errorCode: number }[] }[] }): string =>
   errorName(results[0]?.partitions[0]?.errorCode as never);
 
 test('written state survives a restart as snapshots and updates', async () => {
-  const world = new World({ updatesPerSnapshot: 2 });
-  await world.restart();
-  assert.equal(await world.write({}), 'INVALID_REQUEST', 'the partition is not initialized');
-  assert.equal(await world.read(), 'INVALID_REQUEST');
-  assert.equal(await world.initialize(), 'NONE');
-  assert.equal(await world.write({ batches: [[0, 9, 0, 1]] }), 'NONE');
-  assert.equal(await world.write({ batches: [[0, 4, 2, 1]] }), 'NONE');
-  assert.equal(await world.write({ startOffset: 5, batches: [[7, 7, 4, 5]] }), 'NONE');
-  assert.equal(world.kinds, 'suus');
+  const fixture = new Fixture({ updatesPerSnapshot: 2 });
+  await fixture.restart();
+  assert.equal(await fixture.write({}), 'INVALID_REQUEST', 'the partition is not initialized');
+  assert.equal(await fixture.read(), 'INVALID_REQUEST');
+  assert.equal(await fixture.initialize(), 'NONE');
+  assert.equal(await fixture.write({ batches: [[0, 9, 0, 1]] }), 'NONE');
+  assert.equal(await fixture.write({ batches: [[0, 4, 2, 1]] }), 'NONE');
+  assert.equal(await fixture.write({ startOffset: 5, batches: [[7, 7, 4, 5]] }), 'NONE');
+  assert.equal(fixture.kinds, 'suus');
   const read = 'epoch 1 from 5, 5 6 0 1, 7 7 4 5, 8 9 0 1';
-  assert.equal(await world.read(), read);
-  await world.restart();
-  assert.equal(await world.read(), read);
+  assert.equal(await fixture.read(), read);
+  await fixture.restart();
+  assert.equal(await fixture.read(), read);
 });
 
 test('fences writes with a stale leader epoch or state epoch', async () => {
-  const world = new World();
-  await world.restart();
-  await world.initialize();
-  assert.equal(await world.read(3), 'epoch 1 from 0');
-  assert.equal(await world.write({ leaderEpoch: 2 }), 'FENCED_LEADER_EPOCH');
-  assert.equal(await world.read(2), 'FENCED_LEADER_EPOCH');
-  await world.restart();
-  assert.equal(await world.write({ leaderEpoch: 2 }), 'FENCED_LEADER_EPOCH', 'the leader epoch is persisted');
-  assert.equal(await world.initialize(2, 40), 'NONE');
-  assert.equal(await world.write({ leaderEpoch: 3 }), 'FENCED_STATE_EPOCH');
-  assert.equal(await world.initialize(1, 0), 'FENCED_STATE_EPOCH');
-  assert.equal(await world.read(3), 'epoch 2 from 40');
+  const fixture = new Fixture();
+  await fixture.restart();
+  await fixture.initialize();
+  assert.equal(await fixture.read(3), 'epoch 1 from 0');
+  assert.equal(await fixture.write({ leaderEpoch: 2 }), 'FENCED_LEADER_EPOCH');
+  assert.equal(await fixture.read(2), 'FENCED_LEADER_EPOCH');
+  await fixture.restart();
+  assert.equal(await fixture.write({ leaderEpoch: 2 }), 'FENCED_LEADER_EPOCH', 'the leader epoch is persisted');
+  assert.equal(await fixture.initialize(2, 40), 'NONE');
+  assert.equal(await fixture.write({ leaderEpoch: 3 }), 'FENCED_STATE_EPOCH');
+  assert.equal(await fixture.initialize(1, 0), 'FENCED_STATE_EPOCH');
+  assert.equal(await fixture.read(3), 'epoch 2 from 40');
 });
 
 test('after deletion, the summary reports an uninitialized partition', async () => {
-  const world = new World();
-  await world.restart();
-  await world.initialize(1, 5);
+  const fixture = new Fixture();
+  await fixture.restart();
+  await fixture.initialize(1, 5);
   const topics = [{ topicId, partitions: [{ partition: 0, leaderEpoch: 0 }] }];
   const summary = async () => {
-    const { results } = await world.durable(world.coordinator.readSummary({ groupId: 'g', topics }));
+    const { results } = await fixture.flushAndAwait(fixture.coordinator.readSummary({ groupId: 'g', topics }));
     return results[0]?.partitions[0]?.startOffset;
   };
   assert.equal(await summary(), 5);
   for (let times = 0; times < 2; times++)
-    assert.equal(errorOf(await world.durable(world.coordinator.delete({ groupId: 'g', topics }))), 'NONE');
+    assert.equal(firstError(await fixture.flushAndAwait(fixture.coordinator.delete({ groupId: 'g', topics }))), 'NONE');
   assert.equal(await summary(), -1);
-  await world.restart();
+  await fixture.restart();
   assert.equal(await summary(), -1);
 });
 
 test('prunes the log up to the oldest snapshot and re-snapshots idle partitions', async () => {
-  const world = new World({ updatesPerSnapshot: 3, maxRecordsBehind: 10 });
-  world.log = new PrunedLog();
-  await world.coordinator.onLeader(0, 1, world.log);
-  await world.initialize(1, 0, 5);
-  await world.initialize();
-  for (let write = 0; write < 20; write++) await world.write({});
-  const pass = async (): Promise<number> => {
-    world.clock.advance(world.settings.pruneIntervalMs);
+  const fixture = new Fixture({ updatesPerSnapshot: 3, maxSnapshotLag: 10 });
+  fixture.log = new PrunedLog();
+  await fixture.coordinator.onElection(0, 1, fixture.log);
+  await fixture.initialize(1, 0, 5);
+  await fixture.initialize();
+  for (let write = 0; write < 20; write++) await fixture.write({});
+  const runPrune = async (): Promise<number> => {
+    fixture.clock.advance(fixture.config.pruneIntervalMs);
     await setImmediate();
-    world.log.settle();
-    return (world.log as PrunedLog).deletedBefore;
+    fixture.log.flush();
+    return (fixture.log as PrunedLog).deletedBefore;
   };
-  assert.equal(await pass(), 0, 'the only snapshot of partition 5 is at offset 0');
-  assert.equal(world.kinds.length, 23, 'partition 5 gets a new snapshot');
-  assert.equal(await pass(), 21);
-  world.partitions = 0;
-  await pass();
-  await pass();
-  world.partitions = 10;
-  assert.equal(await world.read(), 'INVALID_REQUEST', 'the state is deleted with its topic');
+  assert.equal(await runPrune(), 0, 'the only snapshot of partition 5 is at offset 0');
+  assert.equal(fixture.kinds.length, 23, 'partition 5 gets a new snapshot');
+  assert.equal(await runPrune(), 21);
+  fixture.partitions = 0;
+  await runPrune();
+  await runPrune();
+  fixture.partitions = 10;
+  assert.equal(await fixture.read(), 'INVALID_REQUEST', 'the state is deleted with its topic');
 });
 
 test('limits state batches per partition by snapshot size and by memory', async () => {
@@ -181,11 +181,11 @@ test('limits state batches per partition by snapshot size and by memory', async 
     [1e9, 25_000],
     [5_000, 90],
   ] as const) {
-    const world = new World({ maxStoredBytes });
-    await world.restart();
-    await world.initialize();
-    assert.equal(await world.write({ batches: gaps(1, length) }), 'NONE');
-    assert.equal(await world.write({ batches: gaps(100_000, length) }), 'COORDINATOR_NOT_AVAILABLE');
-    assert.equal(await world.write({ batches: [[1, 9, 2, 1]] }), 'NONE');
+    const fixture = new Fixture({ maxStoredBytes });
+    await fixture.restart();
+    await fixture.initialize();
+    assert.equal(await fixture.write({ batches: gaps(1, length) }), 'NONE');
+    assert.equal(await fixture.write({ batches: gaps(100_000, length) }), 'COORDINATOR_NOT_AVAILABLE');
+    assert.equal(await fixture.write({ batches: [[1, 9, 2, 1]] }), 'NONE');
   }
 });

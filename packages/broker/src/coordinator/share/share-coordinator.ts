@@ -28,22 +28,22 @@ import type {
 } from '@moldau/protocol/generated/write-share-group-state.ts';
 import { uuidToString } from '@moldau/protocol/uuid.ts';
 import type { CoordinatorLog } from '../coordinator-log.ts';
-import { unanswered } from '../unanswered.ts';
+import { toKafkaError } from '../unanswered.ts';
 import {
-  forget,
-  initialize,
-  read,
-  summarize,
-  write,
-  type ReadAnswer,
-  type ShareRefusal,
+  deleteState,
+  initializeState,
+  readState,
+  readStateSummary,
+  writeState,
+  type ReadStateResult,
+  type ShareStateResult,
 } from './share-decisions.ts';
 import type { SharePartitionId } from './share-records.ts';
 import { ShareShards, type DecideShare, type ShareShardsOptions } from './share-shards.ts';
 import type { ShareEntry } from './share-state.ts';
 
 /** The shape that all five requests share. */
-interface Asked<Partition> {
+interface StateRequest<Partition> {
   readonly groupId: string;
   readonly topics: readonly { readonly topicId: Uint8Array; readonly partitions: readonly Partition[] }[];
 }
@@ -65,61 +65,61 @@ export class ShareCoordinator {
   }
 
   /** Loads a partition of `__share_group_state` after this broker becomes its leader. */
-  onLeader(partition: number, epoch: number, log: CoordinatorLog): Promise<void> {
-    return this.#shards.lead(partition, epoch, log);
+  onElection(partition: number, epoch: number, log: CoordinatorLog): Promise<void> {
+    return this.#shards.onElection(partition, epoch, log);
   }
 
-  onResigned(partition: number): void {
-    this.#shards.resign(partition);
+  onResignation(partition: number): void {
+    this.#shards.onResignation(partition);
   }
 
   async initialize(request: InitializeShareGroupStateRequest): Promise<InitializeShareGroupStateResponse> {
-    const results = await this.#each(request, ({ stateEpoch, startOffset }, id) =>
-      this.#decide<ShareRefusal>(id, (state, context) =>
-        initialize(state, context, { ...id, stateEpoch, startOffset }, this.#shards.hasRoom),
+    const results = await this.#forEachPartition(request, ({ stateEpoch, startOffset }, id) =>
+      this.#decide<ShareStateResult>(id, (state, context) =>
+        initializeState(state, context, { ...id, stateEpoch, startOffset }, this.#shards.hasCapacity),
       ),
     );
     return { results };
   }
 
   async write(request: WriteShareGroupStateRequest): Promise<WriteShareGroupStateResponse> {
-    const results = await this.#each(request, ({ stateBatches, ...written }, id) =>
-      this.#decide<ShareRefusal>(id, (state, context) =>
-        write(state, context, { ...written, ...id, batches: stateBatches }, this.#shards.hasRoom),
+    const results = await this.#forEachPartition(request, ({ stateBatches, ...written }, id) =>
+      this.#decide<ShareStateResult>(id, (state, context) =>
+        writeState(state, context, { ...written, ...id, batches: stateBatches }, this.#shards.hasCapacity),
       ),
     );
     return { results };
   }
 
   async read(request: ReadShareGroupStateRequest): Promise<ReadShareGroupStateResponse> {
-    const results = await this.#each(request, async ({ leaderEpoch }, id) => {
-      const answer = await this.#decide<ReadAnswer>(id, (state, context) =>
-        read(state, context, { ...id, leaderEpoch }),
+    const results = await this.#forEachPartition(request, async ({ leaderEpoch }, id) => {
+      const result = await this.#decide<ReadStateResult>(id, (state, context) =>
+        readState(state, context, { ...id, leaderEpoch }),
       );
-      if (!('entry' in answer)) return { ...answer, stateEpoch: 0, startOffset: 0, stateBatches: [] };
-      const { stateEpoch, startOffset, batches } = answer.entry;
+      if (!('entry' in result)) return { ...result, stateEpoch: 0, startOffset: 0, stateBatches: [] };
+      const { stateEpoch, startOffset, batches } = result.entry;
       return { ...NO_ERROR, stateEpoch, startOffset, stateBatches: [...batches] };
     });
     return { results };
   }
 
   async readSummary(request: ReadShareGroupStateSummaryRequest): Promise<ReadShareGroupStateSummaryResponse> {
-    const results = await this.#each(request, async (_, id) => {
-      const answer = await this.#decide<{ readonly entry: ShareEntry | undefined }>(id, (state, context) =>
-        summarize(state, context, id),
+    const results = await this.#forEachPartition(request, async (_, id) => {
+      const result = await this.#decide<{ readonly entry: ShareEntry | undefined }>(id, (state, context) =>
+        readStateSummary(state, context, id),
       );
-      const nothing = { stateEpoch: 0, leaderEpoch: 0, startOffset: 0, deliveryCompleteCount: -1 };
-      if (!('entry' in answer)) return { ...answer, ...nothing };
-      const unbegun = { ...nothing, startOffset: -1 };
-      const { stateEpoch, leaderEpoch, startOffset, deliveryCompleteCount } = answer.entry ?? unbegun;
+      const defaults = { stateEpoch: 0, leaderEpoch: 0, startOffset: 0, deliveryCompleteCount: -1 };
+      if (!('entry' in result)) return { ...result, ...defaults };
+      const uninitialized = { ...defaults, startOffset: -1 };
+      const { stateEpoch, leaderEpoch, startOffset, deliveryCompleteCount } = result.entry ?? uninitialized;
       return { ...NO_ERROR, stateEpoch, leaderEpoch, startOffset, deliveryCompleteCount };
     });
     return { results };
   }
 
   async delete(request: DeleteShareGroupStateRequest): Promise<DeleteShareGroupStateResponse> {
-    const results = await this.#each(request, (_, id) =>
-      this.#decide<ShareRefusal>(id, (state, context) => forget(state, context, id)),
+    const results = await this.#forEachPartition(request, (_, id) =>
+      this.#decide<ShareStateResult>(id, (state, context) => deleteState(state, context, id)),
     );
     return { results };
   }
@@ -129,40 +129,40 @@ export class ShareCoordinator {
   }
 
   /** Runs `handle` for every requested partition and groups the results by topic. */
-  #each<Partition extends { readonly partition: number }, Answer>(
-    { groupId, topics }: Asked<Partition>,
-    answer: (asked: Partition, id: SharePartitionId) => Promise<Answer>,
-  ): Promise<{ topicId: Uint8Array; partitions: ({ partition: number } & Answer)[] }[]> {
-    const ofTopic = async ({ topicId, partitions }: Asked<Partition>['topics'][number]) => ({
+  #forEachPartition<Partition extends { readonly partition: number }, Response>(
+    { groupId, topics }: StateRequest<Partition>,
+    handle: (requested: Partition, id: SharePartitionId) => Promise<Response>,
+  ): Promise<{ topicId: Uint8Array; partitions: ({ partition: number } & Response)[] }[]> {
+    const handleTopic = async ({ topicId, partitions }: StateRequest<Partition>['topics'][number]) => ({
       topicId,
       partitions: await Promise.all(
-        partitions.map(async (asked) => {
-          const { partition } = asked;
+        partitions.map(async (requested) => {
+          const { partition } = requested;
           return {
             partition,
-            ...(await answer(asked, { groupId, topicId: uuidToString(topicId), partition })),
+            ...(await handle(requested, { groupId, topicId: uuidToString(topicId), partition })),
           };
         }),
       ),
     });
-    return Promise.all(topics.map(ofTopic));
+    return Promise.all(topics.map(handleTopic));
   }
 
-  async #decide<Answer>(id: SharePartitionId, decide: DecideShare): Promise<Answer | ShareRefusal> {
+  async #decide<Response>(id: SharePartitionId, decide: DecideShare): Promise<Response | ShareStateResult> {
     if (id.partition < 0)
       return {
         errorCode: ErrorCode.INVALID_REQUEST,
         errorMessage: 'The partition id cannot be a negative number.',
       };
     try {
-      return (await this.#shards.decide<Answer>(id, decide)) ?? ELSEWHERE;
+      return (await this.#shards.decide<Response>(id, decide)) ?? NOT_COORDINATOR_RESULT;
     } catch (error) {
-      return { errorCode: ErrorCode[unanswered(error)], errorMessage: (error as Error).message };
+      return { errorCode: ErrorCode[toKafkaError(error)], errorMessage: (error as Error).message };
     }
   }
 }
 
-const ELSEWHERE: ShareRefusal = {
+const NOT_COORDINATOR_RESULT: ShareStateResult = {
   errorCode: ErrorCode.NOT_COORDINATOR,
   errorMessage: 'This broker is not the share coordinator for the partition.',
 };

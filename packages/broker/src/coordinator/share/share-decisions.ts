@@ -10,65 +10,65 @@ import {
   type SharePartitionId,
   type ShareSnapshot,
 } from './share-records.ts';
-import type { ShareDecision, ShareEntry, ShareState } from './share-state.ts';
-import { layOver, type StoredBatch } from './stored-batches.ts';
+import type { ShareDecision, ShareEntry, ShareCoordinatorShard } from './share-state.ts';
+import { combineBatches, type StateBatch } from './stored-batches.ts';
 
-export interface ShareRefusal {
+export interface ShareStateResult {
   readonly errorCode: ErrorCode;
   readonly errorMessage: string | null;
 }
 
-const NONE: ShareRefusal = { errorCode: ErrorCode.NONE, errorMessage: null };
-const refused = (errorCode: ErrorCode, errorMessage: string): ShareRefusal => ({ errorCode, errorMessage });
+const SUCCESS: ShareStateResult = { errorCode: ErrorCode.NONE, errorMessage: null };
+const stateError = (errorCode: ErrorCode, errorMessage: string): ShareStateResult => ({ errorCode, errorMessage });
 
-const answer = (
+const respond = (
   context: DecisionContext,
-  said: unknown,
+  response: unknown,
   records: readonly CoordinatorRecord[] = [],
 ): ShareDecision => ({
   records,
   changes: [],
-  replies: [{ to: context.reply, answer: said }],
+  replies: [{ to: context.reply, response }],
 });
 
-export interface Beginning extends SharePartitionId {
+export interface StateInitialization extends SharePartitionId {
   readonly stateEpoch: number;
   /** -1 means that the partition leader applies `share.auto.offset.reset`. */
   readonly startOffset: number;
 }
 
 /** Initializes the share partition, or resets it to another start offset. */
-export function initialize(
-  state: ShareState,
+export function initializeState(
+  state: ShareCoordinatorShard,
   context: DecisionContext,
-  { stateEpoch, startOffset, ...id }: Beginning,
-  hasRoom: boolean,
+  { stateEpoch, startOffset, ...id }: StateInitialization,
+  hasCapacity: boolean,
 ): ShareDecision {
-  if (!state.hasPartition(id)) return answer(context, UNKNOWN_PARTITION);
-  const known = state.get(id);
-  if (known !== undefined && known.stateEpoch > stateEpoch)
-    return answer(
+  if (!state.hasPartition(id)) return respond(context, UNKNOWN_PARTITION);
+  const stored = state.get(id);
+  if (stored !== undefined && stored.stateEpoch > stateEpoch)
+    return respond(
       context,
-      refused(ErrorCode.FENCED_STATE_EPOCH, 'The state epoch is stale because the share partition has been reinitialized.'),
+      stateError(ErrorCode.FENCED_STATE_EPOCH, 'The state epoch is stale because the share partition has been reinitialized.'),
     );
   // Without an explicit offset, initialization is idempotent. Members that join concurrently both request it.
-  if (known !== undefined && startOffset === -1) return answer(context, NONE);
-  if (known === undefined && !hasRoom)
-    return answer(
+  if (stored !== undefined && startOffset === -1) return respond(context, SUCCESS);
+  if (stored === undefined && !hasCapacity)
+    return respond(
       context,
-      refused(ErrorCode.COORDINATOR_NOT_AVAILABLE, 'Cannot initialize the share partition: the share coordinator has reached its memory limit.'),
+      stateError(ErrorCode.COORDINATOR_NOT_AVAILABLE, 'Cannot initialize the share partition: the share coordinator has reached its memory limit.'),
     );
   const snapshot: ShareSnapshot = {
-    snapshotEpoch: known === undefined ? 0 : known.snapshotEpoch + 1,
+    snapshotEpoch: stored === undefined ? 0 : stored.snapshotEpoch + 1,
     stateEpoch,
-    leaderEpoch: known?.leaderEpoch ?? 0,
+    leaderEpoch: stored?.leaderEpoch ?? 0,
     startOffset,
     deliveryCompleteCount: startOffset === -1 ? -1 : 0,
     createdMs: context.nowMs,
     writtenMs: context.nowMs,
     batches: [],
   };
-  return answer(context, NONE, [snapshotRecord(id, snapshot)]);
+  return respond(context, SUCCESS, [snapshotRecord(id, snapshot)]);
 }
 
 export interface StateWrite extends SharePartitionId {
@@ -76,7 +76,7 @@ export interface StateWrite extends SharePartitionId {
   readonly leaderEpoch: number;
   readonly startOffset: number;
   readonly deliveryCompleteCount: number;
-  readonly batches: readonly StoredBatch[];
+  readonly batches: readonly StateBatch[];
 }
 
 /**
@@ -85,68 +85,68 @@ export interface StateWrite extends SharePartitionId {
  */
 const MAX_BATCHES = 40_000;
 /** The number of state batches that a partition may have even at the memory limit. */
-const FEW_BATCHES = 100;
+const MIN_BATCH_LIMIT = 100;
 
-export function write(
-  state: ShareState,
+export function writeState(
+  state: ShareCoordinatorShard,
   context: DecisionContext,
   written: StateWrite,
-  hasRoom: boolean,
+  hasCapacity: boolean,
 ): ShareDecision {
-  const known = state.get(written);
-  const problem = problemOf(state, known, written.leaderEpoch);
-  if (problem !== undefined || known === undefined) return answer(context, problem);
-  if (known.stateEpoch > written.stateEpoch)
-    return answer(
+  const stored = state.get(written);
+  const error = validateAccess(state, stored, written.leaderEpoch);
+  if (error !== undefined || stored === undefined) return respond(context, error);
+  if (stored.stateEpoch > written.stateEpoch)
+    return respond(
       context,
-      refused(ErrorCode.FENCED_STATE_EPOCH, 'The state epoch is stale because the share partition has been reinitialized.'),
+      stateError(ErrorCode.FENCED_STATE_EPOCH, 'The state epoch is stale because the share partition has been reinitialized.'),
     );
-  if (!fits(known, written, hasRoom ? MAX_BATCHES : FEW_BATCHES))
-    return answer(
+  if (!fits(stored, written, hasCapacity ? MAX_BATCHES : MIN_BATCH_LIMIT))
+    return respond(
       context,
-      refused(
+      stateError(
         ErrorCode.COORDINATOR_NOT_AVAILABLE,
         'Cannot write the share partition state: it has too many state batches, or the share ' + 'coordinator has reached its memory limit.',
       ),
     );
-  return answer(context, NONE, [recordOf(state, context, known, written)]);
+  return respond(context, SUCCESS, [buildStateRecord(state, context, stored, written)]);
 }
 
 /**
  * Whether the write stays within `maxBatches`. A write that does not increase the batch count always fits.
  */
-function fits({ batches: known }: ShareEntry, { batches, startOffset }: StateWrite, most: number): boolean {
+function fits({ batches: stored }: ShareEntry, { batches, startOffset }: StateWrite, maxBatches: number): boolean {
   // Each new batch can split an existing one in two.
-  if (known.length + 2 * batches.length <= most) return true;
+  if (stored.length + 2 * batches.length <= maxBatches) return true;
   return (
     batches.length <= MAX_BATCHES &&
-    layOver(known, batches, startOffset).length <= Math.max(most, known.length)
+    combineBatches(stored, batches, startOffset).length <= Math.max(maxBatches, stored.length)
   );
 }
 
-const UNKNOWN_PARTITION = refused(
+const UNKNOWN_PARTITION = stateError(
   ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
   'The topic or partition does not exist.',
 );
 
-function problemOf(
-  state: ShareState,
-  known: ShareEntry | undefined,
+function validateAccess(
+  state: ShareCoordinatorShard,
+  stored: ShareEntry | undefined,
   leaderEpoch: number,
-): ShareRefusal | undefined {
-  if (known === undefined)
-    return refused(ErrorCode.INVALID_REQUEST, 'The share partition is not initialized.');
-  if (!state.hasPartition(known)) return UNKNOWN_PARTITION;
-  return known.leaderEpoch > leaderEpoch
-    ? refused(ErrorCode.FENCED_LEADER_EPOCH, 'The leader epoch is stale because the partition has a newer leader.')
+): ShareStateResult | undefined {
+  if (stored === undefined)
+    return stateError(ErrorCode.INVALID_REQUEST, 'The share partition is not initialized.');
+  if (!state.hasPartition(stored)) return UNKNOWN_PARTITION;
+  return stored.leaderEpoch > leaderEpoch
+    ? stateError(ErrorCode.FENCED_LEADER_EPOCH, 'The leader epoch is stale because the partition has a newer leader.')
     : undefined;
 }
 
 /** Returns an update record, or a full snapshot after `updatesPerSnapshot` updates. */
-function recordOf(
-  state: ShareState,
+function buildStateRecord(
+  state: ShareCoordinatorShard,
   { nowMs }: DecisionContext,
-  known: ShareEntry,
+  stored: ShareEntry,
   {
     leaderEpoch,
     startOffset,
@@ -154,52 +154,52 @@ function recordOf(
     batches,
   }: Omit<StateWrite, keyof SharePartitionId | 'stateEpoch'>,
 ): CoordinatorRecord {
-  if (known.updates < state.settings.updatesPerSnapshot) {
-    const { snapshotEpoch } = known;
+  if (stored.updates < state.config.updatesPerSnapshot) {
+    const { snapshotEpoch } = stored;
     const update = {
       snapshotEpoch,
       leaderEpoch,
       startOffset,
       deliveryCompleteCount,
-      batches: layOver([], batches, startOffset),
+      batches: combineBatches([], batches, startOffset),
     };
-    return updateRecord(known, update);
+    return updateRecord(stored, update);
   }
-  const start = startOffset === -1 ? known.startOffset : startOffset;
-  return snapshotRecord(known, {
-    ...known,
-    snapshotEpoch: known.snapshotEpoch + 1,
+  const start = startOffset === -1 ? stored.startOffset : startOffset;
+  return snapshotRecord(stored, {
+    ...stored,
+    snapshotEpoch: stored.snapshotEpoch + 1,
     leaderEpoch,
     startOffset: start,
     deliveryCompleteCount,
     writtenMs: nowMs,
-    batches: layOver(known.batches, batches, start),
+    batches: combineBatches(stored.batches, batches, start),
   });
 }
 
-export type ReadAnswer = ShareRefusal | { readonly entry: ShareEntry };
+export type ReadStateResult = ShareStateResult | { readonly entry: ShareEntry };
 
 /** Reads the state for a new leader and stores its epoch, which fences earlier leaders. */
-export function read(
-  state: ShareState,
+export function readState(
+  state: ShareCoordinatorShard,
   context: DecisionContext,
   { leaderEpoch, ...id }: SharePartitionId & { readonly leaderEpoch: number },
 ): ShareDecision {
   const entry = state.get(id);
-  const problem = problemOf(state, entry, leaderEpoch);
-  if (problem !== undefined || entry === undefined) return answer(context, problem);
-  if (entry.leaderEpoch === leaderEpoch) return answer(context, { entry } satisfies ReadAnswer);
+  const error = validateAccess(state, entry, leaderEpoch);
+  if (error !== undefined || entry === undefined) return respond(context, error);
+  if (entry.leaderEpoch === leaderEpoch) return respond(context, { entry } satisfies ReadStateResult);
   const { startOffset, deliveryCompleteCount } = entry;
-  const raised = { leaderEpoch, startOffset, deliveryCompleteCount, batches: [] };
-  return answer(context, { entry } satisfies ReadAnswer, [recordOf(state, context, entry, raised)]);
+  const epochUpdate = { leaderEpoch, startOffset, deliveryCompleteCount, batches: [] };
+  return respond(context, { entry } satisfies ReadStateResult, [buildStateRecord(state, context, entry, epochUpdate)]);
 }
 
 /** Responds with the stored entry, which is undefined if the partition is not initialized. */
-export function summarize(state: ShareState, context: DecisionContext, id: SharePartitionId): ShareDecision {
-  return answer(context, state.hasPartition(id) ? { entry: state.get(id) } : UNKNOWN_PARTITION);
+export function readStateSummary(state: ShareCoordinatorShard, context: DecisionContext, id: SharePartitionId): ShareDecision {
+  return respond(context, state.hasPartition(id) ? { entry: state.get(id) } : UNKNOWN_PARTITION);
 }
 
 /** Deletes the partition's state. Succeeds even if there is none. */
-export function forget(state: ShareState, context: DecisionContext, id: SharePartitionId): ShareDecision {
-  return answer(context, NONE, state.get(id) === undefined ? [] : [shareTombstone(id)]);
+export function deleteState(state: ShareCoordinatorShard, context: DecisionContext, id: SharePartitionId): ShareDecision {
+  return respond(context, SUCCESS, state.get(id) === undefined ? [] : [shareTombstone(id)]);
 }

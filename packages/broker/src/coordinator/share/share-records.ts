@@ -21,7 +21,7 @@ import { Reader } from '@moldau/protocol/reader.ts';
 import { uuidFromString, uuidToString } from '@moldau/protocol/uuid.ts';
 import { Writer } from '@moldau/protocol/writer.ts';
 import type { CoordinatorRecord } from '../coordinator-log.ts';
-import type { StoredBatch } from './stored-batches.ts';
+import type { StateBatch } from './stored-batches.ts';
 
 /** Identifies a share partition: one topic partition as consumed by one share group. */
 export interface SharePartitionId {
@@ -40,7 +40,7 @@ export interface ShareUpdate {
   readonly startOffset: number;
   /** The number of records from `startOffset` on whose delivery is complete, or -1 if unknown. */
   readonly deliveryCompleteCount: number;
-  readonly batches: readonly StoredBatch[];
+  readonly batches: readonly StateBatch[];
 }
 
 export interface ShareSnapshot extends ShareUpdate {
@@ -68,23 +68,23 @@ export const snapshotRecord = (id: SharePartitionId, snapshot: ShareSnapshot): C
     writeTimestamp: writtenMs,
     stateBatches: [...batches],
   });
-  return { key: keyOf(shareSnapshotKey, SNAPSHOT, id), value: encode(shareSnapshotValue, VERSION, value) };
+  return { key: encodeKey(shareSnapshotKey, SNAPSHOT, id), value: encode(shareSnapshotValue, VERSION, value) };
 };
 
 export const updateRecord = (
   id: SharePartitionId,
   { batches, ...fields }: ShareUpdate,
 ): CoordinatorRecord => ({
-  key: keyOf(shareUpdateKey, UPDATE, id),
+  key: encodeKey(shareUpdateKey, UPDATE, id),
   value: encode(shareUpdateValue, VERSION, newShareUpdateValue({ ...fields, stateBatches: [...batches] })),
 });
 
 export const shareTombstone = (id: SharePartitionId): CoordinatorRecord => ({
-  key: keyOf(shareSnapshotKey, SNAPSHOT, id),
+  key: encodeKey(shareSnapshotKey, SNAPSHOT, id),
   value: null,
 });
 
-const keyOf = <Key>(codec: Codec<Key>, type: number, { topicId, ...id }: SharePartitionId): Uint8Array =>
+const encodeKey = <Key>(codec: Codec<Key>, type: number, { topicId, ...id }: SharePartitionId): Uint8Array =>
   encode(codec, type, { ...id, topicId: uuidFromString(topicId) } as Key);
 
 function encode<Message>(codec: Codec<Message>, prefix: number, message: Message): Uint8Array {
@@ -109,7 +109,7 @@ export function readShareRecord({ key, value }: CoordinatorRecord): ShareRecord 
   const version = body.int16('version');
   if (type === UPDATE) {
     const { stateBatches, ...update } = shareUpdateValue.decode(body, version);
-    return { ...id, kind: 'update', update: { ...update, batches: stateBatches.map(batchOf) } };
+    return { ...id, kind: 'update', update: { ...update, batches: stateBatches.map(copyBatch) } };
   }
   const read = shareSnapshotValue.decode(body, version);
   const { snapshotEpoch, stateEpoch, leaderEpoch, startOffset, deliveryCompleteCount } = read;
@@ -121,12 +121,12 @@ export function readShareRecord({ key, value }: CoordinatorRecord): ShareRecord 
     deliveryCompleteCount,
     createdMs: read.createTimestamp,
     writtenMs: read.writeTimestamp,
-    batches: read.stateBatches.map(batchOf),
+    batches: read.stateBatches.map(copyBatch),
   };
   return { ...id, kind: 'snapshot', snapshot };
 }
 
-const batchOf = ({ firstOffset, lastOffset, deliveryState, deliveryCount }: StoredBatch): StoredBatch => ({
+const copyBatch = ({ firstOffset, lastOffset, deliveryState, deliveryCount }: StateBatch): StateBatch => ({
   firstOffset,
   lastOffset,
   deliveryState,

@@ -20,13 +20,13 @@ import {
   type SharePartitionId,
   type ShareSnapshot,
 } from './share-records.ts';
-import type { ShareStateSettings } from './share-state-settings.ts';
-import { layOver } from './stored-batches.ts';
+import type { ShareCoordinatorConfig } from './share-state-settings.ts';
+import { combineBatches } from './stored-batches.ts';
 
 /** The current state of one share partition. */
 export interface ShareEntry extends ShareSnapshot, SharePartitionId {
   /** The log offset of the latest snapshot. */
-  readonly snapshotAt: number;
+  readonly snapshotOffset: number;
   /** The number of update records since that snapshot. */
   readonly updates: number;
 }
@@ -42,10 +42,10 @@ export type ShareDecision = Decision<ShareChange>;
 const ENTRY_BYTES = 600;
 const BATCH_BYTES = 80;
 /** Maximum number of snapshots, and of tombstones, written per prune. */
-const SNAPSHOTS_AT_ONCE = 500;
+const MAX_SNAPSHOTS_PER_PRUNE = 500;
 
-export class ShareState implements CoordinatorState<ShareChange> {
-  readonly settings: ShareStateSettings;
+export class ShareCoordinatorShard implements CoordinatorState<ShareChange> {
+  readonly config: ShareCoordinatorConfig;
   readonly #entries: UndoMap<string, ShareEntry>;
   readonly #hasPartition: (topicId: string, partition: number) => boolean;
   #bytes = 0;
@@ -56,14 +56,14 @@ export class ShareState implements CoordinatorState<ShareChange> {
 
   /** @param hasPartition whether the topic partition still exists */
   constructor(
-    settings: ShareStateSettings,
+    config: ShareCoordinatorConfig,
     undo: UndoLog,
     hasPartition: (topicId: string, partition: number) => boolean,
   ) {
-    this.settings = settings;
+    this.config = config;
     this.#hasPartition = hasPartition;
     this.#entries = new UndoMap(undo, (before, after) => {
-      this.#bytes += bytesOf(after) - bytesOf(before);
+      this.#bytes += entryBytes(after) - entryBytes(before);
     });
   }
 
@@ -98,7 +98,7 @@ export class ShareState implements CoordinatorState<ShareChange> {
           topicId,
           partition,
           ...read.snapshot,
-          snapshotAt: offset,
+          snapshotOffset: offset,
           updates: 0,
         });
       return;
@@ -112,7 +112,7 @@ export class ShareState implements CoordinatorState<ShareChange> {
       startOffset,
       leaderEpoch: update.leaderEpoch === -1 ? entry.leaderEpoch : update.leaderEpoch,
       deliveryCompleteCount: update.deliveryCompleteCount,
-      batches: layOver(entry.batches, update.batches, startOffset),
+      batches: combineBatches(entry.batches, update.batches, startOffset),
       updates: entry.updates + 1,
     });
   }
@@ -121,11 +121,11 @@ export class ShareState implements CoordinatorState<ShareChange> {
     this.#nextPruneMs = nextMs;
   }
 
-  loaded(context: DecisionContext): ShareDecision {
+  onLoaded(context: DecisionContext): ShareDecision {
     return { records: [], changes: [this.#nextPrune(context)], replies: [] };
   }
 
-  rolledBack(): void {}
+  onRollback(): void {}
 
   nextDeadline(): number | undefined {
     return this.#nextPruneMs === Infinity ? undefined : this.#nextPruneMs;
@@ -137,19 +137,19 @@ export class ShareState implements CoordinatorState<ShareChange> {
    */
   expire(context: DecisionContext): ShareDecision {
     const changes = [this.#nextPrune(context)];
-    const oldest = [...this.#entries.values()].sort((one, other) => one.snapshotAt - other.snapshotAt);
-    const beforeOffset = oldest[0]?.snapshotAt ?? this.#endOffset;
+    const oldest = [...this.#entries.values()].sort((a, b) => a.snapshotOffset - b.snapshotOffset);
+    const beforeOffset = oldest[0]?.snapshotOffset ?? this.#endOffset;
     const effects: PruneLog[] = beforeOffset > this.#prunedBefore ? [{ beforeOffset }] : [];
     this.#prunedBefore = Math.max(this.#prunedBefore, beforeOffset);
-    const isFarBack = ({ snapshotAt }: ShareEntry): boolean =>
-      this.#endOffset - snapshotAt > this.settings.maxRecordsBehind + this.#entries.size;
-    const gone = oldest.filter(({ topicId, partition }) => !this.#hasPartition(topicId, partition));
-    const kept = oldest
-      .slice(0, SNAPSHOTS_AT_ONCE)
-      .filter((entry) => isFarBack(entry) && !gone.includes(entry));
+    const isOldSnapshot = ({ snapshotOffset }: ShareEntry): boolean =>
+      this.#endOffset - snapshotOffset > this.config.maxSnapshotLag + this.#entries.size;
+    const deleted = oldest.filter(({ topicId, partition }) => !this.#hasPartition(topicId, partition));
+    const stale = oldest
+      .slice(0, MAX_SNAPSHOTS_PER_PRUNE)
+      .filter((entry) => isOldSnapshot(entry) && !deleted.includes(entry));
     const records = [
-      ...gone.slice(0, SNAPSHOTS_AT_ONCE).map((entry) => shareTombstone(entry)),
-      ...kept.map((entry) => snapshotRecord(entry, { ...entry, snapshotEpoch: entry.snapshotEpoch + 1 })),
+      ...deleted.slice(0, MAX_SNAPSHOTS_PER_PRUNE).map((entry) => shareTombstone(entry)),
+      ...stale.map((entry) => snapshotRecord(entry, { ...entry, snapshotEpoch: entry.snapshotEpoch + 1 })),
     ];
     const prune: ShareDecision = { records: [], changes, replies: [], effects };
     // The records may be split across batches, so the effect goes in a separate part.
@@ -157,9 +157,9 @@ export class ShareState implements CoordinatorState<ShareChange> {
   }
 
   #nextPrune({ monotonicMs }: DecisionContext): ShareChange {
-    return { kind: 'pruned', nextMs: monotonicMs + this.settings.pruneIntervalMs };
+    return { kind: 'pruned', nextMs: monotonicMs + this.config.pruneIntervalMs };
   }
 }
 
-const bytesOf = (entry: ShareEntry | undefined): number =>
+const entryBytes = (entry: ShareEntry | undefined): number =>
   entry === undefined ? 0 : ENTRY_BYTES + entry.groupId.length * 2 + entry.batches.length * BATCH_BYTES;

@@ -7,10 +7,10 @@
 //   result    [2-4 available x1][5-19 acknowledged         ]
 
 /** The values used on the wire. */
-export const StoredState = { AVAILABLE: 0, ACKNOWLEDGED: 2, ARCHIVED: 4 } as const;
-export type StoredState = (typeof StoredState)[keyof typeof StoredState];
+export const StoredDeliveryState = { AVAILABLE: 0, ACKNOWLEDGED: 2, ARCHIVED: 4 } as const;
+export type StoredDeliveryState = (typeof StoredDeliveryState)[keyof typeof StoredDeliveryState];
 
-export interface StoredBatch {
+export interface StateBatch {
   readonly firstOffset: number;
   readonly lastOffset: number;
   readonly deliveryState: number;
@@ -18,38 +18,38 @@ export interface StoredBatch {
 }
 
 /** Overlays `newer` on `stored`. Returns batches sorted by offset, with nothing below `startOffset`. */
-export function layOver(
-  known: readonly StoredBatch[],
-  newer: readonly StoredBatch[],
+export function combineBatches(
+  stored: readonly StateBatch[],
+  newer: readonly StateBatch[],
   startOffset: number,
-): readonly StoredBatch[] {
-  const batches: StoredBatch[] = [];
-  for (const batch of merged(known, flattened(newer))) {
+): readonly StateBatch[] {
+  const batches: StateBatch[] = [];
+  for (const batch of mergeSorted(stored, flatten(newer))) {
     if (batch.lastOffset < startOffset) continue;
     const firstOffset = Math.max(batch.firstOffset, startOffset);
     const last = batches.at(-1);
-    if (last !== undefined && isContinued(last, batch))
+    if (last !== undefined && canCoalesce(last, batch))
       batches[batches.length - 1] = { ...last, lastOffset: batch.lastOffset };
     else batches.push(firstOffset === batch.firstOffset ? batch : { ...batch, firstOffset });
   }
   return batches;
 }
 
-const isContinued = (last: StoredBatch, next: StoredBatch): boolean =>
+const canCoalesce = (last: StateBatch, next: StateBatch): boolean =>
   last.lastOffset + 1 === next.firstOffset &&
   last.deliveryState === next.deliveryState &&
   last.deliveryCount === next.deliveryCount;
 
 /** Sorts batches by offset, with later ones overriding earlier ones. Merge sort avoids quadratic time. */
-function flattened(batches: readonly StoredBatch[]): readonly StoredBatch[] {
+function flatten(batches: readonly StateBatch[]): readonly StateBatch[] {
   if (batches.length <= 1) return batches;
   const half = batches.length >>> 1;
-  return merged(flattened(batches.slice(0, half)), flattened(batches.slice(half)));
+  return mergeSorted(flatten(batches.slice(0, half)), flatten(batches.slice(half)));
 }
 
 /** Merges two sorted lists. Where they overlap, `over` takes precedence. */
-function merged(under: readonly StoredBatch[], over: readonly StoredBatch[]): readonly StoredBatch[] {
-  const result: StoredBatch[] = [];
+function mergeSorted(under: readonly StateBatch[], over: readonly StateBatch[]): readonly StateBatch[] {
+  const result: StateBatch[] = [];
   let at = 0;
   let old = under[0];
   for (const batch of over) {

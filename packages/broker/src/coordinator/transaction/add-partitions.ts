@@ -2,10 +2,10 @@
 // they were added.
 import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
 import type { DecisionContext } from '../coordinator-shard.ts';
-import type { Transaction } from './transaction.ts';
-import { hasAll, hasPartition, type TopicOfPartitions } from './transaction-partitions.ts';
-import { answered, stored } from './transaction-decision.ts';
-import type { TransactionDecision, TransactionState } from './transaction-state.ts';
+import type { TransactionMetadata } from './transaction.ts';
+import { hasAll, hasPartition, type TopicPartitionList } from './transaction-partitions.ts';
+import { respondWith, storeTransaction } from './transaction-decision.ts';
+import type { TransactionDecision, TransactionStateManager } from './transaction-state.ts';
 import { isPrepared } from './transaction-status.ts';
 import { addToTransaction } from './transaction-transitions.ts';
 
@@ -13,24 +13,24 @@ export interface PartitionsToAdd {
   readonly transactionalId: string;
   readonly producerId: number;
   readonly producerEpoch: number;
-  readonly topics: readonly TopicOfPartitions[];
+  readonly topics: readonly TopicPartitionList[];
 }
 
 /** Responds with an ErrorName. */
 export function addPartitions(
-  state: TransactionState,
+  state: TransactionStateManager,
   context: DecisionContext,
   request: PartitionsToAdd,
   clientTransactionVersion: number,
 ): TransactionDecision {
   const transaction = state.transaction(request.transactionalId);
-  const problem = problemWith(transaction, request);
-  if (problem !== undefined || transaction === undefined) return answered(context, problem);
+  const error = validateProducer(transaction, request);
+  if (error !== undefined || transaction === undefined) return respondWith(context, error);
   if (transaction.status === 'Ongoing' && hasAll(transaction.partitions, request.topics))
-    return answered(context, 'NONE' satisfies ErrorName);
+    return respondWith(context, 'NONE' satisfies ErrorName);
   const next = addToTransaction(transaction, request.topics, clientTransactionVersion, context.nowMs);
-  if (!state.hasRoomFor(next)) return answered(context, 'COORDINATOR_NOT_AVAILABLE' satisfies ErrorName);
-  return stored(state, context, next, 'NONE' satisfies ErrorName);
+  if (!state.hasMemoryFor(next)) return respondWith(context, 'COORDINATOR_NOT_AVAILABLE' satisfies ErrorName);
+  return storeTransaction(state, context, next, 'NONE' satisfies ErrorName);
 }
 
 /**
@@ -38,22 +38,22 @@ export function addPartitions(
  * other.
  */
 export function verifyPartitions(
-  state: TransactionState,
+  state: TransactionStateManager,
   context: DecisionContext,
   request: PartitionsToAdd,
 ): TransactionDecision {
   const transaction = state.transaction(request.transactionalId);
-  const problem = problemWith(transaction, request);
+  const error = validateProducer(transaction, request);
   const verified: VerifiedPartitions = (topic, partition) =>
-    problem ??
+    error ??
     (hasPartition(transaction?.partitions ?? new Map(), topic, partition) ? 'NONE' : 'TRANSACTION_ABORTABLE');
-  return answered(context, verified);
+  return respondWith(context, verified);
 }
 
 export type VerifiedPartitions = (topic: string, partition: number) => ErrorName;
 
-function problemWith(
-  transaction: Transaction | undefined,
+function validateProducer(
+  transaction: TransactionMetadata | undefined,
   { producerId, producerEpoch }: PartitionsToAdd,
 ): ErrorName | undefined {
   if (transaction === undefined || transaction.producerId !== producerId)

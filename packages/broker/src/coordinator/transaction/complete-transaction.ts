@@ -1,9 +1,9 @@
 import type { DecisionContext } from '../coordinator-shard.ts';
-import type { Transaction } from './transaction.ts';
-import { answered, stored } from './transaction-decision.ts';
-import type { TransactionDecision, TransactionState } from './transaction-state.ts';
+import type { TransactionMetadata } from './transaction.ts';
+import { respondWith, storeTransaction } from './transaction-decision.ts';
+import type { TransactionDecision, TransactionStateManager } from './transaction-state.ts';
 import { isPrepared } from './transaction-status.ts';
-import { complete } from './transaction-transitions.ts';
+import { prepareComplete } from './transaction-transitions.ts';
 
 /**
  * Completes a prepared transaction once all of its markers are durable.
@@ -11,17 +11,17 @@ import { complete } from './transaction-transitions.ts';
  *   affected.
  */
 export function completeTransaction(
-  state: TransactionState,
+  state: TransactionStateManager,
   context: DecisionContext,
-  decided: Transaction,
+  prepared: TransactionMetadata,
 ): TransactionDecision {
-  const transaction = state.transaction(decided.transactionalId);
-  const same =
+  const transaction = state.transaction(prepared.transactionalId);
+  const isSame =
     transaction !== undefined &&
     isPrepared(transaction.status) &&
-    transaction.status === decided.status &&
-    transaction.producerId === decided.producerId &&
-    transaction.producerEpoch === decided.producerEpoch;
-  if (!same) return answered(context, undefined);
-  return stored(state, context, complete(transaction, context.nowMs), undefined);
+    transaction.status === prepared.status &&
+    transaction.producerId === prepared.producerId &&
+    transaction.producerEpoch === prepared.producerEpoch;
+  if (!isSame) return respondWith(context, undefined);
+  return storeTransaction(state, context, prepareComplete(transaction, context.nowMs), undefined);
 }

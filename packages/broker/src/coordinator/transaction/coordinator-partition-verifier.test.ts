@@ -8,34 +8,34 @@ import type {
 } from '@moldau/protocol/generated/add-partitions-to-txn.ts';
 import { ErrorCode, errorName } from '@moldau/protocol/generated/errors.ts';
 import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
-import { CoordinatorPartitionVerifier } from './coordinator-partition-verifier.ts';
+import { AddPartitionsToTxnManager } from './coordinator-partition-verifier.ts';
 
-const OWN = 1;
-const OTHER = 2;
+const LOCAL = 1;
+const REMOTE = 2;
 
-interface Asked {
+interface SentRequest {
   readonly brokerId: number;
   readonly request: AddPartitionsToTxnRequest;
-  answer(errorOf?: (topic: string, partition: number) => ErrorCode, whole?: ErrorCode): Promise<void>;
+  respond(getError?: (topic: string, partition: number) => ErrorCode, topLevelError?: ErrorCode): Promise<void>;
   fail(): Promise<void>;
 }
 
-function start(coordinator: number | null = OTHER) {
+function start(coordinator: number | null = REMOTE) {
   const clock = new SimulatedClock();
-  const asked: Asked[] = [];
-  const verifier = new CoordinatorPartitionVerifier({
+  const sent: SentRequest[] = [];
+  const verifier = new AddPartitionsToTxnManager({
     clock,
-    brokerId: OWN,
-    coordinatorOf: () => coordinator ?? undefined,
+    brokerId: LOCAL,
+    findCoordinator: () => coordinator ?? undefined,
     addPartitionsToTxn: (brokerId, request) =>
       new Promise<AddPartitionsToTxnResponse>((resolve, reject) => {
-        asked.push({
+        sent.push({
           brokerId,
           request,
-          answer: async (errorOf = () => ErrorCode.NONE, whole = ErrorCode.NONE) => {
+          respond: async (getError = () => ErrorCode.NONE, topLevelError = ErrorCode.NONE) => {
             resolve({
               throttleTimeMs: 0,
-              errorCode: whole,
+              errorCode: topLevelError,
               resultsByTopicV3AndBelow: [],
               resultsByTransaction: request.transactions.map(({ transactionalId, topics }) => ({
                 transactionalId,
@@ -43,7 +43,7 @@ function start(coordinator: number | null = OTHER) {
                   name,
                   resultsByPartition: partitions.map((partitionIndex) => ({
                     partitionIndex,
-                    partitionErrorCode: errorOf(name, partitionIndex),
+                    partitionErrorCode: getError(name, partitionIndex),
                   })),
                 })),
               })),
@@ -57,26 +57,26 @@ function start(coordinator: number | null = OTHER) {
         });
       }),
   });
-  const answers: string[] = [];
-  const ask = (partition: number, mode: 'verify' | 'add' = 'verify', producerEpoch = 3, id = 'x'): void => {
+  const responses: string[] = [];
+  const verify = (partition: number, mode: 'verify' | 'add' = 'verify', producerEpoch = 3, id = 'x'): void => {
     void verifier
-      .ask({ transactionalId: id, producerId: 7, producerEpoch, topic: 't', partition }, mode)
-      .then((error) => answers.push(`${partition} ${errorName(error)}`));
+      .verifyOrAdd({ transactionalId: id, producerId: 7, producerEpoch, topic: 't', partition }, mode)
+      .then((error) => responses.push(`${partition} ${errorName(error)}`));
   };
-  return { clock, asked, answers, ask };
+  return { clock, sent, responses, verify };
 }
 
 void test('batches calls for a remote broker while a request is in flight', async () => {
-  const { asked, answers, ask } = start();
-  for (const partition of [0, 1, 2]) ask(partition);
-  ask(2);
-  ask(3, 'verify', 3, 'y');
-  ask(4, 'add');
-  assert.equal(asked.length, 1);
-  await asked[0]!.answer();
-  assert.deepEqual(answers, ['0 NONE']);
+  const { sent, responses, verify } = start();
+  for (const partition of [0, 1, 2]) verify(partition);
+  verify(2);
+  verify(3, 'verify', 3, 'y');
+  verify(4, 'add');
+  assert.equal(sent.length, 1);
+  await sent[0]!.respond();
+  assert.deepEqual(responses, ['0 NONE']);
   assert.deepEqual(
-    asked[1]!.request.transactions.map(({ transactionalId, verifyOnly, topics }) => ({
+    sent[1]!.request.transactions.map(({ transactionalId, verifyOnly, topics }) => ({
       transactionalId,
       verifyOnly,
       partitions: topics[0]?.partitions,
@@ -87,10 +87,10 @@ void test('batches calls for a remote broker while a request is in flight', asyn
       { transactionalId: 'x', verifyOnly: false, partitions: [4] },
     ],
   );
-  await asked[1]!.answer((_topic, partition) =>
+  await sent[1]!.respond((_topic, partition) =>
     partition === 2 ? ErrorCode.TRANSACTION_ABORTABLE : ErrorCode.NONE,
   );
-  assert.deepEqual(answers.slice(1).toSorted(), [
+  assert.deepEqual(responses.slice(1).toSorted(), [
     '1 NONE',
     '2 TRANSACTION_ABORTABLE',
     '2 TRANSACTION_ABORTABLE',
@@ -100,28 +100,28 @@ void test('batches calls for a remote broker while a request is in flight', asyn
 });
 
 void test('batches calls for the local broker per tick and does not wait for earlier responses', async () => {
-  const { asked, answers, ask, clock } = start(OWN);
-  for (const partition of [0, 1, 2]) ask(partition, 'add');
-  assert.equal(asked.length, 0);
+  const { sent, responses, verify, clock } = start(LOCAL);
+  for (const partition of [0, 1, 2]) verify(partition, 'add');
+  assert.equal(sent.length, 0);
   clock.advance(0);
-  assert.deepEqual(asked[0]!.request.transactions[0]!.topics, [{ name: 't', partitions: [0, 1, 2] }]);
-  ask(3, 'add');
+  assert.deepEqual(sent[0]!.request.transactions[0]!.topics, [{ name: 't', partitions: [0, 1, 2] }]);
+  verify(3, 'add');
   clock.advance(0);
-  assert.equal(asked.length, 2);
-  await asked[1]!.answer();
-  assert.deepEqual(answers, ['3 NONE']);
+  assert.equal(sent.length, 2);
+  await sent[1]!.respond();
+  assert.deepEqual(responses, ['3 NONE']);
 });
 
 void test('distinguishes two producers with the same transactional ID', async () => {
-  const { asked, answers, ask, clock } = start(OWN);
-  ask(0, 'add', 3);
-  ask(0, 'add', 4);
+  const { sent, responses, verify, clock } = start(LOCAL);
+  verify(0, 'add', 3);
+  verify(0, 'add', 4);
   clock.advance(0);
-  const epochs = asked[0]!.request.transactions.map(({ producerEpoch }) => producerEpoch);
+  const epochs = sent[0]!.request.transactions.map(({ producerEpoch }) => producerEpoch);
   assert.deepEqual(epochs, [3, 4]);
-  let answered = 0;
-  await asked[0]!.answer(() => (answered++ === 0 ? ErrorCode.PRODUCER_FENCED : ErrorCode.NONE));
-  assert.deepEqual(answers, ['0 INVALID_PRODUCER_EPOCH', '0 NONE']);
+  let responseCount = 0;
+  await sent[0]!.respond(() => (responseCount++ === 0 ? ErrorCode.PRODUCER_FENCED : ErrorCode.NONE));
+  assert.deepEqual(responses, ['0 INVALID_PRODUCER_EPOCH', '0 NONE']);
 });
 
 for (const [error, verified, added] of [
@@ -133,28 +133,28 @@ for (const [error, verified, added] of [
   ['COORDINATOR_NOT_AVAILABLE', 'NOT_ENOUGH_REPLICAS', 'NOT_ENOUGH_REPLICAS'],
 ] as const) {
   void test(`translates the coordinator error ${error} to ${verified} for verification`, async () => {
-    const { asked, answers, ask } = start();
-    ask(0, 'verify');
-    ask(1, 'add');
-    await asked[0]!.answer(() => ErrorCode[error]);
-    await asked[1]!.answer(() => ErrorCode[error]);
-    assert.deepEqual(answers, [`0 ${verified}`, `1 ${added}`]);
+    const { sent, responses, verify } = start();
+    verify(0, 'verify');
+    verify(1, 'add');
+    await sent[0]!.respond(() => ErrorCode[error]);
+    await sent[1]!.respond(() => ErrorCode[error]);
+    assert.deepEqual(responses, [`0 ${verified}`, `1 ${added}`]);
   });
 }
 
 void test('never reports success without a coordinator, a response or a matching result', async () => {
-  const nobody = start(null);
-  nobody.ask(0);
+  const noCoordinator = start(null);
+  noCoordinator.verify(0);
   await setImmediate();
-  assert.deepEqual(nobody.answers, ['0 NOT_ENOUGH_REPLICAS']);
-  const { asked, answers, ask } = start();
-  ask(0);
-  ask(1);
-  await asked[0]!.fail();
-  assert.deepEqual(answers, ['0 NOT_ENOUGH_REPLICAS']);
-  ask(2);
-  asked[1]!.request.transactions.length = 0;
-  await asked[1]!.answer();
-  await asked[2]!.answer(() => ErrorCode.NONE, ErrorCode.CLUSTER_AUTHORIZATION_FAILED);
-  assert.deepEqual(answers.slice(1), ['1 NOT_ENOUGH_REPLICAS', '2 CLUSTER_AUTHORIZATION_FAILED']);
+  assert.deepEqual(noCoordinator.responses, ['0 NOT_ENOUGH_REPLICAS']);
+  const { sent, responses, verify } = start();
+  verify(0);
+  verify(1);
+  await sent[0]!.fail();
+  assert.deepEqual(responses, ['0 NOT_ENOUGH_REPLICAS']);
+  verify(2);
+  sent[1]!.request.transactions.length = 0;
+  await sent[1]!.respond();
+  await sent[2]!.respond(() => ErrorCode.NONE, ErrorCode.CLUSTER_AUTHORIZATION_FAILED);
+  assert.deepEqual(responses.slice(1), ['1 NOT_ENOUGH_REPLICAS', '2 CLUSTER_AUTHORIZATION_FAILED']);
 });

@@ -25,7 +25,7 @@ export interface PartitionVerifierOptions {
   readonly clock: Clock;
   readonly brokerId: number;
   /** Returns the ID of the coordinating broker, or undefined if there currently is none. */
-  coordinatorOf(transactionalId: string): number | undefined;
+  findCoordinator(transactionalId: string): number | undefined;
   addPartitionsToTxn(
     brokerId: number,
     request: AddPartitionsToTxnRequest,
@@ -45,11 +45,11 @@ interface Batch {
 interface BrokerBatches {
   /** Keyed by mode, producer and transactional ID. */
   waiting: Map<string, Batch>;
-  asks: number;
-  underWay: boolean;
+  pendingCalls: number;
+  inFlight: boolean;
 }
 
-export class CoordinatorPartitionVerifier implements PartitionVerifier {
+export class AddPartitionsToTxnManager implements PartitionVerifier {
   readonly #options: PartitionVerifierOptions;
   readonly #brokers = new Map<number, BrokerBatches>();
 
@@ -57,23 +57,23 @@ export class CoordinatorPartitionVerifier implements PartitionVerifier {
     this.#options = options;
   }
 
-  ask(partition: TransactionPartition, mode: Mode): Promise<ErrorCode> {
-    const brokerId = this.#options.coordinatorOf(partition.transactionalId);
+  verifyOrAdd(partition: TransactionPartition, mode: Mode): Promise<ErrorCode> {
+    const brokerId = this.#options.findCoordinator(partition.transactionalId);
     if (brokerId === undefined) return Promise.resolve(ErrorCode.NOT_ENOUGH_REPLICAS);
     let broker = this.#brokers.get(brokerId);
     if (broker === undefined)
-      this.#brokers.set(brokerId, (broker = { waiting: new Map(), asks: 0, underWay: false }));
-    const known = broker;
-    if (known.asks >= MAX_WAITING) return Promise.resolve(ErrorCode.NOT_ENOUGH_REPLICAS);
-    known.asks++;
-    const answered = new Promise<ErrorCode>((resolve) => addTo(known.waiting, partition, mode, resolve));
-    this.#flush(brokerId, known);
-    return answered;
+      this.#brokers.set(brokerId, (broker = { waiting: new Map(), pendingCalls: 0, inFlight: false }));
+    const brokerBatches = broker;
+    if (brokerBatches.pendingCalls >= MAX_WAITING) return Promise.resolve(ErrorCode.NOT_ENOUGH_REPLICAS);
+    brokerBatches.pendingCalls++;
+    const result = new Promise<ErrorCode>((resolve) => addTo(brokerBatches.waiting, partition, mode, resolve));
+    this.#flush(brokerId, brokerBatches);
+    return result;
   }
 
   #flush(brokerId: number, broker: BrokerBatches): void {
-    if (broker.underWay || broker.waiting.size === 0) return;
-    broker.underWay = true;
+    if (broker.inFlight || broker.waiting.size === 0) return;
+    broker.inFlight = true;
     if (brokerId !== this.#options.brokerId) {
       this.#send(brokerId, broker, () => this.#next(brokerId, broker));
       return;
@@ -85,7 +85,7 @@ export class CoordinatorPartitionVerifier implements PartitionVerifier {
   }
 
   #next(brokerId: number, broker: BrokerBatches): void {
-    broker.underWay = false;
+    broker.inFlight = false;
     this.#flush(brokerId, broker);
   }
 
@@ -96,19 +96,19 @@ export class CoordinatorPartitionVerifier implements PartitionVerifier {
       broker.waiting.delete(key);
       batches.push(batch);
     }
-    const settle = (errorOf: (batch: number, topic: string, partition: number) => ErrorCode): void => {
+    const complete = (getError: (batch: number, topic: string, partition: number) => ErrorCode): void => {
       for (const [index, batch] of batches.entries())
         for (const [topic, partitions] of batch.topics)
           for (const [partition, waiters] of partitions) {
-            broker.asks -= waiters.length;
-            for (const resolve of waiters) resolve(asked(errorOf(index, topic, partition), batch.mode));
+            broker.pendingCalls -= waiters.length;
+            for (const resolve of waiters) resolve(toProducerError(getError(index, topic, partition), batch.mode));
           }
       done();
     };
-    const request = newAddPartitionsToTxnRequest({ transactions: batches.map(transactionOf) });
+    const request = newAddPartitionsToTxnRequest({ transactions: batches.map(toRequestTransaction) });
     this.#options.addPartitionsToTxn(brokerId, request).then(
-      (response) => settle(errorsOf(response)),
-      () => settle(() => ErrorCode.NETWORK_EXCEPTION),
+      (response) => complete(indexErrors(response)),
+      () => complete(() => ErrorCode.NETWORK_EXCEPTION),
     );
   }
 }
@@ -130,7 +130,7 @@ function addTo(
   else waiters.push(resolve);
 }
 
-const transactionOf = ({ first, mode, topics }: Batch): AddPartitionsToTxnTransaction => ({
+const toRequestTransaction = ({ first, mode, topics }: Batch): AddPartitionsToTxnTransaction => ({
   transactionalId: first.transactionalId,
   producerId: first.producerId,
   producerEpoch: first.producerEpoch,
@@ -142,7 +142,7 @@ const transactionOf = ({ first, mode, topics }: Batch): AddPartitionsToTxnTransa
  * Matches results by position, because one transactional ID can appear twice with different producers. Moldau
  * brokers preserve the request order.
  */
-function errorsOf(
+function indexErrors(
   response: AddPartitionsToTxnResponse,
 ): (batch: number, topic: string, partition: number) => ErrorCode {
   const all = response.resultsByTransaction.map(
@@ -166,7 +166,7 @@ function errorsOf(
 }
 
 /** Translates the coordinator's error to one that producers can handle. */
-function asked(error: ErrorCode, mode: Mode): ErrorCode {
+function toProducerError(error: ErrorCode, mode: Mode): ErrorCode {
   switch (error) {
     case ErrorCode.PRODUCER_FENCED:
       return ErrorCode.INVALID_PRODUCER_EPOCH;

@@ -1,24 +1,24 @@
 import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
 import type { DecisionContext } from '../coordinator-shard.ts';
-import type { Transaction } from './transaction.ts';
-import { answered } from './transaction-decision.ts';
-import type { TransactionDecision, TransactionState } from './transaction-state.ts';
+import type { TransactionMetadata } from './transaction.ts';
+import { respondWith } from './transaction-decision.ts';
+import type { TransactionDecision, TransactionStateManager } from './transaction-state.ts';
 import type { TransactionStatus } from './transaction-status.ts';
 
 export type DescribedTransaction =
-  | { readonly error: 'NONE'; readonly transaction: Transaction }
+  | { readonly error: 'NONE'; readonly transaction: TransactionMetadata }
   | { readonly error: Exclude<ErrorName, 'NONE'> };
 
 /** Responds with a DescribedTransaction. */
 export function describeTransaction(
-  state: TransactionState,
+  state: TransactionStateManager,
   context: DecisionContext,
   transactionalId: string,
 ): TransactionDecision {
   const transaction = state.transaction(transactionalId);
-  const answer: DescribedTransaction =
+  const response: DescribedTransaction =
     transaction === undefined ? { error: 'TRANSACTIONAL_ID_NOT_FOUND' } : { error: 'NONE', transaction };
-  return answered(context, answer);
+  return respondWith(context, response);
 }
 
 /** A transaction must match every filter that is defined. */
@@ -31,7 +31,7 @@ export interface TransactionFilter {
 
 /** Responds with the matching transactions. */
 export function listTransactions(
-  state: TransactionState,
+  state: TransactionStateManager,
   context: DecisionContext,
   { statuses, producerIds, openForMs }: TransactionFilter,
 ): TransactionDecision {
@@ -41,5 +41,5 @@ export function listTransactions(
       producerIds?.has(producerId) !== false &&
       (openForMs === undefined || context.nowMs - startMs > openForMs),
   );
-  return answered(context, found);
+  return respondWith(context, found);
 }

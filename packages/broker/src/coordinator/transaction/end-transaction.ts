@@ -22,11 +22,11 @@ import {
   isEpochExhausted,
   LAST_USABLE_EPOCH,
   NO_PRODUCER_ID,
-  type Transaction,
+  type TransactionMetadata,
 } from './transaction.ts';
-import { NO_PRODUCER_ID_AT_HAND, refused, type ProducerAnswer } from './transaction-answer.ts';
-import { answered, stored } from './transaction-decision.ts';
-import type { TransactionDecision, TransactionState } from './transaction-state.ts';
+import { NEEDS_PRODUCER_ID, withoutProducer, type ProducerResult } from './transaction-answer.ts';
+import { respondWith, storeTransaction } from './transaction-decision.ts';
+import type { TransactionDecision, TransactionStateManager } from './transaction-state.ts';
 import { isComplete, isPrepared } from './transaction-status.ts';
 import { fenceAndAbort, prepareEnd } from './transaction-transitions.ts';
 
@@ -44,90 +44,90 @@ export interface TransactionToEnd {
  * epoch to use next.
  */
 export function endTransaction(
-  state: TransactionState,
+  state: TransactionStateManager,
   context: DecisionContext,
   request: TransactionToEnd,
 ): TransactionDecision {
   const transaction = state.transaction(request.transactionalId);
-  if (transaction === undefined) return answered(context, refused('INVALID_PRODUCER_ID_MAPPING'));
+  if (transaction === undefined) return respondWith(context, withoutProducer('INVALID_PRODUCER_ID_MAPPING'));
   return request.clientTransactionVersion >= EPOCH_BUMP_VERSION
-    ? endWithRaise(state, context, transaction, request)
-    : endWithoutRaise(state, context, transaction, request);
+    ? endWithEpochBump(state, context, transaction, request)
+    : endWithoutEpochBump(state, context, transaction, request);
 }
 
-function endWithoutRaise(
-  state: TransactionState,
+function endWithoutEpochBump(
+  state: TransactionStateManager,
   context: DecisionContext,
-  transaction: Transaction,
+  transaction: TransactionMetadata,
   { producerId, producerEpoch, committed }: TransactionToEnd,
 ): TransactionDecision {
-  const refuse = (error: ErrorName) => answered(context, refused(error));
-  if (transaction.producerId !== producerId) return refuse('INVALID_PRODUCER_ID_MAPPING');
-  if (transaction.producerEpoch !== producerEpoch) return refuse('PRODUCER_FENCED');
+  const respondWithError = (error: ErrorName) => respondWith(context, withoutProducer(error));
+  if (transaction.producerId !== producerId) return respondWithError('INVALID_PRODUCER_ID_MAPPING');
+  if (transaction.producerEpoch !== producerEpoch) return respondWithError('PRODUCER_FENCED');
   if (transaction.status === 'Ongoing') {
     const status = committed ? 'PrepareCommit' : 'PrepareAbort';
     const next = prepareEnd(transaction, status, 0, NO_PRODUCER_ID, context.nowMs);
-    return stored(state, context, next, refused('NONE'));
+    return storeTransaction(state, context, next, withoutProducer('NONE'));
   }
-  if (isPrepared(transaction.status)) return refuse('CONCURRENT_TRANSACTIONS');
-  return refuse(isSameEnd(transaction, committed) ? 'NONE' : 'INVALID_TXN_STATE');
+  if (isPrepared(transaction.status)) return respondWithError('CONCURRENT_TRANSACTIONS');
+  return respondWithError(isSameEnd(transaction, committed) ? 'NONE' : 'INVALID_TXN_STATE');
 }
 
-function endWithRaise(
-  state: TransactionState,
+function endWithEpochBump(
+  state: TransactionStateManager,
   context: DecisionContext,
-  transaction: Transaction,
+  transaction: TransactionMetadata,
   { producerId, producerEpoch, committed }: TransactionToEnd,
 ): TransactionDecision {
-  const refuse = (error: ErrorName) => answered(context, refused(error));
+  const respondWithError = (error: ErrorName) => respondWith(context, withoutProducer(error));
   const { status } = transaction;
-  if (isPrepared(status)) return refuse('CONCURRENT_TRANSACTIONS');
+  if (isPrepared(status)) return respondWithError('CONCURRENT_TRANSACTIONS');
   // Only a version 2 end bumps the epoch. After any other end, the previous epoch belongs to a fenced
   // producer.
-  const raisedBefore = transaction.clientTransactionVersion >= EPOCH_BUMP_VERSION;
-  const againWithNewId =
-    raisedBefore &&
+  const wasEpochBumped = transaction.clientTransactionVersion >= EPOCH_BUMP_VERSION;
+  const isRetryWithNewId =
+    wasEpochBumped &&
     transaction.previousProducerId === producerId &&
     producerEpoch === LAST_USABLE_EPOCH &&
     transaction.producerEpoch === 0;
-  const again = againWithNewId || (raisedBefore && transaction.producerEpoch === producerEpoch + 1);
-  const current = transaction.producerEpoch === producerEpoch;
-  if (transaction.producerId !== producerId && !againWithNewId) return refuse('INVALID_PRODUCER_ID_MAPPING');
-  if (!current && !(again && isComplete(status))) return refuse('PRODUCER_FENCED');
-  if (isComplete(status) && again) {
-    if (!isSameEnd(transaction, committed)) return refuse('INVALID_TXN_STATE');
+  const isRetry = isRetryWithNewId || (wasEpochBumped && transaction.producerEpoch === producerEpoch + 1);
+  const isCurrentEpoch = transaction.producerEpoch === producerEpoch;
+  if (transaction.producerId !== producerId && !isRetryWithNewId) return respondWithError('INVALID_PRODUCER_ID_MAPPING');
+  if (!isCurrentEpoch && !(isRetry && isComplete(status))) return respondWithError('PRODUCER_FENCED');
+  if (isComplete(status) && isRetry) {
+    if (!isSameEnd(transaction, committed)) return respondWithError('INVALID_TXN_STATE');
     const { producerId: id, producerEpoch: epoch } = transaction;
-    return answered(context, {
+    return respondWith(context, {
       error: 'NONE',
       producerId: id,
       producerEpoch: epoch,
-    } satisfies ProducerAnswer);
+    } satisfies ProducerResult);
   }
-  if (status !== 'Ongoing' && committed) return refuse('INVALID_TXN_STATE');
-  const next = raised(state, transaction, committed ? 'PrepareCommit' : 'PrepareAbort', context.nowMs);
-  if (next === undefined) return answered(context, NO_PRODUCER_ID_AT_HAND);
-  return stored(state, context, next, producerAfter(next));
+  if (status !== 'Ongoing' && committed) return respondWithError('INVALID_TXN_STATE');
+  const next = prepareWithEpochBump(state, transaction, committed ? 'PrepareCommit' : 'PrepareAbort', context.nowMs);
+  if (next === undefined) return respondWith(context, NEEDS_PRODUCER_ID);
+  return storeTransaction(state, context, next, nextProducer(next));
 }
 
 /** Returns the producer ID and epoch that the client uses for its next transaction. */
-const producerAfter = ({ producerId, producerEpoch, nextProducerId }: Transaction): ProducerAnswer =>
+const nextProducer = ({ producerId, producerEpoch, nextProducerId }: TransactionMetadata): ProducerResult =>
   nextProducerId === NO_PRODUCER_ID
     ? { error: 'NONE', producerId, producerEpoch }
     : { error: 'NONE', producerId: nextProducerId, producerEpoch: 0 };
 
-const isSameEnd = ({ status }: Transaction, committed: boolean): boolean =>
+const isSameEnd = ({ status }: TransactionMetadata, committed: boolean): boolean =>
   status === (committed ? 'CompleteCommit' : 'CompleteAbort');
 
 /**
  * Prepares the end and bumps the epoch. Returns undefined if the epoch is exhausted and no producer ID is
  * available.
  */
-function raised(
-  state: TransactionState,
-  transaction: Transaction,
+function prepareWithEpochBump(
+  state: TransactionStateManager,
+  transaction: TransactionMetadata,
   status: 'PrepareCommit' | 'PrepareAbort',
   nowMs: number,
-): Transaction | undefined {
+): TransactionMetadata | undefined {
   const next = isEpochExhausted(transaction.producerEpoch)
     ? state.environment.takeProducerId()
     : NO_PRODUCER_ID;
@@ -138,11 +138,11 @@ function raised(
  * Aborts an open transaction and bumps the epoch, which fences its producer.
  * @returns undefined if a new producer ID is needed and none is available
  */
-export const fence = (
-  state: TransactionState,
-  transaction: Transaction,
+export const fenceProducer = (
+  state: TransactionStateManager,
+  transaction: TransactionMetadata,
   nowMs: number,
-): Transaction | undefined =>
+): TransactionMetadata | undefined =>
   state.environment.transactionVersion() >= EPOCH_BUMP_VERSION
-    ? raised(state, transaction, 'PrepareAbort', nowMs)
+    ? prepareWithEpochBump(state, transaction, 'PrepareAbort', nowMs)
     : fenceAndAbort(transaction, nowMs);

@@ -5,19 +5,19 @@
 // ID was removed gets INVALID_PRODUCER_ID_MAPPING and must reinitialize. Its committed data is not affected.
 import type { DecisionContext } from '../coordinator-shard.ts';
 import type { CoordinatorRecord } from '../coordinator-log.ts';
-import type { Transaction } from './transaction.ts';
+import type { TransactionMetadata } from './transaction.ts';
 import { transactionBytes } from './transaction-memory.ts';
 import { transactionTombstone } from './transaction-records.ts';
-import type { TransactionDecision, TransactionState } from './transaction-state.ts';
+import type { TransactionDecision, TransactionStateManager } from './transaction-state.ts';
 import { isComplete } from './transaction-status.ts';
 
 /** Limits how long one eviction blocks the event loop. */
-const MAX_FORGOTTEN_AT_ONCE = 500;
+const MAX_EVICTIONS_PER_DECISION = 500;
 
-export function expireIds(state: TransactionState, context: DecisionContext): TransactionDecision {
-  const { idExpirationMs, removeExpiredIntervalMs } = state.environment.settings;
+export function expireIds(state: TransactionStateManager, context: DecisionContext): TransactionDecision {
+  const { idExpirationMs, removeExpiredIntervalMs } = state.environment.config;
   const oldestMs = context.nowMs - (context.expiryLagMs ?? 0) - idExpirationMs;
-  const expired = [...state.transactions()].filter((each) => isSilent(each) && each.lastUpdateMs <= oldestMs);
+  const expired = [...state.transactions()].filter((transaction) => isIdle(transaction) && transaction.lastUpdateMs <= oldestMs);
   return {
     records: expired.map(({ transactionalId }) => transactionTombstone(transactionalId)),
     splittable: true,
@@ -30,34 +30,34 @@ export function expireIds(state: TransactionState, context: DecisionContext): Tr
  * Evicts idle IDs until the shard uses at most `targetBytes`, or until MAX_EVICTIONS_PER_DECISION. Responds
  * with the number evicted.
  */
-export function forgetSilent(
-  state: TransactionState,
+export function evictIdleIds(
+  state: TransactionStateManager,
   context: DecisionContext,
-  enoughBytes: number,
+  targetBytes: number,
 ): TransactionDecision {
-  let [unused, silent, sumMs] = [0, 0, 0];
-  for (const each of state.transactions()) {
-    if (!isSilent(each)) continue;
-    silent += 1;
-    sumMs += context.nowMs - each.lastUpdateMs;
-    if (isUnused(each)) unused += 1;
+  let [unused, idle, sumMs] = [0, 0, 0];
+  for (const transaction of state.transactions()) {
+    if (!isIdle(transaction)) continue;
+    idle += 1;
+    sumMs += context.nowMs - transaction.lastUpdateMs;
+    if (isUnused(transaction)) unused += 1;
   }
-  const mayGo = (each: Transaction): boolean =>
-    unused > 0 ? isUnused(each) : isSilent(each) && context.nowMs - each.lastUpdateMs >= sumMs / silent;
+  const isEvictable = (transaction: TransactionMetadata): boolean =>
+    unused > 0 ? isUnused(transaction) : isIdle(transaction) && context.nowMs - transaction.lastUpdateMs >= sumMs / idle;
   const records: CoordinatorRecord[] = [];
   let bytes = state.storedBytes;
-  for (const each of state.transactions()) {
-    if (bytes <= enoughBytes || records.length === MAX_FORGOTTEN_AT_ONCE) break;
-    if (!mayGo(each)) continue;
-    records.push(transactionTombstone(each.transactionalId));
-    bytes -= transactionBytes(each);
+  for (const transaction of state.transactions()) {
+    if (bytes <= targetBytes || records.length === MAX_EVICTIONS_PER_DECISION) break;
+    if (!isEvictable(transaction)) continue;
+    records.push(transactionTombstone(transaction.transactionalId));
+    bytes -= transactionBytes(transaction);
   }
-  const replies = [{ to: context.reply, answer: records.length }];
+  const replies = [{ to: context.reply, response: records.length }];
   return { records, splittable: true, changes: [], replies };
 }
 
-const isSilent = ({ status }: Transaction): boolean => status === 'Empty' || isComplete(status);
+const isIdle = ({ status }: TransactionMetadata): boolean => status === 'Empty' || isComplete(status);
 
 /** Whether the ID was initialized once and never began a transaction. */
-const isUnused = ({ status, producerEpoch }: Transaction): boolean =>
+const isUnused = ({ status, producerEpoch }: TransactionMetadata): boolean =>
   status === 'Empty' && producerEpoch === 0;

@@ -4,20 +4,20 @@
 // InitProducerId with a transactional ID returns a producer ID and epoch. It fences the previous producer of
 // that ID and aborts its open transaction.
 import type { DecisionContext } from '../coordinator-shard.ts';
-import { fence } from './end-transaction.ts';
+import { fenceProducer } from './end-transaction.ts';
 import {
   isEpochExhausted,
   newTransaction,
   NO_PRODUCER_EPOCH,
   NO_TIMEOUT,
-  type Transaction,
+  type TransactionMetadata,
 } from './transaction.ts';
-import { NO_PRODUCER_ID_AT_HAND, refused, type ProducerAnswer } from './transaction-answer.ts';
-import type { TransactionSettings } from './transaction-settings.ts';
-import { answered, stored } from './transaction-decision.ts';
-import type { TransactionDecision, TransactionState } from './transaction-state.ts';
+import { NEEDS_PRODUCER_ID, withoutProducer, type ProducerResult } from './transaction-answer.ts';
+import type { TransactionCoordinatorConfig } from './transaction-settings.ts';
+import { respondWith, storeTransaction } from './transaction-decision.ts';
+import type { TransactionDecision, TransactionStateManager } from './transaction-state.ts';
 import { isPrepared } from './transaction-status.ts';
-import { raiseEpoch, replaceProducerId } from './transaction-transitions.ts';
+import { incrementProducerEpoch, replaceProducerId } from './transaction-transitions.ts';
 
 export interface ProducerToInit {
   readonly transactionalId: string;
@@ -28,62 +28,62 @@ export interface ProducerToInit {
   readonly twoPhaseCommit: boolean;
 }
 
-export const isValidTimeout = (timeoutMs: number, { maxTimeoutMs }: TransactionSettings): boolean =>
+export const isValidTimeout = (timeoutMs: number, { maxTimeoutMs }: TransactionCoordinatorConfig): boolean =>
   timeoutMs > 0 && timeoutMs <= maxTimeoutMs;
 
 /** Responds with a ProducerResult, or with NEEDS_PRODUCER_ID. */
 export function initProducerId(
-  state: TransactionState,
+  state: TransactionStateManager,
   context: DecisionContext,
   request: ProducerToInit,
 ): TransactionDecision {
   const { transactionalId, expected } = request;
   const timeoutMs = request.twoPhaseCommit ? NO_TIMEOUT : request.timeoutMs;
-  const known = state.transaction(transactionalId);
-  if (known === undefined) {
-    if (state.isFull) return answered(context, refused('COORDINATOR_NOT_AVAILABLE'));
+  const existing = state.transaction(transactionalId);
+  if (existing === undefined) {
+    if (state.isFull) return respondWith(context, withoutProducer('COORDINATOR_NOT_AVAILABLE'));
     const producerId = state.environment.takeProducerId();
-    if (producerId === undefined) return answered(context, NO_PRODUCER_ID_AT_HAND);
+    if (producerId === undefined) return respondWith(context, NEEDS_PRODUCER_ID);
     const created = newTransaction(transactionalId, producerId, timeoutMs, context.nowMs);
-    return given(state, context, raiseEpoch(created, timeoutMs, undefined, context.nowMs));
+    return respondWithProducer(state, context, incrementProducerEpoch(created, timeoutMs, undefined, context.nowMs));
   }
-  if (expected !== undefined && !mayGoOn(known, expected))
-    return answered(context, refused('PRODUCER_FENCED'));
-  if (isPrepared(known.status)) return answered(context, refused('CONCURRENT_TRANSACTIONS'));
-  if (known.status === 'Ongoing') {
+  if (expected !== undefined && !isValidProducerId(existing, expected))
+    return respondWith(context, withoutProducer('PRODUCER_FENCED'));
+  if (isPrepared(existing.status)) return respondWith(context, withoutProducer('CONCURRENT_TRANSACTIONS'));
+  if (existing.status === 'Ongoing') {
     // No producer gets this epoch. The client retries and gets the next one.
-    const aborted = fence(state, known, context.nowMs);
+    const aborted = fenceProducer(state, existing, context.nowMs);
     return aborted === undefined
-      ? answered(context, NO_PRODUCER_ID_AT_HAND)
-      : stored(state, context, aborted, refused('CONCURRENT_TRANSACTIONS'));
+      ? respondWith(context, NEEDS_PRODUCER_ID)
+      : storeTransaction(state, context, aborted, withoutProducer('CONCURRENT_TRANSACTIONS'));
   }
-  const atItsEnd = expected === undefined || expected.producerEpoch === known.producerEpoch;
-  if (!isEpochExhausted(known.producerEpoch) || !atItsEnd)
-    return given(state, context, raiseEpoch(known, timeoutMs, expected?.producerEpoch, context.nowMs));
+  const hasLatestEpoch = expected === undefined || expected.producerEpoch === existing.producerEpoch;
+  if (!isEpochExhausted(existing.producerEpoch) || !hasLatestEpoch)
+    return respondWithProducer(state, context, incrementProducerEpoch(existing, timeoutMs, expected?.producerEpoch, context.nowMs));
   const producerId = state.environment.takeProducerId();
-  if (producerId === undefined) return answered(context, NO_PRODUCER_ID_AT_HAND);
-  const replaced = replaceProducerId(known, producerId, timeoutMs, expected !== undefined, context.nowMs);
-  return given(state, context, replaced);
+  if (producerId === undefined) return respondWith(context, NEEDS_PRODUCER_ID);
+  const replaced = replaceProducerId(existing, producerId, timeoutMs, expected !== undefined, context.nowMs);
+  return respondWithProducer(state, context, replaced);
 }
 
 /** Whether the producer ID is the current one, or the previous one with an exhausted epoch. */
-function mayGoOn(
-  known: Transaction,
+function isValidProducerId(
+  existing: TransactionMetadata,
   { producerId, producerEpoch }: { readonly producerId: number; readonly producerEpoch: number },
 ): boolean {
   return (
-    known.producerEpoch === NO_PRODUCER_EPOCH ||
-    producerId === known.producerId ||
-    (producerId === known.previousProducerId && isEpochExhausted(producerEpoch))
+    existing.producerEpoch === NO_PRODUCER_EPOCH ||
+    producerId === existing.producerId ||
+    (producerId === existing.previousProducerId && isEpochExhausted(producerEpoch))
   );
 }
 
-function given(
-  state: TransactionState,
+function respondWithProducer(
+  state: TransactionStateManager,
   context: DecisionContext,
-  next: Transaction | undefined,
+  next: TransactionMetadata | undefined,
 ): TransactionDecision {
-  if (next === undefined) return answered(context, refused('PRODUCER_FENCED'));
+  if (next === undefined) return respondWith(context, withoutProducer('PRODUCER_FENCED'));
   const { producerId, producerEpoch } = next;
-  return stored(state, context, next, { error: 'NONE', producerId, producerEpoch } satisfies ProducerAnswer);
+  return storeTransaction(state, context, next, { error: 'NONE', producerId, producerEpoch } satisfies ProducerResult);
 }

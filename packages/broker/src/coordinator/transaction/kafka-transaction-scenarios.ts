@@ -30,46 +30,46 @@ import {
   listTransactionsRequest,
   listTransactionsResponse,
 } from '@moldau/protocol/generated/list-transactions.ts';
-import { asksOf } from '../story-client.ts';
+import { createSenderFactory } from '../story-client.ts';
 import { SCENARIOS } from './transaction-scenarios.ts';
 import { TransactionTranscript } from './transaction-transcript.ts';
-import type { AnyTransactionCoordinator, Producer } from './transaction-transcript.ts';
+import type { TransactionApi, Producer } from './transaction-transcript.ts';
 
 /** How long to wait for a real broker to write markers. */
-const QUIET_MS = 300;
+const IDLE_MS = 300;
 
-const [address = '127.0.0.1:9092', part = ''] = process.argv.slice(2);
+const [address = '127.0.0.1:9092', filter = ''] = process.argv.slice(2);
 
-const over = asksOf(address);
+const senderFor = createSenderFactory(address);
 
-const coordinator: AnyTransactionCoordinator = {
-  initProducerId: over(initProducerIdRequest, initProducerIdResponse),
-  addPartitionsToTxn: over(addPartitionsToTxnRequest, addPartitionsToTxnResponse),
-  addOffsetsToTxn: over(addOffsetsToTxnRequest, addOffsetsToTxnResponse),
-  endTxn: over(endTxnRequest, endTxnResponse),
-  describeTransactions: over(describeTransactionsRequest, describeTransactionsResponse),
-  listTransactions: over(listTransactionsRequest, listTransactionsResponse),
+const coordinator: TransactionApi = {
+  initProducerId: senderFor(initProducerIdRequest, initProducerIdResponse),
+  addPartitionsToTxn: senderFor(addPartitionsToTxnRequest, addPartitionsToTxnResponse),
+  addOffsetsToTxn: senderFor(addOffsetsToTxnRequest, addOffsetsToTxnResponse),
+  endTxn: senderFor(endTxnRequest, endTxnResponse),
+  describeTransactions: senderFor(describeTransactionsRequest, describeTransactionsResponse),
+  listTransactions: senderFor(listTransactionsRequest, listTransactionsResponse),
 };
 
-async function raise(transactionalId: string, producer: Producer, epoch: number): Promise<void> {
+async function bumpEpochTo(transactionalId: string, producer: Producer, epoch: number): Promise<void> {
   const request = newInitProducerIdRequest({ transactionalId, transactionTimeoutMs: 30_000 });
-  for (let now = producer.epoch; now !== epoch;)
-    now = (await coordinator.initProducerId(request, { apiVersion: 5 })).producerEpoch;
+  for (let current = producer.epoch; current !== epoch;)
+    current = (await coordinator.initProducerId(request, { apiVersion: 5 })).producerEpoch;
 }
 
-const run = Date.now();
-const stories = await Promise.all(
+const runId = Date.now();
+const transcripts = await Promise.all(
   Object.entries(SCENARIOS)
-    .filter(([name]) => name.includes(part))
-    .map(async ([name, scenario], at) => {
-      const stage = {
+    .filter(([name]) => name.includes(filter))
+    .map(async ([name, scenario], index) => {
+      const env = {
         coordinator,
-        quiet: () => sleep(QUIET_MS),
-        pass: (ms: number) => sleep(ms),
-        raise,
+        waitUntilIdle: () => sleep(IDLE_MS),
+        advance: (ms: number) => sleep(ms),
+        bumpEpochTo,
         timeScale: 1,
       };
-      const transcript = new TransactionTranscript(stage, `scenario-${run}-${at}`);
+      const transcript = new TransactionTranscript(env, `scenario-${runId}-${index}`);
       try {
         await scenario(transcript);
       } catch (error) {
@@ -78,4 +78,4 @@ const stories = await Promise.all(
       return `## ${name}\n${transcript.read()}\n`;
     }),
 );
-process.stdout.write(stories.join('\n'), () => process.exit(0));
+process.stdout.write(transcripts.join('\n'), () => process.exit(0));

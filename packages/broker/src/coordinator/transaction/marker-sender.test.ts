@@ -10,25 +10,25 @@ import type {
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
 import { MarkerSender, type MarkerDelay, type MarkerLeader } from './marker-sender.ts';
-import { newTransaction, type Transaction } from './transaction.ts';
+import { newTransaction, type TransactionMetadata } from './transaction.ts';
 import { withPartitions, NO_PARTITIONS } from './transaction-partitions.ts';
 
-interface Asked {
+interface SentRequest {
   readonly brokerId: number;
   readonly request: WriteTxnMarkersRequest;
-  readonly answer: (
-    errorOf?: (topic: string, partition: number, producerId: number) => ErrorCode,
+  readonly respond: (
+    getError?: (topic: string, partition: number, producerId: number) => ErrorCode,
   ) => Promise<void>;
   readonly fail: () => Promise<void>;
 }
 
 function start() {
   const clock = new SimulatedClock();
-  const asked: Asked[] = [];
+  const sent: SentRequest[] = [];
   const delays: MarkerDelay[] = [];
   const written: string[] = [];
   const leaders = new Map<string, MarkerLeader>();
-  const leadBy = (topic: string, partition: number, brokerId: number | 'none' | 'gone'): void => {
+  const setLeader = (topic: string, partition: number, brokerId: number | 'none' | 'gone'): void => {
     const leader: MarkerLeader =
       typeof brokerId === 'number' ? { kind: 'leader', brokerId } : { kind: brokerId };
     leaders.set(`${topic}-${partition}`, leader);
@@ -36,13 +36,13 @@ function start() {
   const sender = new MarkerSender({
     clock,
     random: new SeededRandom(1),
-    leaderOf: (topic, partition) => leaders.get(`${topic}-${partition}`) ?? { kind: 'leader', brokerId: 1 },
+    findLeader: (topic, partition) => leaders.get(`${topic}-${partition}`) ?? { kind: 'leader', brokerId: 1 },
     writeTxnMarkers: (brokerId, request) =>
       new Promise<WriteTxnMarkersResponse>((resolve, reject) => {
-        asked.push({
+        sent.push({
           brokerId,
           request,
-          answer: async (errorOf = () => ErrorCode.NONE) => {
+          respond: async (getError = () => ErrorCode.NONE) => {
             resolve({
               markers: request.markers.map(({ producerId, topics }) => ({
                 producerId,
@@ -50,7 +50,7 @@ function start() {
                   name,
                   partitions: partitionIndexes.map((partitionIndex) => ({
                     partitionIndex,
-                    errorCode: errorOf(name, partitionIndex, producerId),
+                    errorCode: getError(name, partitionIndex, producerId),
                   })),
                 })),
               })),
@@ -66,21 +66,21 @@ function start() {
     onDelay: (delay) => delays.push(delay),
   });
   const owner = {};
-  const send = (id: string, producerId: number, partitions: readonly number[], of: object = owner): void =>
+  const send = (id: string, producerId: number, partitions: readonly number[], markerOwner: object = owner): void =>
     sender.send({
-      owner: of,
-      transaction: decided(id, producerId, partitions),
+      owner: markerOwner,
+      transaction: preparedTransaction(id, producerId, partitions),
       coordinatorEpoch: 4,
-      written: () => written.push(id),
+      onWritten: () => written.push(id),
     });
-  return { clock, asked, delays, written, leadBy, sender, owner, send };
+  return { clock, sent, delays, written, setLeader, sender, owner, send };
 }
 
-const decided = (
+const preparedTransaction = (
   transactionalId: string,
   producerId: number,
   partitions: readonly number[],
-): Transaction => ({
+): TransactionMetadata => ({
   ...newTransaction(transactionalId, producerId, 1_000, 0),
   status: 'PrepareCommit',
   producerEpoch: 3,
@@ -89,14 +89,14 @@ const decided = (
     partitions.length === 0 ? NO_PARTITIONS : withPartitions(NO_PARTITIONS, [{ name: 't', partitions }]),
 });
 
-const producersIn = ({ request }: Asked): number[] => request.markers.map(({ producerId }) => producerId);
+const producersIn = ({ request }: SentRequest): number[] => request.markers.map(({ producerId }) => producerId);
 
 void test('sends markers to each partition leader and completes when all are written', async () => {
-  const { asked, leadBy, send, written } = start();
-  leadBy('t', 1, 2);
+  const { sent, setLeader, send, written } = start();
+  setLeader('t', 1, 2);
   send('x', 10, [0, 1, 2]);
   assert.deepEqual(
-    asked.map(({ brokerId, request }) => [brokerId, request.markers]),
+    sent.map(({ brokerId, request }) => [brokerId, request.markers]),
     [1, 2].map((brokerId) => [
       brokerId,
       [
@@ -111,48 +111,48 @@ void test('sends markers to each partition leader and completes when all are wri
       ],
     ]),
   );
-  await asked[0]!.answer();
+  await sent[0]!.respond();
   assert.deepEqual(written, []);
-  await asked[1]!.answer();
+  await sent[1]!.respond();
   assert.deepEqual(written, ['x']);
 });
 
 void test('batches the markers of other transactions while a request is in flight', async () => {
-  const { asked, send, written } = start();
+  const { sent, send, written } = start();
   for (let i = 0; i < 1_000; i++) send(`x${i}`, i, [i]);
-  assert.deepEqual(asked.map(producersIn), [[0]]);
-  await asked[0]!.answer();
-  assert.equal(asked.length, 2);
-  assert.equal(producersIn(asked[1]!).length, 999);
-  await asked[1]!.answer();
+  assert.deepEqual(sent.map(producersIn), [[0]]);
+  await sent[0]!.respond();
+  assert.equal(sent.length, 2);
+  assert.equal(producersIn(sent[1]!).length, 999);
+  await sent[1]!.respond();
   assert.equal(written.length, 1_000);
 });
 
 void test('completes a transaction without partitions immediately', () => {
-  const { asked, send, written } = start();
+  const { sent, send, written } = start();
   send('x', 10, []);
-  assert.deepEqual([asked.length, written], [0, ['x']]);
+  assert.deepEqual([sent.length, written], [0, ['x']]);
 });
 
 void test('retries only the failed partitions, at their current leader', async () => {
-  const { asked, clock, leadBy, send, written } = start();
+  const { sent, clock, setLeader, send, written } = start();
   send('x', 10, [0, 1]);
-  await asked[0]!.answer((_topic, partition) =>
+  await sent[0]!.respond((_topic, partition) =>
     partition === 0 ? ErrorCode.NOT_LEADER_OR_FOLLOWER : ErrorCode.NONE,
   );
-  assert.equal(asked.length, 1, 'the retry waits for the backoff');
-  leadBy('t', 0, 3);
+  assert.equal(sent.length, 1, 'the retry waits for the backoff');
+  setLeader('t', 0, 3);
   clock.advance(100);
-  assert.equal(asked.length, 2);
-  assert.equal(asked[1]!.brokerId, 3);
-  assert.deepEqual(asked[1]!.request.markers[0]!.topics, [{ name: 't', partitionIndexes: [0] }]);
-  await asked[1]!.answer();
+  assert.equal(sent.length, 2);
+  assert.equal(sent[1]!.brokerId, 3);
+  assert.deepEqual(sent[1]!.request.markers[0]!.topics, [{ name: 't', partitionIndexes: [0] }]);
+  await sent[1]!.respond();
   assert.deepEqual(written, ['x']);
 });
 
 void test('never treats an error, a lost response or a missing leader as success', async () => {
-  const { asked, clock, delays, leadBy, send, written } = start();
-  leadBy('t', 1, 'none');
+  const { sent, clock, delays, setLeader, send, written } = start();
+  setLeader('t', 1, 'none');
   send('x', 10, [0, 1]);
   const errors = [
     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
@@ -163,10 +163,10 @@ void test('never treats an error, a lost response or a missing leader as success
     ErrorCode.UNKNOWN_SERVER_ERROR,
   ];
   for (let attempt = 0; attempt < 60; attempt++) {
-    const request = asked[attempt];
+    const request = sent[attempt];
     assert(request !== undefined);
     if (attempt % 7 === 6) await request.fail();
-    else await request.answer(() => errors[attempt % 7]!);
+    else await request.respond(() => errors[attempt % 7]!);
     clock.advance(1_300);
   }
   assert.deepEqual(written, []);
@@ -179,21 +179,21 @@ void test('never treats an error, a lost response or a missing leader as success
     true,
   );
   assert.equal(delays.length < 10, true, 'delays are reported periodically, not on every attempt');
-  leadBy('t', 1, 1);
+  setLeader('t', 1, 1);
   clock.advance(1_300);
-  for (let at = 60; at < asked.length; at++) await asked[at]!.answer();
+  for (let at = 60; at < sent.length; at++) await sent[at]!.respond();
   assert.deepEqual(written, ['x']);
 });
 
 void test('backs off exponentially up to one second', async () => {
-  const { asked, clock, send } = start();
+  const { sent, clock, send } = start();
   send('x', 10, [0]);
   const times: number[] = [];
-  let answered = 0;
+  let responseCount = 0;
   for (let ms = 0; ms < 20_000; ms += 5) {
-    while (answered < asked.length) {
+    while (responseCount < sent.length) {
       times.push(clock.monotonic());
-      await asked[answered++]!.answer(() => ErrorCode.NOT_LEADER_OR_FOLLOWER);
+      await sent[responseCount++]!.respond(() => ErrorCode.NOT_LEADER_OR_FOLLOWER);
     }
     clock.advance(5);
   }
@@ -207,66 +207,66 @@ void test('backs off exponentially up to one second', async () => {
 });
 
 void test('needs no marker for a deleted partition or a superseded producer epoch', async () => {
-  const { asked, clock, leadBy, send, written } = start();
-  leadBy('t', 0, 'gone');
+  const { sent, clock, setLeader, send, written } = start();
+  setLeader('t', 0, 'gone');
   send('x', 10, [0, 1, 2]);
-  await asked[0]!.answer((_topic, partition) =>
+  await sent[0]!.respond((_topic, partition) =>
     partition === 1 ? ErrorCode.INVALID_PRODUCER_EPOCH : ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
   );
-  leadBy('t', 2, 'gone');
+  setLeader('t', 2, 'gone');
   clock.advance(100);
   assert.deepEqual(written, ['x']);
 });
 
 void test('retries partitions that are missing from the response', async () => {
-  const { asked, clock, send, written } = start();
+  const { sent, clock, send, written } = start();
   send('x', 10, [0]);
   send('y', 11, [0]);
-  const [first] = asked;
+  const [first] = sent;
   assert(first !== undefined);
   first.request.markers.length = 0;
-  await first.answer();
+  await first.respond();
   clock.advance(100);
-  await asked[1]!.answer();
-  await asked[2]!.answer();
+  await sent[1]!.respond();
+  await sent[2]!.respond();
   assert.deepEqual(written.toSorted(), ['x', 'y']);
 });
 
 void test('cancels the markers of a former coordinator and ignores their responses', async () => {
-  const { asked, clock, owner, send, sender, written } = start();
+  const { sent, clock, owner, send, sender, written } = start();
   send('x', 10, [0]);
   const next = {};
   send('x again', 10, [0], next);
   send('y', 11, [0]);
-  sender.forget(owner);
-  await asked[0]!.answer();
+  sender.cancel(owner);
+  await sent[0]!.respond();
   assert.deepEqual(written, []);
   clock.advance(10_000);
-  assert.deepEqual(producersIn(asked[1]!), [10]);
-  await asked[1]!.answer();
+  assert.deepEqual(producersIn(sent[1]!), [10]);
+  await sent[1]!.respond();
   assert.deepEqual(written, ['x again']);
   assert.equal(sender.pending, 0);
 });
 
 void test('never puts two transactions of one producer ID in the same request', async () => {
-  const { asked, send, written } = start();
+  const { sent, send, written } = start();
   send('other', 9, [0]);
   send('x', 10, [0]);
   send('x again', 10, [1], {});
-  await asked[0]!.answer();
-  assert.deepEqual(producersIn(asked[1]!), [10]);
-  await asked[1]!.answer();
-  await asked[2]!.answer();
+  await sent[0]!.respond();
+  assert.deepEqual(producersIn(sent[1]!), [10]);
+  await sent[1]!.respond();
+  await sent[2]!.respond();
   assert.deepEqual(written, ['other', 'x', 'x again']);
 });
 
 void test('sends nothing after close', async () => {
-  const { asked, clock, send, sender, written } = start();
+  const { sent, clock, send, sender, written } = start();
   send('x', 10, [0]);
-  await asked[0]!.answer(() => ErrorCode.NOT_LEADER_OR_FOLLOWER);
+  await sent[0]!.respond(() => ErrorCode.NOT_LEADER_OR_FOLLOWER);
   sender.close();
   clock.advance(10_000);
   send('y', 11, [0]);
-  assert.equal(asked.length, 1);
+  assert.equal(sent.length, 1);
   assert.deepEqual(written, []);
 });

@@ -26,7 +26,7 @@ import type {
 import type { Clock, Random } from '@moldau/runtime';
 import { DeadlineQueue } from '../deadline-queue.ts';
 import { EarliestTimer } from '../earliest-timer.ts';
-import type { Transaction } from './transaction.ts';
+import type { TransactionMetadata } from './transaction.ts';
 
 /** Further transactions wait for the next request. */
 const MAX_PARTITIONS_PER_REQUEST = 10_000;
@@ -48,7 +48,7 @@ export type MarkerLeader =
 export interface MarkerSenderOptions {
   readonly clock: Clock;
   readonly random: Random;
-  leaderOf(topic: string, partition: number): MarkerLeader;
+  findLeader(topic: string, partition: number): MarkerLeader;
   /** Sends the request to a broker, which may be this one. Rejects if there is no response. */
   writeTxnMarkers(brokerId: number, request: WriteTxnMarkersRequest): Promise<WriteTxnMarkersResponse>;
   /** Called when a marker is still not written after many attempts. */
@@ -68,20 +68,20 @@ export interface MarkersToSend {
   /** The key for `cancel`. */
   readonly owner: object;
   /** The transaction in its prepared state. */
-  readonly transaction: Transaction;
+  readonly transaction: TransactionMetadata;
   readonly coordinatorEpoch: number;
   /** Called once, when every marker is durable. */
-  readonly written: () => void;
+  readonly onWritten: () => void;
 }
 
 interface Job extends MarkersToSend {
   /** The number of partitions whose marker is not yet durable. */
-  missing: number;
-  forgotten: boolean;
+  remaining: number;
+  cancelled: boolean;
 }
 
 /** The markers of one transaction that are sent or retried together. */
-interface Piece {
+interface MarkerBatch {
   readonly job: Job;
   readonly partitions: readonly TopicPartition[];
   readonly attempts: number;
@@ -93,15 +93,15 @@ interface TopicPartition {
 }
 
 interface BrokerQueue {
-  waiting: Piece[];
-  underWay: boolean;
+  waiting: MarkerBatch[];
+  inFlight: boolean;
 }
 
 export class MarkerSender {
   readonly #options: MarkerSenderOptions;
   readonly #jobs = new Map<object, Set<Job>>();
   readonly #queues = new Map<number, BrokerQueue>();
-  readonly #later = new DeadlineQueue<Piece>();
+  readonly #retries = new DeadlineQueue<MarkerBatch>();
   readonly #timer: EarliestTimer;
   #closed = false;
 
@@ -122,88 +122,88 @@ export class MarkerSender {
     const partitions: TopicPartition[] = [];
     for (const [topic, numbers] of markers.transaction.partitions)
       for (const partition of numbers) partitions.push({ topic, partition });
-    const job: Job = { ...markers, missing: partitions.length, forgotten: false };
+    const job: Job = { ...markers, remaining: partitions.length, cancelled: false };
     const jobs = this.#jobs.get(job.owner);
     if (jobs === undefined) this.#jobs.set(job.owner, new Set([job]));
     else jobs.add(job);
-    if (partitions.length === 0) this.#done(job);
+    if (partitions.length === 0) this.#complete(job);
     else this.#route({ job, partitions, attempts: 0 });
   }
 
   /** Abandons an owner's markers, after it has stopped being their coordinator. */
-  forget(owner: object): void {
-    for (const job of this.#jobs.get(owner) ?? []) job.forgotten = true;
+  cancel(owner: object): void {
+    for (const job of this.#jobs.get(owner) ?? []) job.cancelled = true;
     this.#jobs.delete(owner);
   }
 
   close(): void {
     this.#closed = true;
-    for (const owner of this.#jobs.keys()) this.forget(owner);
+    for (const owner of this.#jobs.keys()) this.cancel(owner);
     this.#timer.cancel();
   }
 
   /** Queues each marker for the current leader of its partition. */
-  #route({ job, partitions, attempts }: Piece): void {
+  #route({ job, partitions, attempts }: MarkerBatch): void {
     const byBroker = new Map<number, TopicPartition[]>();
     const leaderless: TopicPartition[] = [];
-    let gone = 0;
-    for (const at of partitions) {
-      const leader = this.#options.leaderOf(at.topic, at.partition);
-      if (leader.kind === 'gone') gone++;
-      else if (leader.kind === 'none') leaderless.push(at);
+    let deleted = 0;
+    for (const topicPartition of partitions) {
+      const leader = this.#options.findLeader(topicPartition.topic, topicPartition.partition);
+      if (leader.kind === 'gone') deleted++;
+      else if (leader.kind === 'none') leaderless.push(topicPartition);
       else {
-        const own = byBroker.get(leader.brokerId);
-        if (own === undefined) byBroker.set(leader.brokerId, [at]);
-        else own.push(at);
+        const group = byBroker.get(leader.brokerId);
+        if (group === undefined) byBroker.set(leader.brokerId, [topicPartition]);
+        else group.push(topicPartition);
       }
     }
     if (leaderless.length > 0)
-      this.#tryLater({ job, partitions: leaderless, attempts }, 'the partition has no leader');
-    for (const [brokerId, own] of byBroker) {
-      this.#queueOf(brokerId).waiting.push({ job, partitions: own, attempts });
+      this.#scheduleRetry({ job, partitions: leaderless, attempts }, 'the partition has no leader');
+    for (const [brokerId, group] of byBroker) {
+      this.#getQueue(brokerId).waiting.push({ job, partitions: group, attempts });
       this.#flush(brokerId);
     }
-    this.#written(job, gone);
+    this.#markWritten(job, deleted);
   }
 
-  #queueOf(brokerId: number): BrokerQueue {
+  #getQueue(brokerId: number): BrokerQueue {
     let queue = this.#queues.get(brokerId);
-    if (queue === undefined) this.#queues.set(brokerId, (queue = { waiting: [], underWay: false }));
+    if (queue === undefined) this.#queues.set(brokerId, (queue = { waiting: [], inFlight: false }));
     return queue;
   }
 
   /** Sends the broker's queued markers, unless a request is in flight. */
   #flush(brokerId: number): void {
-    const queue = this.#queueOf(brokerId);
-    if (queue.underWay || this.#closed) return;
-    const pieces = takePieces(queue);
-    if (pieces.length === 0) {
+    const queue = this.#getQueue(brokerId);
+    if (queue.inFlight || this.#closed) return;
+    const batches = takeBatches(queue);
+    if (batches.length === 0) {
       this.#queues.delete(brokerId);
       return;
     }
-    queue.underWay = true;
-    this.#options.writeTxnMarkers(brokerId, requestOf(pieces)).then(
-      (response) => this.#answered(brokerId, queue, pieces, response),
+    queue.inFlight = true;
+    this.#options.writeTxnMarkers(brokerId, buildRequest(batches)).then(
+      (response) => this.#onResponse(brokerId, queue, batches, response),
       (error: unknown) => {
-        for (const piece of pieces) this.#tryLater(piece, String(error));
+        for (const batch of batches) this.#scheduleRetry(batch, String(error));
         this.#next(brokerId, queue);
       },
     );
   }
 
   #next(brokerId: number, queue: BrokerQueue): void {
-    queue.underWay = false;
+    queue.inFlight = false;
     this.#flush(brokerId);
   }
 
-  #answered(
+  #onResponse(
     brokerId: number,
     queue: BrokerQueue,
-    pieces: readonly Piece[],
+    batches: readonly MarkerBatch[],
     { markers }: WriteTxnMarkersResponse,
   ): void {
     const results = new Map(markers.map(({ producerId, topics }) => [producerId, topics]));
-    for (const { job, partitions, attempts } of pieces) {
+    for (const { job, partitions, attempts } of batches) {
       const codes = new Map<string, Map<number, number>>();
       for (const topic of results.get(job.transaction.producerId) ?? [])
         codes.set(
@@ -212,59 +212,59 @@ export class MarkerSender {
         );
       const failed: TopicPartition[] = [];
       let reason = 'the response has no result for the partition';
-      for (const at of partitions) {
-        const code = codes.get(at.topic)?.get(at.partition);
+      for (const topicPartition of partitions) {
+        const code = codes.get(topicPartition.topic)?.get(topicPartition.partition);
         if (code !== undefined && isWritten(code)) continue;
-        failed.push(at);
+        failed.push(topicPartition);
         if (code !== undefined) reason = errorName(code);
       }
-      if (failed.length > 0) this.#tryLater({ job, partitions: failed, attempts }, reason);
-      this.#written(job, partitions.length - failed.length);
+      if (failed.length > 0) this.#scheduleRetry({ job, partitions: failed, attempts }, reason);
+      this.#markWritten(job, partitions.length - failed.length);
     }
     this.#next(brokerId, queue);
   }
 
-  #written(job: Job, partitions: number): void {
+  #markWritten(job: Job, partitions: number): void {
     if (partitions === 0) return;
-    job.missing -= partitions;
-    assert(job.missing >= 0, 'a marker was counted twice');
-    if (job.missing === 0) this.#done(job);
+    job.remaining -= partitions;
+    assert(job.remaining >= 0, 'a marker was counted twice');
+    if (job.remaining === 0) this.#complete(job);
   }
 
-  #done(job: Job): void {
-    if (job.forgotten) return;
+  #complete(job: Job): void {
+    if (job.cancelled) return;
     const jobs = this.#jobs.get(job.owner);
     jobs?.delete(job);
     if (jobs?.size === 0) this.#jobs.delete(job.owner);
-    job.written();
+    job.onWritten();
   }
 
-  #tryLater({ job, partitions, attempts: before }: Piece, reason: string): void {
+  #scheduleRetry({ job, partitions, attempts: before }: MarkerBatch, reason: string): void {
     const [first] = partitions;
-    if (job.forgotten || this.#closed || first === undefined) return;
+    if (job.cancelled || this.#closed || first === undefined) return;
     const { clock, random, onDelay } = this.#options;
     const attempts = before + 1;
     const { transactionalId } = job.transaction;
     if (attempts % ATTEMPTS_PER_WARNING === 0) onDelay({ transactionalId, ...first, attempts, reason });
     const delayMs = Math.min(RETRY_BACKOFF_MAX_MS, RETRY_BACKOFF_MS * 2 ** Math.min(before, 10));
     const jitter = 1 - RETRY_JITTER + (2 * RETRY_JITTER * random.integer(1_000)) / 1_000;
-    this.#later.set({ job, partitions, attempts }, clock.monotonic() + Math.round(delayMs * jitter));
-    this.#arm();
+    this.#retries.set({ job, partitions, attempts }, clock.monotonic() + Math.round(delayMs * jitter));
+    this.#scheduleTimer();
   }
 
-  #arm(): void {
-    this.#timer.setTo(this.#later.earliest()?.atMs ?? Infinity);
+  #scheduleTimer(): void {
+    this.#timer.setTo(this.#retries.earliest()?.atMs ?? Infinity);
   }
 
   #retry(): void {
     const now = this.#options.clock.monotonic();
     for (;;) {
-      const earliest = this.#later.earliest();
+      const earliest = this.#retries.earliest();
       if (earliest === undefined || earliest.atMs > now) break;
-      this.#later.delete(earliest.key);
-      if (!earliest.key.job.forgotten) this.#route(earliest.key);
+      this.#retries.delete(earliest.key);
+      if (!earliest.key.job.cancelled) this.#route(earliest.key);
     }
-    this.#arm();
+    this.#scheduleTimer();
   }
 }
 
@@ -279,31 +279,31 @@ const isWritten = (code: number): boolean =>
  * Dequeues as many batches as fit in one request, and at least one. After a coordinator change, two
  * transactions can have the same producer ID. The later one then waits for the next request.
  */
-function takePieces(queue: BrokerQueue): Piece[] {
-  const taken: Piece[] = [];
-  const left: Piece[] = [];
+function takeBatches(queue: BrokerQueue): MarkerBatch[] {
+  const taken: MarkerBatch[] = [];
+  const deferred: MarkerBatch[] = [];
   const jobs = new Map<number, Job>();
   let partitions = 0;
-  for (const piece of queue.waiting) {
-    if (piece.job.forgotten) continue;
-    const { producerId } = piece.job.transaction;
-    const fits = taken.length === 0 || partitions + piece.partitions.length <= MAX_PARTITIONS_PER_REQUEST;
-    if (!fits || (jobs.get(producerId) ?? piece.job) !== piece.job) {
-      left.push(piece);
+  for (const batch of queue.waiting) {
+    if (batch.job.cancelled) continue;
+    const { producerId } = batch.job.transaction;
+    const fits = taken.length === 0 || partitions + batch.partitions.length <= MAX_PARTITIONS_PER_REQUEST;
+    if (!fits || (jobs.get(producerId) ?? batch.job) !== batch.job) {
+      deferred.push(batch);
       continue;
     }
-    jobs.set(producerId, piece.job);
-    partitions += piece.partitions.length;
-    taken.push(piece);
+    jobs.set(producerId, batch.job);
+    partitions += batch.partitions.length;
+    taken.push(batch);
   }
-  queue.waiting = left;
+  queue.waiting = deferred;
   return taken;
 }
 
-function requestOf(pieces: readonly Piece[]): WriteTxnMarkersRequest {
-  const markers = [...Map.groupBy(pieces, ({ job }) => job)].map(([job, own]): WritableTxnMarker => {
+function buildRequest(batches: readonly MarkerBatch[]): WriteTxnMarkersRequest {
+  const markers = [...Map.groupBy(batches, ({ job }) => job)].map(([job, group]): WritableTxnMarker => {
     const topics = Map.groupBy(
-      own.flatMap(({ partitions }) => partitions),
+      group.flatMap(({ partitions }) => partitions),
       ({ topic }) => topic,
     );
     return {

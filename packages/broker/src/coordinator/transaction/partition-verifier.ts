@@ -21,5 +21,5 @@ export interface PartitionVerifier {
    * loading, has moved or is unreachable, the result is NOT_ENOUGH_REPLICAS, which all clients retry (as in
    * Kafka).
    */
-  ask(partition: TransactionPartition, mode: 'verify' | 'add'): Promise<ErrorCode>;
+  verifyOrAdd(partition: TransactionPartition, mode: 'verify' | 'add'): Promise<ErrorCode>;
 }

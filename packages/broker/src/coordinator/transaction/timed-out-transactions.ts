@@ -1,23 +1,23 @@
 import type { DecisionContext } from '../coordinator-shard.ts';
-import { fence } from './end-transaction.ts';
-import { stored } from './transaction-decision.ts';
-import type { TransactionDecision, TransactionState } from './transaction-state.ts';
+import { fenceProducer } from './end-transaction.ts';
+import { storeTransaction } from './transaction-decision.ts';
+import type { TransactionDecision, TransactionStateManager } from './transaction-state.ts';
 
 /**
  * Aborts transactions that have exceeded their timeout and fences their producers, so that read_committed
  * consumers are not blocked forever. Runs every `transaction.abort.timed.out.transaction.cleanup.interval.ms`
  * while any transaction is open.
  */
-export function abortTimedOut(state: TransactionState, context: DecisionContext): TransactionDecision {
-  const { abortTimedOutIntervalMs, retryDelayMs } = state.environment.settings;
+export function abortTimedOut(state: TransactionStateManager, context: DecisionContext): TransactionDecision {
+  const { abortTimedOutIntervalMs, retryDelayMs } = state.environment.config;
   const aborts: TransactionDecision[] = [];
   let delayMs = abortTimedOutIntervalMs;
   for (const transaction of state.transactions()) {
     if (transaction.deadlineMs === undefined || transaction.deadlineMs > context.monotonicMs) continue;
-    const aborted = fence(state, transaction, context.nowMs);
+    const aborted = fenceProducer(state, transaction, context.nowMs);
     // No new producer ID is available yet, so retry sooner.
     if (aborted === undefined) delayMs = Math.min(delayMs, retryDelayMs);
-    else aborts.push(stored(state, context, aborted));
+    else aborts.push(storeTransaction(state, context, aborted));
   }
   return {
     records: [],

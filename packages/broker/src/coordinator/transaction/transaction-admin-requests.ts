@@ -11,15 +11,15 @@ import {
   type ListTransactionsRequest,
   type ListTransactionsResponse,
 } from '@moldau/protocol/generated/list-transactions.ts';
-import { boundedPattern } from '../../fairness/bounded-pattern.ts';
+import { compileBoundedPattern } from '../../fairness/bounded-pattern.ts';
 import {
   describeTransaction,
   listTransactions,
   type DescribedTransaction,
   type TransactionFilter,
 } from './describe-transactions.ts';
-import type { Transaction } from './transaction.ts';
-import { unanswered } from '../unanswered.ts';
+import type { TransactionMetadata } from './transaction.ts';
+import { toKafkaError } from '../unanswered.ts';
 import type { TransactionShards } from './transaction-shards.ts';
 import { TRANSACTION_STATUSES, type TransactionStatus } from './transaction-status.ts';
 
@@ -42,7 +42,7 @@ async function describe(shards: TransactionShards, transactionalId: string): Pro
       describeTransaction(state, context, transactionalId),
     );
   } catch (error) {
-    return failed(ErrorCode[unanswered(error)]);
+    return failed(ErrorCode[toKafkaError(error)]);
   }
   if (described.error !== 'NONE') return failed(ErrorCode[described.error]);
   const { transaction } = described;
@@ -68,31 +68,31 @@ export async function handleListTransactions(
 ): Promise<ListTransactionsResponse> {
   const { stateFilters, producerIdFilters, durationFilter, transactionalIdPattern } = request;
   const hasPattern = transactionalIdPattern !== null && transactionalIdPattern !== '';
-  const pattern = hasPattern ? boundedPattern(transactionalIdPattern) : undefined;
+  const pattern = hasPattern ? compileBoundedPattern(transactionalIdPattern) : undefined;
   if (hasPattern && pattern === undefined)
     return newListTransactionsResponse({ errorCode: ErrorCode.INVALID_REGULAR_EXPRESSION });
-  const known = new Set<string>(TRANSACTION_STATUSES);
+  const knownStatuses = new Set<string>(TRANSACTION_STATUSES);
   const filter: TransactionFilter = {
     statuses: stateFilters.length === 0 ? undefined : new Set(stateFilters as TransactionStatus[]),
     producerIds: producerIdFilters.length === 0 ? undefined : new Set(producerIdFilters),
     openForMs: durationFilter < 0 ? undefined : durationFilter,
   };
-  let found: Transaction[][];
+  let found: TransactionMetadata[][];
   try {
-    found = await shards.decideInAll<Transaction[]>((state, context) =>
+    found = await shards.decideInAll<TransactionMetadata[]>((state, context) =>
       listTransactions(state, context, filter),
     );
   } catch (error) {
-    return newListTransactionsResponse({ errorCode: ErrorCode[unanswered(error)] });
+    return newListTransactionsResponse({ errorCode: ErrorCode[toKafkaError(error)] });
   }
-  const listed: Transaction[] = [];
+  const listed: TransactionMetadata[] = [];
   for (const transaction of found.flat()) {
     if (pattern?.matches(transaction.transactionalId) !== false) listed.push(transaction);
-    const turn = pattern === undefined ? undefined : pause();
-    if (turn !== undefined) await turn;
+    const yielded = pattern === undefined ? undefined : pause();
+    if (yielded !== undefined) await yielded;
   }
   return newListTransactionsResponse({
-    unknownStateFilters: stateFilters.filter((name) => !known.has(name)),
+    unknownStateFilters: stateFilters.filter((name) => !knownStatuses.has(name)),
     transactionStates: listed.map(({ transactionalId, producerId, status }) => ({
       transactionalId,
       producerId,

@@ -38,9 +38,9 @@ import {
   handleInitProducerId,
   type ProducerIdSource,
   type TransactionCatalog,
-  type TransactionRequests,
+  type TransactionRequestDeps,
 } from './transaction-requests.ts';
-import type { TransactionSettings } from './transaction-settings.ts';
+import type { TransactionCoordinatorConfig } from './transaction-settings.ts';
 import { TransactionShards } from './transaction-shards.ts';
 
 export type { ProducerIdSource, TransactionCatalog } from './transaction-requests.ts';
@@ -48,14 +48,14 @@ export type { ProducerIdSource, TransactionCatalog } from './transaction-request
 export interface TransactionCoordinatorOptions {
   readonly clock: Clock;
   readonly random: Random;
-  readonly settings: TransactionSettings;
+  readonly config: TransactionCoordinatorConfig;
   /** Returns the partition count of `__transaction_state`. */
   partitions(): number;
   /** The finalized level of the feature `transaction.version`. */
   transactionVersion(): number;
   readonly catalog: TransactionCatalog;
   readonly producerIds: ProducerIdSource;
-  readonly leaderOf: MarkerSenderOptions['leaderOf'];
+  readonly findLeader: MarkerSenderOptions['findLeader'];
   readonly writeTxnMarkers: MarkerSenderOptions['writeTxnMarkers'];
   readonly onMarkerDelay: (delay: MarkerDelay) => void;
   /** Called for failures that belong to no request. */
@@ -74,28 +74,28 @@ export interface RequestVersion {
 export class TransactionCoordinator {
   readonly #markers: MarkerSender;
   readonly #shards: TransactionShards;
-  readonly #requests: TransactionRequests;
+  readonly #requests: TransactionRequestDeps;
 
   constructor(options: TransactionCoordinatorOptions) {
-    const { clock, random, settings, catalog, producerIds, onError } = options;
+    const { clock, random, config, catalog, producerIds, onError } = options;
     this.#markers = new MarkerSender({
       clock,
       random,
-      leaderOf: (topic, partition) => options.leaderOf(topic, partition),
+      findLeader: (topic, partition) => options.findLeader(topic, partition),
       writeTxnMarkers: (brokerId, request) => options.writeTxnMarkers(brokerId, request),
       onDelay: options.onMarkerDelay,
     });
     this.#shards = new TransactionShards({
       clock,
       random,
-      settings,
+      config,
       partitions: () => options.partitions(),
       transactionVersion: () => options.transactionVersion(),
-      takeProducerId: () => producerIds.take(),
+      takeProducerId: () => producerIds.tryAllocate(),
       markers: this.#markers,
       onError,
     });
-    this.#requests = { shards: this.#shards, settings, catalog, producerIds, onError };
+    this.#requests = { shards: this.#shards, config, catalog, producerIds, onError };
   }
 
   /** The number of prepared transactions whose markers are not all durable. */
@@ -113,13 +113,13 @@ export class TransactionCoordinator {
    * transactions. Until the promise resolves, requests may fail with COORDINATOR_LOAD_IN_PROGRESS. If it
    * rejects, they fail with NOT_COORDINATOR until the broker is elected again with a higher epoch.
    */
-  onLeader(partition: number, epoch: number, log: CoordinatorLog): Promise<void> {
-    return this.#shards.lead(partition, epoch, log);
+  onElection(partition: number, epoch: number, log: CoordinatorLog): Promise<void> {
+    return this.#shards.onElection(partition, epoch, log);
   }
 
   /** Unloads a partition that this broker no longer leads. Pending requests fail with NOT_COORDINATOR. */
-  onResigned(partition: number): void {
-    this.#shards.resign(partition);
+  onResignation(partition: number): void {
+    this.#shards.onResignation(partition);
   }
 
   /** Also serves idempotent producers, which have no transactional ID. */

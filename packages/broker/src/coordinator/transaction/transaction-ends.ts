@@ -9,7 +9,7 @@
 // - A waiter is woken by the first completion and must check the state itself.
 import type { Clock } from '@moldau/runtime';
 
-export class TransactionEnds {
+export class CompletionWaiters {
   readonly #clock: Clock;
   readonly #waiting = new Map<string, Set<() => void>>();
 
@@ -18,35 +18,35 @@ export class TransactionEnds {
   }
 
   /** Resolves with true if a transaction of the ID completes within `waitMs`. */
-  next(transactionalId: string, waitMs: number): Promise<boolean> {
+  waitForCompletion(transactionalId: string, waitMs: number): Promise<boolean> {
     if (waitMs <= 0) return Promise.resolve(false);
     return new Promise((resolve) => {
       const waiting = this.#waiting.get(transactionalId) ?? new Set();
       this.#waiting.set(transactionalId, waiting);
-      const ended = (): void => {
+      const onCompleted = (): void => {
         timer.cancel();
         resolve(true);
       };
       const timer = this.#clock.setTimer(waitMs, () => {
-        waiting.delete(ended);
-        if (waiting.size === 0) this.#forget(transactionalId, waiting);
+        waiting.delete(onCompleted);
+        if (waiting.size === 0) this.#removeIfCurrent(transactionalId, waiting);
         resolve(false);
       });
-      waiting.add(ended);
+      waiting.add(onCompleted);
     });
   }
 
   /**
    * Wakes the ID's waiters, because its transaction has completed or this broker no longer coordinates it.
    */
-  ended(transactionalId: string): void {
+  notifyCompleted(transactionalId: string): void {
     const waiting = this.#waiting.get(transactionalId);
     if (waiting === undefined) return;
     this.#waiting.delete(transactionalId);
-    for (const tell of waiting) tell();
+    for (const wake of waiting) wake();
   }
 
-  #forget(transactionalId: string, waiting: Set<() => void>): void {
+  #removeIfCurrent(transactionalId: string, waiting: Set<() => void>): void {
     if (this.#waiting.get(transactionalId) === waiting) this.#waiting.delete(transactionalId);
   }
 }

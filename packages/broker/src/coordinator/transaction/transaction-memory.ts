@@ -1,4 +1,4 @@
-import type { Transaction } from './transaction.ts';
+import type { TransactionMetadata } from './transaction.ts';
 
 const TRANSACTION_BYTES = 600;
 /** Estimated size of one topic's partition set. */
@@ -8,7 +8,7 @@ const PARTITION_BYTES = 30;
 /**
  * Estimates the memory used by a transactional ID, which can be 32 KB long and have any number of partitions.
  */
-export function transactionBytes(transaction: Transaction | undefined): number {
+export function transactionBytes(transaction: TransactionMetadata | undefined): number {
   if (transaction === undefined) return 0;
   let bytes = TRANSACTION_BYTES + transaction.transactionalId.length;
   for (const [topic, partitions] of transaction.partitions)

@@ -4,7 +4,7 @@ export type TransactionPartitions = ReadonlyMap<string, ReadonlySet<number>>;
 export const NO_PARTITIONS: TransactionPartitions = new Map();
 
 /** A topic's partitions, in the form that requests use. */
-export interface TopicOfPartitions {
+export interface TopicPartitionList {
   readonly name: string;
   readonly partitions: readonly number[];
 }
@@ -13,14 +13,14 @@ export const hasPartition = (partitions: TransactionPartitions, topic: string, p
   partitions.get(topic)?.has(partition) === true;
 
 /** Whether `partitions` already contains all of `added`. */
-export const hasAll = (partitions: TransactionPartitions, added: readonly TopicOfPartitions[]): boolean =>
+export const hasAll = (partitions: TransactionPartitions, added: readonly TopicPartitionList[]): boolean =>
   added.every((topic) =>
     topic.partitions.every((partition) => hasPartition(partitions, topic.name, partition)),
   );
 
 export function withPartitions(
   partitions: TransactionPartitions,
-  added: readonly TopicOfPartitions[],
+  added: readonly TopicPartitionList[],
 ): TransactionPartitions {
   const all = new Map(partitions);
   for (const topic of added)

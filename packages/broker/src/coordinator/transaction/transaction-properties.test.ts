@@ -18,16 +18,16 @@ import { newEndTxnRequest } from '@moldau/protocol/generated/end-txn.ts';
 import { newInitProducerIdRequest } from '@moldau/protocol/generated/init-producer-id.ts';
 import type { CoordinatorRecord } from '../coordinator-log.ts';
 import type { MemoryCoordinatorLog } from '../memory-coordinator-log.ts';
-import type { Transaction } from './transaction.ts';
+import type { TransactionMetadata } from './transaction.ts';
 import { readTransactionRecord } from './transaction-records.ts';
 import { isComplete, isPrepared } from './transaction-status.ts';
-import { TransactionWorld, type WrittenMarker } from './transaction-world.ts';
+import { TransactionCoordinatorFixture, type WrittenMarker } from './transaction-world.ts';
 
 const IDS = ['x', 'y'];
-const SETTINGS = { abortTimedOutIntervalMs: 1_000, idExpirationMs: 200_000, removeExpiredIntervalMs: 50_000 };
+const CONFIG = { abortTimedOutIntervalMs: 1_000, idExpirationMs: 200_000, removeExpiredIntervalMs: 50_000 };
 
 type Step =
-  | { readonly kind: 'init'; readonly id: number; readonly producer: number; readonly goOn: boolean }
+  | { readonly kind: 'init'; readonly id: number; readonly producer: number; readonly resume: boolean }
   | {
       readonly kind: 'add';
       readonly producer: number;
@@ -35,12 +35,12 @@ type Step =
       readonly version: 3 | 5;
     }
   | { readonly kind: 'end'; readonly producer: number; readonly committed: boolean; readonly version: 4 | 5 }
-  | { readonly kind: 'settle'; readonly count: number }
+  | { readonly kind: 'flush'; readonly count: number }
   | { readonly kind: 'discard' | 'restart' | 'resign' }
   | { readonly kind: 'markers'; readonly mode: MarkerMode }
-  | { readonly kind: 'pass'; readonly ms: number };
+  | { readonly kind: 'advance'; readonly ms: number };
 
-type MarkerMode = 'written' | 'refused' | 'unanswered' | 'leaderless';
+type MarkerMode = 'written' | 'rejected' | 'lost' | 'leaderless';
 
 const producer = fc.nat({ max: 3 });
 const step: fc.Arbitrary<Step> = fc.oneof(
@@ -50,7 +50,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
       kind: fc.constant('init' as const),
       id: fc.nat({ max: 1 }),
       producer,
-      goOn: fc.boolean(),
+      resume: fc.boolean(),
     }),
   },
   {
@@ -73,7 +73,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   },
   {
     weight: 8,
-    arbitrary: fc.record({ kind: fc.constant('settle' as const), count: fc.integer({ min: 1, max: 4 }) }),
+    arbitrary: fc.record({ kind: fc.constant('flush' as const), count: fc.integer({ min: 1, max: 4 }) }),
   },
   {
     weight: 2,
@@ -85,19 +85,19 @@ const step: fc.Arbitrary<Step> = fc.oneof(
     weight: 2,
     arbitrary: fc.record({
       kind: fc.constant('markers' as const),
-      mode: fc.constantFrom<MarkerMode>('written', 'written', 'refused', 'unanswered', 'leaderless'),
+      mode: fc.constantFrom<MarkerMode>('written', 'written', 'rejected', 'lost', 'leaderless'),
     }),
   },
   {
     weight: 2,
     arbitrary: fc.record({
-      kind: fc.constant('pass' as const),
+      kind: fc.constant('advance' as const),
       ms: fc.constantFrom(500, 3_000, 70_000, 250_000),
     }),
   },
 );
 
-interface Held {
+interface ProducerHandle {
   readonly transactionalId: string;
   readonly producerId: number;
   readonly producerEpoch: number;
@@ -106,9 +106,9 @@ interface Held {
 }
 
 /** Sends requests and checks the invariants on every record, marker and response. */
-class Witness {
-  readonly #world: TransactionWorld;
-  readonly #held = new Map<number, Held>();
+class InvariantChecker {
+  readonly #fixture: TransactionCoordinatorFixture;
+  readonly #held = new Map<number, ProducerHandle>();
   /** The latest generation issued, by transactional ID. */
   readonly #generations = new Map<string, number>();
   #nextGeneration = 1;
@@ -120,11 +120,11 @@ class Witness {
   readonly violations: unknown[] = [];
   mode: MarkerMode = 'written';
 
-  constructor(world: TransactionWorld) {
-    this.#world = world;
-    world.writeMarker = (marker) => this.#takeMarker(marker);
-    world.leaderOf = () => (this.mode === 'leaderless' ? -1 : 1);
-    this.watch(world.log);
+  constructor(fixture: TransactionCoordinatorFixture) {
+    this.#fixture = fixture;
+    fixture.writeMarker = (marker) => this.#onMarker(marker);
+    fixture.findLeader = () => (this.mode === 'leaderless' ? -1 : 1);
+    this.watch(fixture.log);
   }
 
   /** Checks every record as it is appended. */
@@ -139,12 +139,12 @@ class Witness {
   #check(log: MemoryCoordinatorLog, record: CoordinatorRecord): void {
     const read = readTransactionRecord(record);
     assert(read.kind === 'transaction');
-    const before = newest(log.records, read.transactionalId);
+    const before = findLatest(log.records, read.transactionalId);
     const after = read.transaction;
     if (before === undefined) return;
     if (isPrepared(before.status)) {
       assert.equal(after?.status, before.status === 'PrepareCommit' ? 'CompleteCommit' : 'CompleteAbort');
-      const written = this.#written.get(nameOf(before)) ?? new Set();
+      const written = this.#written.get(transactionKey(before)) ?? new Set();
       for (const [topic, partitions] of before.partitions)
         for (const partition of partitions)
           assert(written.has(`${topic}-${partition}`), 'a Complete record follows all markers');
@@ -155,60 +155,60 @@ class Witness {
     this.#generations.delete(read.transactionalId);
   }
 
-  #takeMarker(marker: WrittenMarker): ErrorCode | Promise<ErrorCode> {
-    const decided = durableRecords(this.#world.log).findLast(
+  #onMarker(marker: WrittenMarker): ErrorCode | Promise<ErrorCode> {
+    const prepared = durableRecords(this.#fixture.log).findLast(
       ({ status, producerId, producerEpoch }) =>
         isPrepared(status) && producerId === marker.producerId && producerEpoch === marker.producerEpoch,
     );
-    this.#must(decided !== undefined, 'a marker follows a durable Prepare record');
-    this.#must(
-      (decided?.status === 'PrepareCommit') === marker.committed,
+    this.#expectTrue(prepared !== undefined, 'a marker follows a durable Prepare record');
+    this.#expectTrue(
+      (prepared?.status === 'PrepareCommit') === marker.committed,
       'a marker matches the Prepare record',
     );
-    if (this.mode === 'refused' || decided === undefined) return ErrorCode.NOT_LEADER_OR_FOLLOWER;
+    if (this.mode === 'rejected' || prepared === undefined) return ErrorCode.NOT_LEADER_OR_FOLLOWER;
     // The coordinator cannot know whether the marker was written.
-    if (this.mode === 'unanswered') return Promise.reject(new Error('cut off'));
-    const key = nameOf(decided);
+    if (this.mode === 'lost') return Promise.reject(new Error('cut off'));
+    const key = transactionKey(prepared);
     this.#written.set(key, (this.#written.get(key) ?? new Set()).add(`${marker.topic}-${marker.partition}`));
     return ErrorCode.NONE;
   }
 
-  #must(condition: boolean, message: string): void {
+  #expectTrue(condition: boolean, message: string): void {
     if (!condition) this.violations.push(message);
   }
 
-  held(slot: number): Held | undefined {
+  held(slot: number): ProducerHandle | undefined {
     return this.#held.get(slot);
   }
 
-  init(slot: number, transactionalId: string, goOn: boolean): void {
+  init(slot: number, transactionalId: string, resume: boolean): void {
     const before = this.#held.get(slot);
-    const goesOn = goOn && before?.transactionalId === transactionalId ? before : undefined;
+    const resumed = resume && before?.transactionalId === transactionalId ? before : undefined;
     const request = newInitProducerIdRequest({
       transactionalId,
       transactionTimeoutMs: 60_000,
-      producerId: goesOn?.producerId ?? -1,
-      producerEpoch: goesOn?.producerEpoch ?? -1,
+      producerId: resumed?.producerId ?? -1,
+      producerEpoch: resumed?.producerEpoch ?? -1,
     });
     this.#expect(
-      this.#world.coordinator.initProducerId(request, { apiVersion: 5 }),
+      this.#fixture.coordinator.initProducerId(request, { apiVersion: 5 }),
       ({ errorCode, producerId, producerEpoch }) => {
         if (errorCode !== ErrorCode.NONE) return;
         assert(
-          durableRecords(this.#world.log).some(
+          durableRecords(this.#fixture.log).some(
             (known) => known.producerId === producerId && known.producerEpoch === producerEpoch,
           ),
           'a successful response reflects durable state',
         );
         // A different producer ID means that the transactional ID had expired and was recreated.
-        const generation = goesOn?.producerId === producerId ? goesOn.generation : this.#nextGeneration++;
+        const generation = resumed?.producerId === producerId ? resumed.generation : this.#nextGeneration++;
         const newestGeneration = Math.max(generation, this.#generations.get(transactionalId) ?? 0);
         // The ID may have expired while the response was in flight.
-        if (newest(this.#world.log.records, transactionalId) !== undefined)
+        if (findLatest(this.#fixture.log.records, transactionalId) !== undefined)
           this.#generations.set(transactionalId, newestGeneration);
         this.#held.set(slot, { transactionalId, producerId, producerEpoch, generation });
       },
-      goesOn,
+      resumed,
     );
   }
 
@@ -228,9 +228,9 @@ class Witness {
         : { transactions: [{ transactionalId, producerId, producerEpoch, verifyOnly: false, topics }] },
     );
     this.#expect(
-      this.#world.coordinator.addPartitionsToTxn(request, { apiVersion: version }).then((answer) => ({
+      this.#fixture.coordinator.addPartitionsToTxn(request, { apiVersion: version }).then((response) => ({
         errorCode:
-          (answer.resultsByTopicV3AndBelow[0] ?? answer.resultsByTransaction[0]?.topicResults[0])
+          (response.resultsByTopicV3AndBelow[0] ?? response.resultsByTransaction[0]?.topicResults[0])
             ?.resultsByPartition[0]?.partitionErrorCode ?? -1,
       })),
       () => {},
@@ -244,57 +244,57 @@ class Witness {
     const { transactionalId, producerId, producerEpoch } = held;
     const request = newEndTxnRequest({ transactionalId, producerId, producerEpoch, committed });
     this.#expect(
-      this.#world.coordinator.endTxn(request, { apiVersion: version }),
-      (answer) => {
-        if (answer.errorCode !== ErrorCode.NONE) return;
-        const wanted = committed ? ['PrepareCommit', 'CompleteCommit'] : ['PrepareAbort', 'CompleteAbort'];
-        const durable = durableRecords(this.#world.log).filter((t) => t.transactionalId === transactionalId);
+      this.#fixture.coordinator.endTxn(request, { apiVersion: version }),
+      (response) => {
+        if (response.errorCode !== ErrorCode.NONE) return;
+        const expectedStatuses = committed ? ['PrepareCommit', 'CompleteCommit'] : ['PrepareAbort', 'CompleteAbort'];
+        const durable = durableRecords(this.#fixture.log).filter((t) => t.transactionalId === transactionalId);
         assert(
-          durable.some(({ status }) => wanted.includes(status)),
+          durable.some(({ status }) => expectedStatuses.includes(status)),
           'a successful response reflects durable state',
         );
         if (version === 5)
           this.#held.set(slot, {
             ...held,
-            producerId: answer.producerId,
-            producerEpoch: answer.producerEpoch,
+            producerId: response.producerId,
+            producerEpoch: response.producerEpoch,
           });
       },
       held,
     );
   }
 
-  #expect<Answer extends { readonly errorCode: number }>(
-    answer: Promise<Answer>,
-    heard: (answer: Answer) => void,
-    by: Held | undefined,
+  #expect<Response extends { readonly errorCode: number }>(
+    response: Promise<Response>,
+    onResponse: (response: Response) => void,
+    sender: ProducerHandle | undefined,
   ): void {
-    const fenced = by !== undefined && by.generation < (this.#generations.get(by.transactionalId) ?? 0);
+    const fenced = sender !== undefined && sender.generation < (this.#generations.get(sender.transactionalId) ?? 0);
     this.pending++;
-    answer
+    response
       .then((value) => {
         this.pending--;
         assert(!fenced || value.errorCode !== ErrorCode.NONE, 'a fenced producer never succeeds again');
-        heard(value);
+        onResponse(value);
       })
       .catch((error: unknown) => this.violations.push(error));
   }
 }
 
 /** Identifies a transaction. No two transactions start at the same time in this test. */
-const nameOf = ({ producerId, producerEpoch, startMs }: Transaction): string =>
+const transactionKey = ({ producerId, producerEpoch, startMs }: TransactionMetadata): string =>
   `${producerId}/${producerEpoch}/${startMs}`;
 
 const durableLog = (log: MemoryCoordinatorLog): readonly CoordinatorRecord[] => log.restarted().records;
 
-function durableRecords(log: MemoryCoordinatorLog): Transaction[] {
+function durableRecords(log: MemoryCoordinatorLog): TransactionMetadata[] {
   return durableLog(log).flatMap((record) => {
     const read = readTransactionRecord(record);
     return read.kind === 'transaction' && read.transaction !== undefined ? [read.transaction] : [];
   });
 }
 
-function newest(records: readonly CoordinatorRecord[], transactionalId: string): Transaction | undefined {
+function findLatest(records: readonly CoordinatorRecord[], transactionalId: string): TransactionMetadata | undefined {
   for (const record of records.toReversed()) {
     const read = readTransactionRecord(record);
     if (read.kind === 'transaction' && read.transactionalId === transactionalId) return read.transaction;
@@ -302,53 +302,53 @@ function newest(records: readonly CoordinatorRecord[], transactionalId: string):
   return undefined;
 }
 
-async function describe(world: TransactionWorld): Promise<unknown> {
+async function describe(fixture: TransactionCoordinatorFixture): Promise<unknown> {
   const request = newDescribeTransactionsRequest({ transactionalIds: IDS });
-  const answers: unknown[] = [];
-  void world.coordinator
+  const responses: unknown[] = [];
+  void fixture.coordinator
     .describeTransactions(request)
-    .then(({ transactionStates }) => answers.push(transactionStates));
+    .then(({ transactionStates }) => responses.push(transactionStates));
   // The response also waits for records that completed markers append in the meantime.
-  while (answers.length === 0) await world.durable();
-  return answers[0];
+  while (responses.length === 0) await fixture.flushAll();
+  return responses[0];
 }
 
-async function take(world: TransactionWorld, witness: Witness, next: Step): Promise<void> {
-  world.clock.advance(1);
+async function perform(fixture: TransactionCoordinatorFixture, checker: InvariantChecker, next: Step): Promise<void> {
+  fixture.clock.advance(1);
   switch (next.kind) {
     case 'init':
-      witness.init(next.producer, IDS[next.id]!, next.goOn);
+      checker.init(next.producer, IDS[next.id]!, next.resume);
       break;
     case 'add':
-      witness.add(next.producer, next.partition, next.version);
+      checker.add(next.producer, next.partition, next.version);
       break;
     case 'end':
-      witness.end(next.producer, next.committed, next.version);
+      checker.end(next.producer, next.committed, next.version);
       break;
-    case 'settle':
-      world.log.settle(next.count);
+    case 'flush':
+      fixture.log.flush(next.count);
       break;
     case 'discard':
-      world.log.discard();
+      fixture.log.discard();
       break;
     case 'restart':
-      await world.restart();
-      witness.watch(world.log);
+      await fixture.restart();
+      checker.watch(fixture.log);
       break;
     case 'resign':
-      world.coordinator.onResigned(0);
+      fixture.coordinator.onResignation(0);
       // The next leader finds only the durable records.
-      world.log.discard();
-      await world.lead();
+      fixture.log.discard();
+      await fixture.becomeLeader();
       break;
     case 'markers':
-      witness.mode = next.mode;
+      checker.mode = next.mode;
       break;
-    case 'pass':
-      world.clock.advance(next.ms);
+    case 'advance':
+      fixture.clock.advance(next.ms);
   }
-  await world.settle();
-  assert.deepEqual(witness.violations, []);
+  await fixture.tick();
+  assert.deepEqual(checker.violations, []);
 }
 
 void test('outcomes are final and fenced producers stay fenced under random failures', async () => {
@@ -358,29 +358,29 @@ void test('outcomes are final and fenced producers stay fenced under random fail
       fc.boolean(),
       fc.boolean(),
       async (steps, oldest, restarted) => {
-        const world = await TransactionWorld.start(SETTINGS);
-        if (oldest) world.transactionVersion = 1;
-        const witness = new Witness(world);
-        for (const next of steps) await take(world, witness, next);
+        const fixture = await TransactionCoordinatorFixture.start(CONFIG);
+        if (oldest) fixture.transactionVersion = 1;
+        const checker = new InvariantChecker(fixture);
+        for (const next of steps) await perform(fixture, checker, next);
 
-        await world.durable();
-        assert.equal(witness.pending, 0, 'every request gets a response');
+        await fixture.flushAll();
+        assert.equal(checker.pending, 0, 'every request gets a response');
         // Let partitions accept markers again, optionally after a restart.
-        witness.mode = 'written';
+        checker.mode = 'written';
         if (restarted) {
-          await world.restart();
-          witness.watch(world.log);
+          await fixture.restart();
+          checker.watch(fixture.log);
         }
-        for (let second = 0; second < 5; second++) await world.advance(1_000);
-        assert.equal(world.coordinator.pendingMarkers, 0);
+        for (let second = 0; second < 5; second++) await fixture.advance(1_000);
+        assert.equal(fixture.coordinator.pendingMarkers, 0);
         for (const id of IDS) {
-          const status = newest(world.log.records, id)?.status;
+          const status = findLatest(fixture.log.records, id)?.status;
           assert(status === undefined || !isPrepared(status), 'no transaction stays prepared');
         }
-        const before = await describe(world);
-        await world.restart();
-        assert.deepEqual(await describe(world), before, 'a restart restores the same state');
-        assert.deepEqual(witness.violations, []);
+        const before = await describe(fixture);
+        await fixture.restart();
+        assert.deepEqual(await describe(fixture), before, 'a restart restores the same state');
+        assert.deepEqual(checker.violations, []);
       },
     ),
     { numRuns: Number(process.env['TRANSACTION_PROPERTY_RUNS'] ?? 150) },

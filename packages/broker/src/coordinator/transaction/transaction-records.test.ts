@@ -4,9 +4,9 @@ import fc from 'fast-check';
 import { DecodeError } from '@moldau/protocol';
 import { readTransactionRecord, transactionRecord, transactionTombstone } from './transaction-records.ts';
 import { TRANSACTION_STATUSES } from './transaction-status.ts';
-import type { Transaction } from './transaction.ts';
+import type { TransactionMetadata } from './transaction.ts';
 
-const anyTransaction: fc.Arbitrary<Transaction> = fc
+const anyTransaction: fc.Arbitrary<TransactionMetadata> = fc
   .record(
     {
       transactionalId: fc.string({ minLength: 1 }),
@@ -62,7 +62,7 @@ void test('with transaction.version 0, writes the pre-KIP-890 format without the
 
 void test('produces the same bytes as Kafka', () => {
   // Expected bytes come from Kafka 4.3.1, which omits tagged fields that have their default value.
-  const transaction: Transaction = {
+  const transaction: TransactionMetadata = {
     transactionalId: 'x',
     producerId: 5,
     previousProducerId: 5,
@@ -123,9 +123,9 @@ void test('decoding corrupt bytes throws nothing but DecodeError', () => {
       anyTransaction,
       fc.array(fc.tuple(fc.nat(), fc.nat({ max: 255 }))),
       fc.nat(),
-      (transaction, flips, cut) => {
+      (transaction, flips, truncation) => {
         const { key, value } = transactionRecord(transaction, 2);
-        const bytes = Uint8Array.from(value ?? []).subarray(0, cut % 2 === 0 ? undefined : cut % 40);
+        const bytes = Uint8Array.from(value ?? []).subarray(0, truncation % 2 === 0 ? undefined : truncation % 40);
         for (const [at, byte] of flips) if (bytes.length > 0) bytes[at % bytes.length] = byte;
         try {
           readTransactionRecord({ key, value: bytes });

@@ -16,7 +16,7 @@ import { DecodeError } from '@moldau/protocol/protocol-error.ts';
 import { Reader } from '@moldau/protocol/reader.ts';
 import { Writer } from '@moldau/protocol/writer.ts';
 import type { CoordinatorRecord } from '../coordinator-log.ts';
-import { NO_PRODUCER_EPOCH, type Transaction } from './transaction.ts';
+import { NO_PRODUCER_EPOCH, type TransactionMetadata } from './transaction.ts';
 import { statusNumber, TRANSACTION_STATUSES } from './transaction-status.ts';
 
 const KEY_VERSION = 0;
@@ -27,29 +27,29 @@ export type TransactionRecord =
   | {
       readonly kind: 'transaction';
       readonly transactionalId: string;
-      readonly transaction: Transaction | undefined;
+      readonly transaction: TransactionMetadata | undefined;
     }
   | { readonly kind: 'other'; readonly version: number };
 
 /** @param transactionVersion the level of the feature `transaction.version` */
 export const transactionRecord = (
-  transaction: Transaction,
+  transaction: TransactionMetadata,
   transactionVersion: number,
 ): CoordinatorRecord => ({
-  key: keyOf(transaction.transactionalId),
+  key: encodeKey(transaction.transactionalId),
   value: encode(
     transactionLogValue,
     transactionVersion >= 1 ? 1 : 0,
-    valueOf(transaction, transactionVersion),
+    toLogValue(transaction, transactionVersion),
   ),
 });
 
 export const transactionTombstone = (transactionalId: string): CoordinatorRecord => ({
-  key: keyOf(transactionalId),
+  key: encodeKey(transactionalId),
   value: null,
 });
 
-const keyOf = (transactionalId: string): Uint8Array =>
+const encodeKey = (transactionalId: string): Uint8Array =>
   encode(transactionLogKey, KEY_VERSION, { transactionalId });
 
 function encode<Message>(codec: Codec<Message>, version: number, message: Message): Uint8Array {
@@ -59,7 +59,7 @@ function encode<Message>(codec: Codec<Message>, version: number, message: Messag
   return writer.toBytes();
 }
 
-function valueOf(transaction: Transaction, transactionVersion: number): TransactionLogValue {
+function toLogValue(transaction: TransactionMetadata, transactionVersion: number): TransactionLogValue {
   const { partitions, previousProducerId, nextProducerId, clientTransactionVersion } = transaction;
   return newTransactionLogValue({
     producerId: transaction.producerId,
@@ -89,10 +89,10 @@ export function readTransactionRecord(record: CoordinatorRecord): TransactionRec
   if (record.value === null) return { kind: 'transaction', transactionalId, transaction: undefined };
   const reader = new Reader(record.value);
   const value = transactionLogValue.decode(reader, reader.int16('version'));
-  return { kind: 'transaction', transactionalId, transaction: transactionOf(transactionalId, value) };
+  return { kind: 'transaction', transactionalId, transaction: fromLogValue(transactionalId, value) };
 }
 
-function transactionOf(transactionalId: string, value: TransactionLogValue): Transaction {
+function fromLogValue(transactionalId: string, value: TransactionLogValue): TransactionMetadata {
   const status = TRANSACTION_STATUSES[value.transactionStatus];
   // Guessing a state could undo a commit or an abort.
   if (status === undefined)

@@ -2,10 +2,10 @@
 // expected transcripts.
 //
 // They require SCENARIO_CONFIG and the topics `orders` and `payments` with 3 partitions each.
-import type { TransactionSettings } from './transaction-settings.ts';
+import type { TransactionCoordinatorConfig } from './transaction-settings.ts';
 import type { TransactionTranscript } from './transaction-transcript.ts';
 
-export const SCENARIO_SETTINGS: Partial<TransactionSettings> = {
+export const SCENARIO_CONFIG: Partial<TransactionCoordinatorConfig> = {
   maxTimeoutMs: 60_000,
   abortTimedOutIntervalMs: 100,
 };
@@ -212,14 +212,14 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.init('a', { timeout: 1_000 });
     await t.add('a', ORDERS, { version: 5 });
     await t.describe();
-    await t.pass(2_000);
+    await t.advance(2_000);
     await t.describe();
     t.copy('a', 'late');
     await t.commit('a');
     await t.add('a', ORDERS, { version: 5 });
     await t.abort('late');
     await t.add('late', ORDERS, { version: 5 });
-    await t.pass(2_000);
+    await t.advance(2_000);
     await t.init('a', { expected: 'own' });
     await t.init('late', { expected: 'own' });
     await t.describe();
@@ -237,7 +237,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.list({ states: ['ongoing'] });
     await t.list({ producers: ['a'] });
     await t.list({ producers: ['other'] });
-    await t.pass(50);
+    await t.advance(50);
     await t.list({ duration: 0 });
     await t.list({ duration: 1_000_000 });
     await t.list({ pattern: 'ID' });
@@ -250,7 +250,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
   'the epoch is exhausted at EndTxn': async (t) => {
     await t.init('a');
-    await t.raise('a', 32_766);
+    await t.bumpEpochTo('a', 32_766);
     await t.add('a', ORDERS, { version: 5 });
     t.copy('a', 'last');
     await t.commit('a');
@@ -264,19 +264,19 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
   'the epoch is exhausted at InitProducerId': async (t) => {
     await t.init('a');
-    await t.raise('a', 32_766);
+    await t.bumpEpochTo('a', 32_766);
     t.copy('a', 'last');
     await t.init('a', { expected: 'own' });
     await t.init('last', { expected: 'own' });
     await t.describe();
-    await t.raise('a', 32_766);
+    await t.bumpEpochTo('a', 32_766);
     await t.init('a');
     await t.add('a', ORDERS, { version: 5 });
     await t.describe();
   },
   'the epoch is exhausted while a producer is fenced': async (t) => {
     await t.init('a');
-    await t.raise('a', 32_766);
+    await t.bumpEpochTo('a', 32_766);
     await t.add('a', ORDERS, { version: 5 });
     await t.init('b');
     await t.describe();
@@ -286,7 +286,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
   'the epoch of an older client is exhausted': async (t) => {
     await t.init('a');
-    await t.raise('a', 32_765);
+    await t.bumpEpochTo('a', 32_765);
     await t.init('a', { version: 2 });
     await t.add('a', ORDERS);
     await t.commit('a', { version: 3 });

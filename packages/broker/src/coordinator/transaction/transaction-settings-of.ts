@@ -1,18 +1,18 @@
-import { storedStateBytes } from '../../fairness/memory-plan.ts';
-import type { BrokerSettings } from '../../settings/broker-settings.ts';
-import { DEFAULT_TRANSACTION_SETTINGS, type TransactionSettings } from './transaction-settings.ts';
+import { coordinatorStateLimits } from '../../fairness/memory-plan.ts';
+import type { BrokerConfig } from '../../settings/broker-settings.ts';
+import { DEFAULT_TRANSACTION_COORDINATOR_CONFIG, type TransactionCoordinatorConfig } from './transaction-settings.ts';
 
 /** Derives the transaction coordinator's config from the broker config. */
-export function transactionSettingsOf(settings: BrokerSettings): TransactionSettings {
+export function createTransactionCoordinatorConfig(config: BrokerConfig): TransactionCoordinatorConfig {
   return {
-    ...DEFAULT_TRANSACTION_SETTINGS,
-    maxTimeoutMs: settings.transactionMaxTimeoutMs,
-    abortTimedOutIntervalMs: settings.transactionAbortTimedOutIntervalMs,
-    idExpirationMs: settings.transactionalIdExpirationMs,
-    removeExpiredIntervalMs: settings.transactionRemoveExpiredIntervalMs,
-    twoPhaseCommit: settings.transactionTwoPhaseCommitEnable,
-    maxIdsPerPartition: settings.transactionMaxIdsPerPartition,
-    maxStoredBytes: storedStateBytes().transactions,
-    maxPendingRequests: settings.transactionMaxPendingRequests,
+    ...DEFAULT_TRANSACTION_COORDINATOR_CONFIG,
+    maxTimeoutMs: config.transactionMaxTimeoutMs,
+    abortTimedOutIntervalMs: config.transactionAbortTimedOutIntervalMs,
+    idExpirationMs: config.transactionalIdExpirationMs,
+    removeExpiredIntervalMs: config.transactionRemoveExpiredIntervalMs,
+    twoPhaseCommit: config.transactionTwoPhaseCommitEnable,
+    maxIdsPerPartition: config.transactionMaxIdsPerPartition,
+    maxStoredBytes: coordinatorStateLimits().transactions,
+    maxPendingRequests: config.transactionMaxPendingRequests,
   };
 }

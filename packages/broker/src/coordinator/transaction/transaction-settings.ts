@@ -1,6 +1,6 @@
 // The transaction coordinator's config and limits.
 
-export interface TransactionSettings {
+export interface TransactionCoordinatorConfig {
   /** `transaction.max.timeout.ms`: the longest timeout that a producer may request. */
   readonly maxTimeoutMs: number;
   /** `transaction.abort.timed.out.transaction.cleanup.interval.ms`: how often to check for timeouts. */
@@ -21,18 +21,18 @@ export interface TransactionSettings {
    * How long a client's request waits for a prepared transaction to complete before it fails with
    * CONCURRENT_TRANSACTIONS.
    */
-  readonly clientWaitsForEndMs: number;
+  readonly clientCompletionWaitMs: number;
   /**
    * The same wait for a broker's request. It is shorter because it delays all transactions in the request.
    */
-  readonly brokerWaitsForEndMs: number;
+  readonly brokerCompletionWaitMs: number;
   /** Delay before retrying a background write that failed. */
   readonly retryDelayMs: number;
   /** How long requests wait for a partition to load before they fail with COORDINATOR_LOAD_IN_PROGRESS. */
-  readonly loadPatienceMs: number;
+  readonly loadWaitMs: number;
 }
 
-export const DEFAULT_TRANSACTION_SETTINGS: TransactionSettings = {
+export const DEFAULT_TRANSACTION_COORDINATOR_CONFIG: TransactionCoordinatorConfig = {
   maxTimeoutMs: 900_000,
   abortTimedOutIntervalMs: 10_000,
   idExpirationMs: 7 * 24 * 3_600_000,
@@ -41,8 +41,8 @@ export const DEFAULT_TRANSACTION_SETTINGS: TransactionSettings = {
   maxIdsPerPartition: 1_000_000,
   maxStoredBytes: 256 * 1024 * 1024,
   maxPendingRequests: 100_000,
-  clientWaitsForEndMs: 50,
-  brokerWaitsForEndMs: 10,
+  clientCompletionWaitMs: 50,
+  brokerCompletionWaitMs: 10,
   retryDelayMs: 1_000,
-  loadPatienceMs: 1_000,
+  loadWaitMs: 1_000,
 };

@@ -9,14 +9,14 @@ import type { Clock, Random } from '@moldau/runtime';
 import { CoordinatorError } from '../coordinator-error.ts';
 import type { CoordinatorLog } from '../coordinator-log.ts';
 import { coordinatorPartition } from '../coordinator-partition.ts';
-import { CoordinatorShard } from '../coordinator-shard.ts';
+import { CoordinatorRuntime } from '../coordinator-shard.ts';
 import type { DecisionContext } from '../coordinator-shard.ts';
 import { completeTransaction } from './complete-transaction.ts';
-import { forgetSilent } from './id-expiration.ts';
+import { evictIdleIds } from './id-expiration.ts';
 import type { MarkerSender } from './marker-sender.ts';
-import type { Transaction } from './transaction.ts';
-import { TransactionEnds } from './transaction-ends.ts';
-import { TransactionState } from './transaction-state.ts';
+import type { TransactionMetadata } from './transaction.ts';
+import { CompletionWaiters } from './transaction-ends.ts';
+import { TransactionStateManager } from './transaction-state.ts';
 import { isPrepared } from './transaction-status.ts';
 import type {
   MarkersNeeded,
@@ -25,7 +25,7 @@ import type {
   TransactionEnvironment,
 } from './transaction-state.ts';
 
-type TransactionShard = CoordinatorShard<TransactionChange, TransactionState>;
+type TransactionShard = CoordinatorRuntime<TransactionChange, TransactionStateManager>;
 
 export interface TransactionShardsOptions extends TransactionEnvironment {
   readonly clock: Clock;
@@ -40,26 +40,26 @@ export interface TransactionShardsOptions extends TransactionEnvironment {
 /**
  * Fractions of `maxStoredBytes`. Above the threshold, idle IDs are evicted until usage falls to the target.
  */
-const SHORT = 7 / 8;
-const ENOUGH = 3 / 4;
+const EVICTION_THRESHOLD = 7 / 8;
+const EVICTION_TARGET = 3 / 4;
 
 /** A decision on the state of one shard. */
-export type Decide = (state: TransactionState, context: DecisionContext) => TransactionDecision;
+export type DecideFunction = (state: TransactionStateManager, context: DecisionContext) => TransactionDecision;
 
-interface Held {
+interface ShardEntry {
   readonly epoch: number;
   readonly shard: TransactionShard;
 }
 
 export class TransactionShards {
   readonly #options: TransactionShardsOptions;
-  readonly #shards = new Map<number, Held>();
-  readonly #ends: TransactionEnds;
-  #makesRoom = false;
+  readonly #shards = new Map<number, ShardEntry>();
+  readonly #completions: CompletionWaiters;
+  #isEvicting = false;
 
   constructor(options: TransactionShardsOptions) {
     this.#options = options;
-    this.#ends = new TransactionEnds(options.clock);
+    this.#completions = new CompletionWaiters(options.clock);
   }
 
   /** Returns the ID's partition of `__transaction_state`. */
@@ -68,33 +68,33 @@ export class TransactionShards {
   }
 
   /** Loads the partition for leader epoch `epoch` and resumes its prepared transactions. */
-  async lead(partition: number, epoch: number, log: CoordinatorLog): Promise<void> {
+  async onElection(partition: number, epoch: number, log: CoordinatorLog): Promise<void> {
     const before = this.#shards.get(partition);
     if (before !== undefined) {
       if (before.epoch >= epoch) return;
-      this.resign(partition);
+      this.onResignation(partition);
     }
-    const { clock, random, settings, onError } = this.#options;
-    const { maxPendingRequests, retryDelayMs, loadPatienceMs } = settings;
-    const onEffect = (effect: unknown): void => this.#sendMarkers(partition, held, effect as MarkersNeeded);
-    const shard: TransactionShard = new CoordinatorShard(
-      { log, clock, random, maxPendingRequests, retryDelayMs, loadPatienceMs, onError, onEffect },
-      (undo) => new TransactionState(this.#options, undo, () => this.#storedBytes()),
+    const { clock, random, config, onError } = this.#options;
+    const { maxPendingRequests, retryDelayMs, loadWaitMs } = config;
+    const onEffect = (effect: unknown): void => this.#sendMarkers(partition, entry, effect as MarkersNeeded);
+    const shard: TransactionShard = new CoordinatorRuntime(
+      { log, clock, random, maxPendingRequests, retryDelayMs, loadWaitMs, onError, onEffect },
+      (undo) => new TransactionStateManager(this.#options, undo, () => this.#storedBytes()),
     );
-    const held: Held = { epoch, shard };
-    this.#shards.set(partition, held);
+    const entry: ShardEntry = { epoch, shard };
+    this.#shards.set(partition, entry);
     await shard.load();
   }
 
   /**
    * Unloads a partition that this broker no longer leads. The new leader completes its prepared transactions.
    */
-  resign(partition: number): void {
-    const held = this.#shards.get(partition);
-    if (held === undefined) return;
+  onResignation(partition: number): void {
+    const entry = this.#shards.get(partition);
+    if (entry === undefined) return;
     this.#shards.delete(partition);
-    held.shard.close();
-    this.#options.markers.forget(held);
+    entry.shard.close();
+    this.#options.markers.cancel(entry);
   }
 
   /**
@@ -104,39 +104,39 @@ export class TransactionShards {
   #storedBytes(): number {
     let bytes = 0;
     for (const { shard } of this.#shards.values()) bytes += shard.state.storedBytes;
-    if (bytes > this.#options.settings.maxStoredBytes * SHORT && !this.#makesRoom) void this.#makeRoom();
+    if (bytes > this.#options.config.maxStoredBytes * EVICTION_THRESHOLD && !this.#isEvicting) void this.#evict();
     return bytes;
   }
 
   /** Evicts idle IDs, in batches, from the shards that use more than an equal share. */
-  async #makeRoom(): Promise<void> {
-    this.#makesRoom = true;
-    const { clock, settings, onError } = this.#options;
+  async #evict(): Promise<void> {
+    this.#isEvicting = true;
+    const { clock, config, onError } = this.#options;
     // Defer, because the caller is in the middle of a decision.
     await new Promise<void>((resolve) => clock.defer(resolve));
-    const enough = (settings.maxStoredBytes * ENOUGH) / this.#shards.size;
+    const targetBytes = (config.maxStoredBytes * EVICTION_TARGET) / this.#shards.size;
     try {
       for (const { shard } of this.#shards.values()) {
-        while (shard.status === 'active' && shard.state.storedBytes > enough) {
-          const forgotten = await shard.request<number>((state, context) =>
-            forgetSilent(state, context, enough),
+        while (shard.status === 'active' && shard.state.storedBytes > targetBytes) {
+          const evicted = await shard.request<number>((state, context) =>
+            evictIdleIds(state, context, targetBytes),
           );
-          if (forgotten === 0) break;
+          if (evicted === 0) break;
         }
       }
     } catch (error) {
       if (!(error instanceof CoordinatorError)) onError(error);
     }
-    clock.setTimer(settings.retryDelayMs, () => {
-      this.#makesRoom = false;
+    clock.setTimer(config.retryDelayMs, () => {
+      this.#isEvicting = false;
     });
   }
 
   /** Runs a decision on the ID's shard. Rejects with a CoordinatorError if the shard cannot complete it. */
-  decide<Answer>(transactionalId: string, decide: Decide): Promise<Answer> {
+  decide<Response>(transactionalId: string, decide: DecideFunction): Promise<Response> {
     const partition = this.partitionFor(transactionalId);
-    const held = this.#shards.get(partition);
-    if (held !== undefined) return held.shard.request<Answer>(decide);
+    const entry = this.#shards.get(partition);
+    if (entry !== undefined) return entry.shard.request<Response>(decide);
     return Promise.reject(
       new CoordinatorError(
         'NOT_COORDINATOR',
@@ -149,62 +149,62 @@ export class TransactionShards {
    * Like `decide`, but if `isTooEarly` matches the response, waits up to `waitMs` for the previous
    * transaction to complete and retries.
    */
-  async decideAfterEnd<Answer>(
+  async decideAfterCompletion<Response>(
     transactionalId: string,
     waitMs: number,
-    isTooEarly: (answer: Answer) => boolean,
-    decide: Decide,
-  ): Promise<Answer> {
+    isTooEarly: (response: Response) => boolean,
+    decide: DecideFunction,
+  ): Promise<Response> {
     const { clock } = this.#options;
     const untilMs = clock.monotonic() + waitMs;
     for (;;) {
-      const answer = await this.decide<Answer>(transactionalId, decide);
-      if (!isTooEarly(answer)) return answer;
-      const leftMs = untilMs - clock.monotonic();
-      if (leftMs <= 0) return answer;
+      const response = await this.decide<Response>(transactionalId, decide);
+      if (!isTooEarly(response)) return response;
+      const remainingMs = untilMs - clock.monotonic();
+      if (remainingMs <= 0) return response;
       // The transaction may have completed while the response was waiting to become durable.
-      if (this.#isEnding(transactionalId) && !(await this.#ends.next(transactionalId, leftMs))) return answer;
+      if (this.#isCompleting(transactionalId) && !(await this.#completions.waitForCompletion(transactionalId, remainingMs))) return response;
     }
   }
 
   /**
    * Runs the same decision on every shard. Rejects with a CoordinatorError if any shard cannot complete it.
    */
-  decideInAll<Answer>(decide: Decide): Promise<Answer[]> {
-    return Promise.all([...this.#shards.values()].map(({ shard }) => shard.request<Answer>(decide)));
+  decideInAll<Response>(decide: DecideFunction): Promise<Response[]> {
+    return Promise.all([...this.#shards.values()].map(({ shard }) => shard.request<Response>(decide)));
   }
 
   close(): void {
-    for (const partition of this.#shards.keys()) this.resign(partition);
+    for (const partition of this.#shards.keys()) this.onResignation(partition);
   }
 
   /** Reads the latest state, which may not be durable. Use it only to decide whether to wait. */
-  #isEnding(transactionalId: string): boolean {
-    const held = this.#shards.get(this.partitionFor(transactionalId));
-    const transaction = held?.shard.state.transaction(transactionalId);
+  #isCompleting(transactionalId: string): boolean {
+    const entry = this.#shards.get(this.partitionFor(transactionalId));
+    const transaction = entry?.shard.state.transaction(transactionalId);
     return transaction !== undefined && isPrepared(transaction.status);
   }
 
-  #sendMarkers(partition: number, held: Held, { transaction }: MarkersNeeded): void {
+  #sendMarkers(partition: number, entry: ShardEntry, { transaction }: MarkersNeeded): void {
     this.#options.markers.send({
-      owner: held,
+      owner: entry,
       transaction,
-      coordinatorEpoch: held.epoch,
-      written: () => this.#complete(partition, held, transaction),
+      coordinatorEpoch: entry.epoch,
+      onWritten: () => this.#complete(partition, entry, transaction),
     });
   }
 
-  #complete(partition: number, held: Held, transaction: Transaction): void {
-    if (this.#shards.get(partition) !== held) return;
-    held.shard
+  #complete(partition: number, entry: ShardEntry, transaction: TransactionMetadata): void {
+    if (this.#shards.get(partition) !== entry) return;
+    entry.shard
       .request<void>((state, context) => completeTransaction(state, context, transaction))
       .catch((error: unknown) => {
-        if (this.#shards.get(partition) !== held) return;
+        if (this.#shards.get(partition) !== entry) return;
         this.#options.onError(error);
-        const { clock, settings } = this.#options;
-        clock.setTimer(settings.retryDelayMs, () => this.#complete(partition, held, transaction));
+        const { clock, config } = this.#options;
+        clock.setTimer(config.retryDelayMs, () => this.#complete(partition, entry, transaction));
       });
     // The completion has been decided, so the waiters' records will follow it in the log.
-    this.#ends.ended(transaction.transactionalId);
+    this.#completions.notifyCompleted(transaction.transactionalId);
   }
 }

@@ -14,17 +14,17 @@ import { UndoMap } from '../undo-log.ts';
 import type { UndoLog } from '../undo-log.ts';
 import { expireIds } from './id-expiration.ts';
 import { abortTimedOut } from './timed-out-transactions.ts';
-import { NO_TIMEOUT, type Transaction } from './transaction.ts';
+import { NO_TIMEOUT, type TransactionMetadata } from './transaction.ts';
 import { transactionBytes } from './transaction-memory.ts';
 import { readTransactionRecord } from './transaction-records.ts';
-import type { TransactionSettings } from './transaction-settings.ts';
+import type { TransactionCoordinatorConfig } from './transaction-settings.ts';
 import { isPrepared } from './transaction-status.ts';
 
 /** An in-memory state change that has no record. */
 export type TransactionChange =
   /** The transaction's fields that are not persisted. */
   | {
-      readonly kind: 'unstored';
+      readonly kind: 'transient';
       readonly transactionalId: string;
       readonly lastProducerEpoch: number;
       readonly deadlineMs: number | undefined;
@@ -35,34 +35,34 @@ export type TransactionChange =
 /** The effect that requests the markers of a prepared transaction. */
 export interface MarkersNeeded {
   readonly kind: 'markers';
-  readonly transaction: Transaction;
+  readonly transaction: TransactionMetadata;
 }
 
 export type TransactionDecision = Decision<TransactionChange>;
 
 /** The broker state that decisions read. */
 export interface TransactionEnvironment {
-  readonly settings: TransactionSettings;
+  readonly config: TransactionCoordinatorConfig;
   /** The finalized level of the feature `transaction.version`. */
   transactionVersion(): number;
   /** Returns an unused producer ID, or undefined while more are being reserved. */
   takeProducerId(): number | undefined;
 }
 
-export class TransactionState implements CoordinatorState<TransactionChange> {
+export class TransactionStateManager implements CoordinatorState<TransactionChange> {
   readonly environment: TransactionEnvironment;
-  readonly #transactions: UndoMap<string, Transaction>;
+  readonly #transactions: UndoMap<string, TransactionMetadata>;
   /** The monotonic deadline of each open transaction. */
   #deadlines = new DeadlineQueue<string>();
   #nextTimeoutCheckMs = -Infinity;
   #nextIdCheckMs = Infinity;
   #storedBytes = 0;
-  readonly #storedInAll: () => number;
+  readonly #totalStoredBytes: () => number;
 
   /** @param totalStoredBytes sums `storedBytes` over all shards. Defaults to this shard's value. */
-  constructor(environment: TransactionEnvironment, undo: UndoLog, storedInAll?: () => number) {
+  constructor(environment: TransactionEnvironment, undo: UndoLog, totalStoredBytes?: () => number) {
     this.environment = environment;
-    this.#storedInAll = storedInAll ?? (() => this.storedBytes);
+    this.#totalStoredBytes = totalStoredBytes ?? (() => this.storedBytes);
     this.#transactions = new UndoMap(undo, (before, after) => {
       this.#storedBytes += transactionBytes(after) - transactionBytes(before);
     });
@@ -75,19 +75,19 @@ export class TransactionState implements CoordinatorState<TransactionChange> {
 
   /** True if no more transactional IDs can be created. */
   get isFull(): boolean {
-    const { maxIdsPerPartition, maxStoredBytes } = this.environment.settings;
-    return this.size >= maxIdsPerPartition || this.#storedInAll() >= maxStoredBytes;
+    const { maxIdsPerPartition, maxStoredBytes } = this.environment.config;
+    return this.size >= maxIdsPerPartition || this.#totalStoredBytes() >= maxStoredBytes;
   }
 
   /**
    * Whether the transaction may grow to `next`. Once the headroom above `maxStoredBytes` is used up, only
    * transactions of at most average size may grow.
    */
-  hasRoomFor(next: Transaction): boolean {
+  hasMemoryFor(next: TransactionMetadata): boolean {
     const bytes = transactionBytes(next);
-    const more = bytes - transactionBytes(this.#transactions.get(next.transactionalId));
+    const extraBytes = bytes - transactionBytes(this.#transactions.get(next.transactionalId));
     return (
-      this.#storedInAll() + more <= this.environment.settings.maxStoredBytes * WITH_RESERVE ||
+      this.#totalStoredBytes() + extraBytes <= this.environment.config.maxStoredBytes * PARTITION_HEADROOM_FACTOR ||
       bytes * this.size <= this.#storedBytes
     );
   }
@@ -96,11 +96,11 @@ export class TransactionState implements CoordinatorState<TransactionChange> {
     return this.#transactions.size;
   }
 
-  transaction(transactionalId: string): Transaction | undefined {
+  transaction(transactionalId: string): TransactionMetadata | undefined {
     return this.#transactions.get(transactionalId);
   }
 
-  transactions(): Iterable<Transaction> {
+  transactions(): Iterable<TransactionMetadata> {
     return this.#transactions.values();
   }
 
@@ -119,7 +119,7 @@ export class TransactionState implements CoordinatorState<TransactionChange> {
 
   applyChange(change: TransactionChange): void {
     switch (change.kind) {
-      case 'unstored': {
+      case 'transient': {
         const { lastProducerEpoch, deadlineMs } = change;
         const transaction = this.#transactions.get(change.transactionalId);
         if (transaction === undefined) return;
@@ -137,12 +137,12 @@ export class TransactionState implements CoordinatorState<TransactionChange> {
     }
   }
 
-  loaded({ nowMs, monotonicMs }: DecisionContext): TransactionDecision {
+  onLoaded({ nowMs, monotonicMs }: DecisionContext): TransactionDecision {
     const changes: TransactionChange[] = [
-      { kind: 'ids-checked', nextCheckMs: monotonicMs + this.environment.settings.removeExpiredIntervalMs },
+      { kind: 'ids-checked', nextCheckMs: monotonicMs + this.environment.config.removeExpiredIntervalMs },
       {
         kind: 'timeouts-checked',
-        nextCheckMs: monotonicMs + this.environment.settings.abortTimedOutIntervalMs,
+        nextCheckMs: monotonicMs + this.environment.config.abortTimedOutIntervalMs,
       },
     ];
     const effects: MarkersNeeded[] = [];
@@ -150,19 +150,19 @@ export class TransactionState implements CoordinatorState<TransactionChange> {
       if (isPrepared(transaction.status)) effects.push({ kind: 'markers', transaction });
       if (transaction.status !== 'Ongoing' || transaction.timeoutMs === NO_TIMEOUT) continue;
       // Cap the remaining time at the timeout, in case the clock was set back.
-      const leftMs = transaction.startMs + transaction.timeoutMs - nowMs;
+      const remainingMs = transaction.startMs + transaction.timeoutMs - nowMs;
       const { transactionalId, lastProducerEpoch } = transaction;
       changes.push({
-        kind: 'unstored',
+        kind: 'transient',
         transactionalId,
         lastProducerEpoch,
-        deadlineMs: monotonicMs + Math.min(Math.max(0, leftMs), transaction.timeoutMs),
+        deadlineMs: monotonicMs + Math.min(Math.max(0, remainingMs), transaction.timeoutMs),
       });
     }
     return { records: [], changes, replies: [], effects };
   }
 
-  rolledBack(): void {
+  onRollback(): void {
     this.#deadlines = new DeadlineQueue();
     for (const { transactionalId, deadlineMs } of this.#transactions.values())
       if (deadlineMs !== undefined) this.#deadlines.set(transactionalId, deadlineMs);
@@ -182,4 +182,4 @@ export class TransactionState implements CoordinatorState<TransactionChange> {
 }
 
 /** Existing transactions may add partitions up to this multiple of `maxStoredBytes`. */
-const WITH_RESERVE = 5 / 4;
+const PARTITION_HEADROOM_FACTOR = 5 / 4;

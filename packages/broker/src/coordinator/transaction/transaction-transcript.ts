@@ -22,7 +22,7 @@ type Requests = Pick<
 type Admin = Pick<TransactionCoordinator, 'describeTransactions' | 'listTransactions'>;
 
 /** The transaction APIs, served by Moldau or by Apache Kafka. */
-export type AnyTransactionCoordinator = Requests & {
+export type TransactionApi = Requests & {
   [Name in keyof Admin]: (
     request: Parameters<Admin[Name]>[0],
     version: RequestVersion,
@@ -30,15 +30,15 @@ export type AnyTransactionCoordinator = Requests & {
 };
 
 /** The environment in which a scenario runs. */
-export interface TransactionStage {
-  readonly coordinator: AnyTransactionCoordinator;
+export interface TransactionEnv {
+  readonly coordinator: TransactionApi;
   /** Waits for all work that does not depend on the clock, including markers. */
-  quiet(): Promise<void>;
-  pass(ms: number): Promise<void>;
+  waitUntilIdle(): Promise<void>;
+  advance(ms: number): Promise<void>;
   /**
    * Advances the producer's epoch to `epoch`, by repeated InitProducerId requests or an equivalent shortcut.
    */
-  raise(transactionalId: string, producer: Producer, epoch: number): Promise<void>;
+  bumpEpochTo(transactionalId: string, producer: Producer, epoch: number): Promise<void>;
   /** Multiplier for all durations, so that a real broker has time to respond. */
   readonly timeScale: number;
 }
@@ -71,14 +71,14 @@ export interface ProducerOptions {
 
 export class TransactionTranscript {
   readonly transactionalId: string;
-  readonly #stage: TransactionStage;
+  readonly #env: TransactionEnv;
   readonly #lines: string[] = [];
   readonly #producers = new Map<string, Producer>();
   /** Producer ids in the order in which they appear. */
   readonly #ids: number[] = [];
 
-  constructor(stage: TransactionStage, transactionalId = 'x') {
-    this.#stage = stage;
+  constructor(env: TransactionEnv, transactionalId = 'x') {
+    this.#env = env;
     this.transactionalId = transactionalId;
   }
 
@@ -91,41 +91,41 @@ export class TransactionTranscript {
     return this.#producers.get(name) ?? { id: -1, epoch: -1 };
   }
 
-  async pass(ms: number): Promise<void> {
+  async advance(ms: number): Promise<void> {
     this.#lines.push(`${ms} ms`);
-    await this.#stage.pass(ms * this.#stage.timeScale);
+    await this.#env.advance(ms * this.#env.timeScale);
   }
 
   /** Copies a producer's current ID and epoch to another name. */
-  copy(name: string, as: string): void {
-    this.#producers.set(as, this.producer(name));
+  copy(name: string, alias: string): void {
+    this.#producers.set(alias, this.producer(name));
   }
 
   async init(name: string, options: InitOptions = {}): Promise<void> {
     const { version = 5, timeout = 30_000, expected } = options;
-    const own = expected === 'own' ? this.producer(name) : expected;
+    const current = expected === 'own' ? this.producer(name) : expected;
     const request = newInitProducerIdRequest({
       transactionalId: options.transactionalId === undefined ? this.transactionalId : options.transactionalId,
-      transactionTimeoutMs: timeout > 0 && timeout < 10_000 ? timeout * this.#stage.timeScale : timeout,
-      ...(version >= 3 ? { producerId: own?.id ?? -1, producerEpoch: own?.epoch ?? -1 } : {}),
+      transactionTimeoutMs: timeout > 0 && timeout < 10_000 ? timeout * this.#env.timeScale : timeout,
+      ...(version >= 3 ? { producerId: current?.id ?? -1, producerEpoch: current?.epoch ?? -1 } : {}),
       ...(version >= 6
         ? { enable2Pc: options.twoPhase ?? false, keepPreparedTxn: options.keepPrepared ?? false }
         : {}),
     });
-    const answer = await this.#tell(
-      `${name} inits${own === undefined ? '' : ' again'}${wording(options, ['expected'])}`,
-      this.#stage.coordinator.initProducerId(request, { apiVersion: version }),
+    const response = await this.#logRequest(
+      `${name} inits${current === undefined ? '' : ' again'}${formatOptions(options, ['expected'])}`,
+      this.#env.coordinator.initProducerId(request, { apiVersion: version }),
     );
-    if (answer.errorCode === 0)
-      this.#producers.set(name, { id: answer.producerId, epoch: answer.producerEpoch });
-    this.#logResponse(`${errorName(answer.errorCode)} ${this.#who(answer.producerId, answer.producerEpoch)}`);
+    if (response.errorCode === 0)
+      this.#producers.set(name, { id: response.producerId, epoch: response.producerEpoch });
+    this.#logResponse(`${errorName(response.errorCode)} ${this.#formatProducer(response.producerId, response.producerEpoch)}`);
   }
 
   /** Advances the producer's epoch to `epoch`. */
-  async raise(name: string, epoch: number): Promise<void> {
+  async bumpEpochTo(name: string, epoch: number): Promise<void> {
     this.#lines.push(`${name} inits until its epoch is ${epoch}`);
     const producer = this.producer(name);
-    await this.#stage.raise(this.transactionalId, producer, epoch);
+    await this.#env.bumpEpochTo(this.transactionalId, producer, epoch);
     this.#producers.set(name, { ...producer, epoch });
   }
 
@@ -133,7 +133,7 @@ export class TransactionTranscript {
   async add(name: string, partitions: readonly string[], options: ProducerOptions = {}): Promise<void> {
     const version = options.version ?? 3;
     const { transactionalId, producerId, producerEpoch } = this.#fields(name, options);
-    const topics = topicsOf(partitions);
+    const topics = groupByTopic(partitions);
     const request = newAddPartitionsToTxnRequest(
       version < 4
         ? {
@@ -144,25 +144,25 @@ export class TransactionTranscript {
           }
         : { transactions: [{ transactionalId, producerId, producerEpoch, verifyOnly: false, topics }] },
     );
-    await this.#addOrVerify(`${name} adds ${partitions.join(' ')}${wording(options)}`, request, version);
+    await this.#addOrVerify(`${name} adds ${partitions.join(' ')}${formatOptions(options)}`, request, version);
   }
 
   /** Sends the verification request that a partition leader sends before it accepts a batch. */
   async verify(name: string, partitions: readonly string[], options: ProducerOptions = {}): Promise<void> {
     const request = newAddPartitionsToTxnRequest({
-      transactions: [{ ...this.#fields(name, options), verifyOnly: true, topics: topicsOf(partitions) }],
+      transactions: [{ ...this.#fields(name, options), verifyOnly: true, topics: groupByTopic(partitions) }],
     });
-    const what = `${name}'s ${partitions.join(' ')} verified${wording(options)}`;
-    await this.#addOrVerify(what, request, options.version ?? 5);
+    const description = `${name}'s ${partitions.join(' ')} verified${formatOptions(options)}`;
+    await this.#addOrVerify(description, request, options.version ?? 5);
   }
 
   async addOffsets(name: string, options: ProducerOptions = {}): Promise<void> {
     const request = newAddOffsetsToTxnRequest({ ...this.#fields(name, options), groupId: 'g' });
-    const answer = await this.#tell(
-      `${name} adds offsets${wording(options)}`,
-      this.#stage.coordinator.addOffsetsToTxn(request, { apiVersion: options.version ?? 4 }),
+    const response = await this.#logRequest(
+      `${name} adds offsets${formatOptions(options)}`,
+      this.#env.coordinator.addOffsetsToTxn(request, { apiVersion: options.version ?? 4 }),
     );
-    this.#logResponse(errorName(answer.errorCode));
+    this.#logResponse(errorName(response.errorCode));
   }
 
   commit(name: string, options: ProducerOptions = {}): Promise<void> {
@@ -174,14 +174,14 @@ export class TransactionTranscript {
   }
 
   async describe(transactionalId = this.transactionalId): Promise<void> {
-    const answer = await this.#tell(
+    const response = await this.#logRequest(
       'describe',
-      this.#stage.coordinator.describeTransactions(
+      this.#env.coordinator.describeTransactions(
         newDescribeTransactionsRequest({ transactionalIds: [transactionalId] }),
         { apiVersion: 0 },
       ),
     );
-    for (const state of answer.transactionStates) {
+    for (const state of response.transactionStates) {
       const partitions = state.topics
         .flatMap(({ topic, partitions: numbers }) =>
           topic.startsWith('__') ? [topic] : numbers.map((number) => `${topic}-${number}`),
@@ -189,7 +189,7 @@ export class TransactionTranscript {
         .toSorted();
       const open = state.transactionStartTimeMs > 0 ? ' begun' : ` ${state.transactionStartTimeMs}`;
       this.#logResponse(
-        `${errorName(state.errorCode)} ${state.transactionState} ${this.#who(state.producerId, state.producerEpoch)} ${open} ${partitions.join(' ')}`,
+        `${errorName(state.errorCode)} ${state.transactionState} ${this.#formatProducer(state.producerId, state.producerEpoch)} ${open} ${partitions.join(' ')}`,
       );
     }
   }
@@ -209,42 +209,42 @@ export class TransactionTranscript {
       durationFilter: filters.duration ?? -1,
       transactionalIdPattern: filters.pattern?.replaceAll('ID', this.transactionalId) ?? null,
     });
-    const answer = await this.#tell(
-      `list${wording(filters)}`,
-      this.#stage.coordinator.listTransactions(request, { apiVersion: 2 }),
+    const response = await this.#logRequest(
+      `list${formatOptions(filters)}`,
+      this.#env.coordinator.listTransactions(request, { apiVersion: 2 }),
     );
-    const own = answer.transactionStates
+    const listed = response.transactionStates
       .filter(({ transactionalId }) => transactionalId === this.transactionalId)
-      .map(({ producerId, transactionState }) => `${this.#who(producerId)} ${transactionState}`);
-    const unknown = answer.unknownStateFilters.map((name) => `unknown ${name}`);
-    this.#logResponse([errorName(answer.errorCode), ...own, ...unknown].join(' '));
+      .map(({ producerId, transactionState }) => `${this.#formatProducer(producerId)} ${transactionState}`);
+    const unknown = response.unknownStateFilters.map((name) => `unknown ${name}`);
+    this.#logResponse([errorName(response.errorCode), ...listed, ...unknown].join(' '));
   }
 
   async #end(name: string, committed: boolean, options: ProducerOptions): Promise<void> {
     const version = options.version ?? 5;
     const request = newEndTxnRequest({ ...this.#fields(name, options), committed });
-    const answer = await this.#tell(
-      `${name} ${committed ? 'commits' : 'aborts'}${wording(options)}`,
-      this.#stage.coordinator.endTxn(request, { apiVersion: version }),
+    const response = await this.#logRequest(
+      `${name} ${committed ? 'commits' : 'aborts'}${formatOptions(options)}`,
+      this.#env.coordinator.endTxn(request, { apiVersion: version }),
     );
-    if (version >= 5 && answer.errorCode === 0)
-      this.#producers.set(name, { id: answer.producerId, epoch: answer.producerEpoch });
-    const next = version >= 5 ? ` ${this.#who(answer.producerId, answer.producerEpoch)}` : '';
-    this.#logResponse(`${errorName(answer.errorCode)}${next}`);
+    if (version >= 5 && response.errorCode === 0)
+      this.#producers.set(name, { id: response.producerId, epoch: response.producerEpoch });
+    const next = version >= 5 ? ` ${this.#formatProducer(response.producerId, response.producerEpoch)}` : '';
+    this.#logResponse(`${errorName(response.errorCode)}${next}`);
   }
 
   async #addOrVerify(
-    what: string,
+    description: string,
     request: ReturnType<typeof newAddPartitionsToTxnRequest>,
     version: number,
   ): Promise<void> {
-    const answer = await this.#tell(
-      what,
-      this.#stage.coordinator.addPartitionsToTxn(request, { apiVersion: version }),
+    const response = await this.#logRequest(
+      description,
+      this.#env.coordinator.addPartitionsToTxn(request, { apiVersion: version }),
     );
     const topics = [
-      ...answer.resultsByTopicV3AndBelow,
-      ...answer.resultsByTransaction.flatMap(({ topicResults }) => topicResults),
+      ...response.resultsByTopicV3AndBelow,
+      ...response.resultsByTransaction.flatMap(({ topicResults }) => topicResults),
     ];
     const results = topics.flatMap(({ name, resultsByPartition }) =>
       resultsByPartition.map(
@@ -252,8 +252,8 @@ export class TransactionTranscript {
           `${name}-${partitionIndex} ${errorName(partitionErrorCode)}`,
       ),
     );
-    const whole = answer.errorCode === 0 ? [] : [errorName(answer.errorCode)];
-    this.#logResponse([...whole, ...results.toSorted()].join(', '));
+    const topLevelError = response.errorCode === 0 ? [] : [errorName(response.errorCode)];
+    this.#logResponse([...topLevelError, ...results.toSorted()].join(', '));
   }
 
   #fields(name: string, options: ProducerOptions) {
@@ -265,7 +265,7 @@ export class TransactionTranscript {
     };
   }
 
-  #who(id: number, epoch?: number): string {
+  #formatProducer(id: number, epoch?: number): string {
     if (id === -1) return epoch === undefined || epoch === -1 ? '-' : `-/${epoch}`;
     if (!this.#ids.includes(id)) this.#ids.push(id);
     return `P${this.#ids.indexOf(id) + 1}${epoch === undefined ? '' : `/${epoch}`}`;
@@ -275,34 +275,34 @@ export class TransactionTranscript {
     this.#lines.push(`  ${text.trim().replaceAll(/ +/g, ' ')}`);
   }
 
-  async #tell<Response>(what: string, response: Promise<Response>): Promise<Response> {
-    this.#lines.push(what);
-    const answers: unknown[] = [];
+  async #logRequest<Response>(description: string, response: Promise<Response>): Promise<Response> {
+    this.#lines.push(description);
+    const responses: unknown[] = [];
     const mark = (): void => {
-      answers.push(undefined);
+      responses.push(undefined);
     };
     response.then(mark, mark);
-    do await this.#stage.quiet();
-    while (answers.length === 0);
+    do await this.#env.waitUntilIdle();
+    while (responses.length === 0);
     return response;
   }
 }
 
 /** Formats the non-default options. */
-function wording(options: object, leaveOut: readonly string[] = []): string {
-  const told = Object.entries(options)
-    .filter(([key]) => !leaveOut.includes(key))
+function formatOptions(options: object, omit: readonly string[] = []): string {
+  const parts = Object.entries(options)
+    .filter(([key]) => !omit.includes(key))
     .map(([key, value]) => `${key} ${String(value)}`);
-  return told.length === 0 ? '' : ` (${told.join(', ')})`;
+  return parts.length === 0 ? '' : ` (${parts.join(', ')})`;
 }
 
-function topicsOf(partitions: readonly string[]): { name: string; partitions: number[] }[] {
+function groupByTopic(partitions: readonly string[]): { name: string; partitions: number[] }[] {
   const pairs = partitions.map((partition) => {
     const dash = partition.lastIndexOf('-');
     return { name: partition.slice(0, dash), number: Number(partition.slice(dash + 1)) };
   });
-  return [...Map.groupBy(pairs, ({ name }) => name)].map(([name, own]) => ({
+  return [...Map.groupBy(pairs, ({ name }) => name)].map(([name, group]) => ({
     name,
-    partitions: own.map(({ number }) => number),
+    partitions: group.map(({ number }) => number),
   }));
 }

@@ -6,9 +6,9 @@ import {
   isEpochExhausted,
   NO_PRODUCER_EPOCH,
   NO_PRODUCER_ID,
-  type Transaction,
+  type TransactionMetadata,
 } from './transaction.ts';
-import { NO_PARTITIONS, withPartitions, type TopicOfPartitions } from './transaction-partitions.ts';
+import { NO_PARTITIONS, withPartitions, type TopicPartitionList } from './transaction-partitions.ts';
 import { isPrepared, type TransactionStatus } from './transaction-status.ts';
 
 const PREDECESSORS: Readonly<Record<TransactionStatus, readonly TransactionStatus[]>> = {
@@ -22,12 +22,12 @@ const PREDECESSORS: Readonly<Record<TransactionStatus, readonly TransactionStatu
   PrepareEpochFence: [],
 };
 
-function moved(
-  transaction: Transaction,
+function transitionTo(
+  transaction: TransactionMetadata,
   status: TransactionStatus,
   nowMs: number,
-  changes: Partial<Transaction>,
-): Transaction {
+  changes: Partial<TransactionMetadata>,
+): TransactionMetadata {
   assert(
     PREDECESSORS[status].includes(transaction.status),
     `illegal transaction state transition from ${transaction.status} to ${status}`,
@@ -42,7 +42,7 @@ function moved(
   };
 }
 
-const withoutTransaction = (timeoutMs: number): Partial<Transaction> => ({
+const withoutTransaction = (timeoutMs: number): Partial<TransactionMetadata> => ({
   timeoutMs,
   partitions: NO_PARTITIONS,
   startMs: -1,
@@ -53,38 +53,38 @@ const withoutTransaction = (timeoutMs: number): Partial<Transaction> => ({
  * @param expectedEpoch the epoch of a producer that is recovering from an error (KIP-360)
  * @returns undefined if another producer now owns the ID
  */
-export function raiseEpoch(
-  transaction: Transaction,
+export function incrementProducerEpoch(
+  transaction: TransactionMetadata,
   timeoutMs: number,
   expectedEpoch: number | undefined,
   nowMs: number,
-): Transaction | undefined {
+): TransactionMetadata | undefined {
   const { producerEpoch, lastProducerEpoch } = transaction;
-  const raised = (last: number): Transaction => {
+  const bump = (last: number): TransactionMetadata => {
     assert(!isEpochExhausted(producerEpoch), 'the producer epoch is exhausted');
-    return moved(transaction, 'Empty', nowMs, {
+    return transitionTo(transaction, 'Empty', nowMs, {
       ...withoutTransaction(timeoutMs),
       producerEpoch: producerEpoch + 1,
       lastProducerEpoch: last,
     });
   };
-  if (expectedEpoch === undefined) return raised(NO_PRODUCER_EPOCH);
-  if (producerEpoch === NO_PRODUCER_EPOCH || expectedEpoch === producerEpoch) return raised(producerEpoch);
+  if (expectedEpoch === undefined) return bump(NO_PRODUCER_EPOCH);
+  if (producerEpoch === NO_PRODUCER_EPOCH || expectedEpoch === producerEpoch) return bump(producerEpoch);
   // A retry after a lost response.
   if (expectedEpoch === lastProducerEpoch)
-    return moved(transaction, 'Empty', nowMs, withoutTransaction(timeoutMs));
+    return transitionTo(transaction, 'Empty', nowMs, withoutTransaction(timeoutMs));
   return undefined;
 }
 
 /** Switches to a new producer ID for InitProducerId, when the epoch is exhausted. */
 export const replaceProducerId = (
-  transaction: Transaction,
+  transaction: TransactionMetadata,
   producerId: number,
   timeoutMs: number,
   keepLastEpoch: boolean,
   nowMs: number,
-): Transaction =>
-  moved(transaction, 'Empty', nowMs, {
+): TransactionMetadata =>
+  transitionTo(transaction, 'Empty', nowMs, {
     ...withoutTransaction(timeoutMs),
     producerId,
     producerEpoch: 0,
@@ -92,12 +92,12 @@ export const replaceProducerId = (
   });
 
 export const addToTransaction = (
-  transaction: Transaction,
-  added: readonly TopicOfPartitions[],
+  transaction: TransactionMetadata,
+  added: readonly TopicPartitionList[],
   clientTransactionVersion: number,
   nowMs: number,
-): Transaction =>
-  moved(transaction, 'Ongoing', nowMs, {
+): TransactionMetadata =>
+  transitionTo(transaction, 'Ongoing', nowMs, {
     partitions: withPartitions(transaction.partitions, added),
     startMs: transaction.status === 'Ongoing' ? transaction.startMs : nowMs,
     clientTransactionVersion,
@@ -108,18 +108,18 @@ export const addToTransaction = (
  * @param nextProducerId the ID that the producer uses next, or -1 to keep its current one
  */
 export function prepareEnd(
-  transaction: Transaction,
+  transaction: TransactionMetadata,
   status: 'PrepareCommit' | 'PrepareAbort',
   clientTransactionVersion: number,
   nextProducerId: number,
   nowMs: number,
-): Transaction {
+): TransactionMetadata {
   const { producerEpoch } = transaction;
   const bumped =
     clientTransactionVersion >= EPOCH_BUMP_VERSION
       ? { producerEpoch: producerEpoch + 1, lastProducerEpoch: producerEpoch }
       : {};
-  return moved(transaction, status, nowMs, {
+  return transitionTo(transaction, status, nowMs, {
     ...bumped,
     nextProducerId,
     // An empty transaction starts and ends at the same time.
@@ -132,8 +132,8 @@ export function prepareEnd(
  * Aborts a version 0 or 1 transaction on the coordinator's initiative, and bumps the epoch to fence its
  * producer.
  */
-export const fenceAndAbort = (transaction: Transaction, nowMs: number): Transaction =>
-  moved(transaction, 'PrepareAbort', nowMs, {
+export const fenceAndAbort = (transaction: TransactionMetadata, nowMs: number): TransactionMetadata =>
+  transitionTo(transaction, 'PrepareAbort', nowMs, {
     producerEpoch: transaction.producerEpoch + 1,
     lastProducerEpoch: NO_PRODUCER_EPOCH,
     nextProducerId: NO_PRODUCER_ID,
@@ -141,11 +141,11 @@ export const fenceAndAbort = (transaction: Transaction, nowMs: number): Transact
   });
 
 /** Moves to CompleteCommit or CompleteAbort after all markers are written. */
-export function complete(transaction: Transaction, nowMs: number): Transaction {
+export function prepareComplete(transaction: TransactionMetadata, nowMs: number): TransactionMetadata {
   const { status, nextProducerId, clientTransactionVersion } = transaction;
   assert(isPrepared(status), 'only a prepared transaction can complete');
   const replaced = clientTransactionVersion >= EPOCH_BUMP_VERSION && nextProducerId !== NO_PRODUCER_ID;
-  return moved(transaction, status === 'PrepareCommit' ? 'CompleteCommit' : 'CompleteAbort', nowMs, {
+  return transitionTo(transaction, status === 'PrepareCommit' ? 'CompleteCommit' : 'CompleteAbort', nowMs, {
     ...(replaced ? { producerId: nextProducerId, producerEpoch: 0 } : {}),
     nextProducerId: NO_PRODUCER_ID,
     partitions: NO_PARTITIONS,

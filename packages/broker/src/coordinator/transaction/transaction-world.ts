@@ -37,8 +37,8 @@ import type { MarkerDelay, MarkerLeader } from './marker-sender.ts';
 import { newTransaction } from './transaction.ts';
 import { TransactionCoordinator, type RequestVersion } from './transaction-coordinator.ts';
 import { transactionRecord } from './transaction-records.ts';
-import { DEFAULT_TRANSACTION_SETTINGS, type TransactionSettings } from './transaction-settings.ts';
-import type { AnyTransactionCoordinator, Producer, TransactionStage } from './transaction-transcript.ts';
+import { DEFAULT_TRANSACTION_COORDINATOR_CONFIG, type TransactionCoordinatorConfig } from './transaction-settings.ts';
+import type { TransactionApi, Producer, TransactionEnv } from './transaction-transcript.ts';
 
 const PARTITION = 0;
 const BROKER_ID = 1;
@@ -54,14 +54,14 @@ export interface WrittenMarker {
   readonly transactionVersion: number;
 }
 
-export class TransactionWorld {
+export class TransactionCoordinatorFixture {
   readonly clock = new SimulatedClock();
   readonly errors: unknown[] = [];
   readonly delays: MarkerDelay[] = [];
-  settings: TransactionSettings;
+  config: TransactionCoordinatorConfig;
   transactionVersion = 2;
   /** If true, appends made through the scenario environment are flushed automatically. */
-  settlesAtOnce = true;
+  autoFlush = true;
   /** Partition counts by topic. */
   readonly topics = new Map([
     ['orders', 3],
@@ -69,7 +69,7 @@ export class TransactionWorld {
     ['__consumer_offsets', 50],
   ]);
   /** Returns a partition's leader, or -1 for none. Default: this broker. */
-  leaderOf: (topic: string, partition: number) => number = () => BROKER_ID;
+  findLeader: (topic: string, partition: number) => number = () => BROKER_ID;
   /** Handles a marker. Succeeds by default. A rejection simulates a lost response. */
   writeMarker: (marker: WrittenMarker, brokerId: number) => ErrorCode | Promise<ErrorCode> = () =>
     ErrorCode.NONE;
@@ -79,26 +79,26 @@ export class TransactionWorld {
   readonly markerRequests: { readonly brokerId: number; readonly producerIds: readonly number[] }[] = [];
   /** The state of the fake producer ID allocator. */
   nextProducerId = 1_000;
-  producerIdsAtHand = 1_000_000;
+  reservedProducerIds = 1_000_000;
   log = new MemoryCoordinatorLog();
   coordinator: TransactionCoordinator;
   #epoch = 0;
 
-  private constructor(settings: Partial<TransactionSettings>) {
+  private constructor(config: Partial<TransactionCoordinatorConfig>) {
     // Disable the completion wait, so that tests see CONCURRENT_TRANSACTIONS immediately.
-    this.settings = {
-      ...DEFAULT_TRANSACTION_SETTINGS,
-      clientWaitsForEndMs: 0,
-      brokerWaitsForEndMs: 0,
-      ...settings,
+    this.config = {
+      ...DEFAULT_TRANSACTION_COORDINATOR_CONFIG,
+      clientCompletionWaitMs: 0,
+      brokerCompletionWaitMs: 0,
+      ...config,
     };
     this.coordinator = this.#create();
   }
 
-  static async start(settings: Partial<TransactionSettings> = {}): Promise<TransactionWorld> {
-    const world = new TransactionWorld(settings);
-    await world.lead();
-    return world;
+  static async start(config: Partial<TransactionCoordinatorConfig> = {}): Promise<TransactionCoordinatorFixture> {
+    const fixture = new TransactionCoordinatorFixture(config);
+    await fixture.becomeLeader();
+    return fixture;
   }
 
   /** Simulates a crash and restart. Only durable records survive. */
@@ -106,57 +106,57 @@ export class TransactionWorld {
     this.coordinator.close();
     this.log = this.log.restarted();
     this.coordinator = this.#create();
-    await this.lead();
+    await this.becomeLeader();
   }
 
   /** Elects this broker with the next leader epoch. */
-  lead(): Promise<void> {
-    return this.coordinator.onLeader(PARTITION, ++this.#epoch, this.log);
+  becomeLeader(): Promise<void> {
+    return this.coordinator.onElection(PARTITION, ++this.#epoch, this.log);
   }
 
   /** Lets pending promises settle. */
-  async settle(): Promise<void> {
+  async tick(): Promise<void> {
     await setImmediate();
     await setImmediate();
   }
 
   /** Flushes the log until no append is pending. */
-  async durable(): Promise<void> {
+  async flushAll(): Promise<void> {
     do {
-      this.log.settle();
-      await this.settle();
-    } while (this.log.open > 0);
+      this.log.flush();
+      await this.tick();
+    } while (this.log.pending > 0);
   }
 
   /** Advances the clock and flushes the records that timers append. */
   async advance(ms: number): Promise<void> {
     this.clock.advance(ms);
-    await this.durable();
+    await this.flushAll();
   }
 
   /** The environment for scenarios. Requests and responses are encoded as on the wire. */
-  stage(): TransactionStage {
+  scenarioEnv(): TransactionEnv {
     return {
-      coordinator: overTheWire(() => this.coordinator),
-      quiet: () => (this.settlesAtOnce ? this.durable() : this.settle()),
-      pass: async (ms) => {
-        for (let left = ms; left > 0; left -= 100) await this.advance(Math.min(100, left));
+      coordinator: withWireEncoding(() => this.coordinator),
+      waitUntilIdle: () => (this.autoFlush ? this.flushAll() : this.tick()),
+      advance: async (ms) => {
+        for (let remaining = ms; remaining > 0; remaining -= 100) await this.advance(Math.min(100, remaining));
       },
-      raise: (transactionalId, producer, epoch) => this.#raise(transactionalId, producer, epoch),
+      bumpEpochTo: (transactionalId, producer, epoch) => this.#bumpEpochTo(transactionalId, producer, epoch),
       timeScale: 1,
     };
   }
 
   /** Writes only the record that thousands of InitProducerId requests would end with. */
-  async #raise(transactionalId: string, { id }: Producer, producerEpoch: number): Promise<void> {
+  async #bumpEpochTo(transactionalId: string, { id }: Producer, producerEpoch: number): Promise<void> {
     const now = this.clock.now();
-    const raised = {
+    const bumped = {
       ...newTransaction(transactionalId, id, 30_000, now),
       previousProducerId: id,
       producerEpoch,
     };
-    this.log.append([transactionRecord(raised, this.transactionVersion)], now, () => {});
-    await this.durable();
+    this.log.append([transactionRecord(bumped, this.transactionVersion)], now, () => {});
+    await this.flushAll();
     await this.restart();
   }
 
@@ -164,7 +164,7 @@ export class TransactionWorld {
     return new TransactionCoordinator({
       clock: this.clock,
       random: new SeededRandom(7),
-      settings: this.settings,
+      config: this.config,
       partitions: () => 1,
       transactionVersion: () => this.transactionVersion,
       catalog: {
@@ -172,14 +172,14 @@ export class TransactionWorld {
         groupPartition: () => ({ name: '__consumer_offsets', partitions: [7] }),
       },
       producerIds: {
-        take: () => (this.producerIdsAtHand-- > 0 ? this.nextProducerId++ : undefined),
+        tryAllocate: () => (this.reservedProducerIds-- > 0 ? this.nextProducerId++ : undefined),
         reserve: async () => {
-          this.producerIdsAtHand = 10;
+          this.reservedProducerIds = 10;
         },
       },
-      leaderOf: (topic, partition): MarkerLeader => {
+      findLeader: (topic, partition): MarkerLeader => {
         if (partition >= (this.topics.get(topic) ?? 0)) return { kind: 'gone' };
-        const brokerId = this.leaderOf(topic, partition);
+        const brokerId = this.findLeader(topic, partition);
         return brokerId === -1 ? { kind: 'none' } : { kind: 'leader', brokerId };
       },
       writeTxnMarkers: (brokerId, request) => this.#writeMarkers(brokerId, request),
@@ -219,36 +219,36 @@ export class TransactionWorld {
 }
 
 /** Passes requests and responses through their codecs, which drops the fields that the API version lacks. */
-export function overTheWire(coordinator: () => TransactionCoordinator): AnyTransactionCoordinator {
-  const trip =
+export function withWireEncoding(coordinator: () => TransactionCoordinator): TransactionApi {
+  const wrap =
     <Request, Response>(
       request: Codec<Request>,
       response: Codec<Response>,
       handle: (message: Request, version: RequestVersion) => Promise<Response>,
     ) =>
     async (message: Request, version: RequestVersion): Promise<Response> =>
-      copyOf(response, await handle(copyOf(request, message, version), version), version);
+      roundTrip(response, await handle(roundTrip(request, message, version), version), version);
   return {
-    initProducerId: trip(initProducerIdRequest, initProducerIdResponse, (message, version) =>
+    initProducerId: wrap(initProducerIdRequest, initProducerIdResponse, (message, version) =>
       coordinator().initProducerId(message, version),
     ),
-    addPartitionsToTxn: trip(addPartitionsToTxnRequest, addPartitionsToTxnResponse, (message, version) =>
+    addPartitionsToTxn: wrap(addPartitionsToTxnRequest, addPartitionsToTxnResponse, (message, version) =>
       coordinator().addPartitionsToTxn(message, version),
     ),
-    addOffsetsToTxn: trip(addOffsetsToTxnRequest, addOffsetsToTxnResponse, (message, version) =>
+    addOffsetsToTxn: wrap(addOffsetsToTxnRequest, addOffsetsToTxnResponse, (message, version) =>
       coordinator().addOffsetsToTxn(message, version),
     ),
-    endTxn: trip(endTxnRequest, endTxnResponse, (message, version) => coordinator().endTxn(message, version)),
-    describeTransactions: trip(describeTransactionsRequest, describeTransactionsResponse, (message) =>
+    endTxn: wrap(endTxnRequest, endTxnResponse, (message, version) => coordinator().endTxn(message, version)),
+    describeTransactions: wrap(describeTransactionsRequest, describeTransactionsResponse, (message) =>
       coordinator().describeTransactions(message),
     ),
-    listTransactions: trip(listTransactionsRequest, listTransactionsResponse, (message) =>
+    listTransactions: wrap(listTransactionsRequest, listTransactionsResponse, (message) =>
       coordinator().listTransactions(message),
     ),
   };
 }
 
-function copyOf<Message>(codec: Codec<Message>, message: Message, { apiVersion }: RequestVersion): Message {
+function roundTrip<Message>(codec: Codec<Message>, message: Message, { apiVersion }: RequestVersion): Message {
   const writer = new Writer();
   codec.encode(writer, message, apiVersion);
   return codec.decode(new Reader(writer.toBytes()), apiVersion);

@@ -15,7 +15,7 @@ export const NO_TIMEOUT = 2_147_483_647;
 /** The `transaction.version` from which ending a transaction bumps the producer epoch (KIP-890). */
 export const EPOCH_BUMP_VERSION = 2;
 
-export interface Transaction {
+export interface TransactionMetadata {
   readonly transactionalId: string;
   readonly producerId: number;
   /**
@@ -47,7 +47,7 @@ export const newTransaction = (
   producerId: number,
   timeoutMs: number,
   nowMs: number,
-): Transaction => ({
+): TransactionMetadata => ({
   transactionalId,
   producerId,
   previousProducerId: NO_PRODUCER_ID,

@@ -35,26 +35,26 @@ import { offsetFetchRequest, offsetFetchResponse } from '@moldau/protocol/genera
 import { produceRequest, produceResponse } from '@moldau/protocol/generated/produce.ts';
 import { uuidFromString } from '@moldau/protocol/uuid.ts';
 import { AclOperation, PatternType, PermissionType, ResourceType } from '../../image/acl-binding.ts';
-import { ask, type Fields } from '../../testing/ask.ts';
-import { batchOf } from '../../testing/batches.ts';
-import { createTopic, PRODUCE_BY_NAME, produceTo } from '../../testing/calls.ts';
+import { sendRequest, type Fields } from '../../testing/ask.ts';
+import { testBatch } from '../../testing/batches.ts';
+import { createTopic, PRODUCE_BY_NAME, buildProduceRequest } from '../../testing/calls.ts';
 import {
   addPartitions,
   endTransaction,
-  initialized,
-  transactionCoordinator,
+  initProducerWithRetry,
+  connectToTxnCoordinator,
   transactionState,
 } from '../../testing/transaction-calls.ts';
 import type { SimulatedClient } from '../../testing/simulated-client.ts';
 import { simulate, type SimulatedCluster } from '../../testing/simulated-cluster.ts';
 
-const SETTINGS = [
+const CONFIG = [
   'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
   'allow.everyone.if.no.acl.found=true',
 ];
 
 /** Creates an ACL. By default it is an ALLOW for the anonymous test clients. */
-async function rule(
+async function createAcl(
   client: SimulatedClient,
   resourceType: number,
   resourceName: string,
@@ -62,7 +62,7 @@ async function rule(
   permissionType: number = PermissionType.ALLOW,
   principal = 'User:ANONYMOUS',
 ): Promise<void> {
-  const answer = await ask(client, createAclsRequest, createAclsResponse, {
+  const response = await sendRequest(client, createAclsRequest, createAclsResponse, {
     creations: [
       {
         resourceType,
@@ -75,17 +75,17 @@ async function rule(
       },
     ],
   });
-  assert.equal(answer.results[0]?.errorCode, ErrorCode.NONE);
+  assert.equal(response.results[0]?.errorCode, ErrorCode.NONE);
 }
 
 const deny = (client: SimulatedClient, type: number, name: string, operation: number): Promise<void> =>
-  rule(client, type, name, operation, PermissionType.DENY);
+  createAcl(client, type, name, operation, PermissionType.DENY);
 
-const withRules = (
+const withAuthorizer = (
   body: (client: SimulatedClient, cluster: SimulatedCluster) => Promise<void>,
   brokers = 1,
 ): Promise<void> =>
-  simulate({ settings: SETTINGS, brokers }, async (cluster) => {
+  simulate({ config: CONFIG, brokers }, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'open');
     await createTopic(client, 'closed');
@@ -94,27 +94,27 @@ const withRules = (
 
 const { TOPIC, GROUP, CLUSTER, TRANSACTIONAL_ID } = ResourceType;
 
-async function produced(client: SimulatedClient, topic: string): Promise<number | undefined> {
-  const request = produceTo(topic, 0, batchOf(['value']));
-  const answer = await client.request(produceRequest, produceResponse, request, PRODUCE_BY_NAME);
-  return answer.responses[0]?.partitionResponses[0]?.errorCode;
+async function produceError(client: SimulatedClient, topic: string): Promise<number | undefined> {
+  const request = buildProduceRequest(topic, 0, testBatch(['value']));
+  const response = await client.request(produceRequest, produceResponse, request, PRODUCE_BY_NAME);
+  return response.responses[0]?.partitionResponses[0]?.errorCode;
 }
 
 test('ignores the transactional id of a produce request without transactional batches', () =>
-  withRules(async (client) => {
+  withAuthorizer(async (client) => {
     await deny(client, TRANSACTIONAL_ID, '*', AclOperation.ALL);
-    const request = { ...produceTo('open', 0, batchOf(['value'])), transactionalId: '' };
+    const request = { ...buildProduceRequest('open', 0, testBatch(['value'])), transactionalId: '' };
     const { responses } = await client.request(produceRequest, produceResponse, request, PRODUCE_BY_NAME);
     assert.equal(responses[0]?.partitionResponses[0]?.errorCode, ErrorCode.NONE);
   }));
 
 test('Produce and Fetch fail for a denied topic and succeed for others', () =>
-  withRules(async (client, cluster) => {
-    assert.equal(await produced(client, 'closed'), ErrorCode.NONE);
+  withAuthorizer(async (client, cluster) => {
+    assert.equal(await produceError(client, 'closed'), ErrorCode.NONE);
     await deny(client, TOPIC, 'closed', AclOperation.WRITE);
-    assert.equal(await produced(client, 'closed'), ErrorCode.TOPIC_AUTHORIZATION_FAILED);
-    assert.equal(await produced(client, 'open'), ErrorCode.NONE);
-    await rule(client, TOPIC, 'closed', AclOperation.READ);
+    assert.equal(await produceError(client, 'closed'), ErrorCode.TOPIC_AUTHORIZATION_FAILED);
+    assert.equal(await produceError(client, 'open'), ErrorCode.NONE);
+    await createAcl(client, TOPIC, 'closed', AclOperation.READ);
     const topicId = (name: string) =>
       uuidFromString(cluster.running.brokers[0]?.services.metadata.image.topics.get(name)?.id ?? '');
     const partitions = [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 10_000 }];
@@ -124,7 +124,7 @@ test('Produce and Fetch fail for a denied topic and succeed for others', () =>
       sessionEpoch: 0,
       topics: ['open', 'closed'].map((name) => ({ topicId: topicId(name), partitions })),
     };
-    const first = await ask(client, fetchRequest, fetchResponse, session);
+    const first = await sendRequest(client, fetchRequest, fetchResponse, session);
     assert.notEqual(first.sessionId, 0);
     assert.deepEqual(
       first.responses.map((topic) => topic.partitions[0]?.errorCode),
@@ -132,7 +132,7 @@ test('Produce and Fetch fail for a denied topic and succeed for others', () =>
     );
     await deny(client, TOPIC, 'closed', AclOperation.READ);
     const { sessionId } = first;
-    const next = await ask(client, fetchRequest, fetchResponse, {
+    const next = await sendRequest(client, fetchRequest, fetchResponse, {
       ...session,
       topics: [],
       sessionId,
@@ -145,11 +145,11 @@ test('Produce and Fetch fail for a denied topic and succeed for others', () =>
   }));
 
 test('Metadata denies named topics, omits them from the full list, and reports only allowed operations', () =>
-  withRules(async (client, cluster) => {
-    await rule(client, TOPIC, 'closed', AclOperation.ALL, PermissionType.ALLOW, 'User:somebody');
-    await rule(client, TOPIC, 'open', AclOperation.READ);
+  withAuthorizer(async (client, cluster) => {
+    await createAcl(client, TOPIC, 'closed', AclOperation.ALL, PermissionType.ALLOW, 'User:somebody');
+    await createAcl(client, TOPIC, 'open', AclOperation.READ);
     const describe = (topics: Fields<MetadataRequestTopic>[]) =>
-      ask(client, metadataRequest, metadataResponse, {
+      sendRequest(client, metadataRequest, metadataResponse, {
         topics,
         includeTopicAuthorizedOperations: true,
       });
@@ -162,7 +162,7 @@ test('Metadata denies named topics, omits them from the full list, and reports o
       ],
     );
     assert.equal(named.topics[0]?.topicAuthorizedOperations, (1 << 3) | (1 << 8), 'READ, and so DESCRIBE');
-    const all = await ask(client, metadataRequest, metadataResponse, {
+    const all = await sendRequest(client, metadataRequest, metadataResponse, {
       topics: null,
     });
     assert.deepEqual(
@@ -185,7 +185,7 @@ test('Metadata denies named topics, omits them from the full list, and reports o
         'the ACL check uses the id, and a denial does not reveal the name',
       );
     }
-    const old = await ask(client, metadataRequest, metadataResponse, { topics: [{ name: 'closed' }] }, 0);
+    const old = await sendRequest(client, metadataRequest, metadataResponse, { topics: [{ name: 'closed' }] }, 0);
     assert.deepEqual(
       old.topics.map(({ name, errorCode }) => [name, errorCode]),
       [['closed', ErrorCode.TOPIC_AUTHORIZATION_FAILED]],
@@ -193,12 +193,12 @@ test('Metadata denies named topics, omits them from the full list, and reports o
   }));
 
 test('creating and deleting topics requires the matching ACLs', () =>
-  withRules(async (client) => {
-    await rule(client, CLUSTER, 'kafka-cluster', AclOperation.ALTER);
-    await rule(client, TOPIC, 'mine', AclOperation.CREATE);
-    await rule(client, TOPIC, '*', AclOperation.DESCRIBE);
+  withAuthorizer(async (client) => {
+    await createAcl(client, CLUSTER, 'kafka-cluster', AclOperation.ALTER);
+    await createAcl(client, TOPIC, 'mine', AclOperation.CREATE);
+    await createAcl(client, TOPIC, '*', AclOperation.DESCRIBE);
     const topics = ['mine', 'theirs'].map((name) => ({ name, numPartitions: 1, replicationFactor: 1 }));
-    const created = await ask(client, createTopicsRequest, createTopicsResponse, { topics });
+    const created = await sendRequest(client, createTopicsRequest, createTopicsResponse, { topics });
     assert.deepEqual(
       created.topics.map(({ name, errorCode, topicConfigErrorCode }) => [
         name,
@@ -210,16 +210,16 @@ test('creating and deleting topics requires the matching ACLs', () =>
         ['theirs', ErrorCode.TOPIC_AUTHORIZATION_FAILED, ErrorCode.NONE],
       ],
     );
-    const deleted = await ask(client, deleteTopicsRequest, deleteTopicsResponse, {
+    const deleted = await sendRequest(client, deleteTopicsRequest, deleteTopicsResponse, {
       topics: [{ name: 'mine' }],
     });
     assert.equal(deleted.responses[0]?.errorCode, ErrorCode.TOPIC_AUTHORIZATION_FAILED);
   }));
 
 test('group membership, offsets and listing require group and topic ACLs', () =>
-  withRules(async (client) => {
+  withAuthorizer(async (client) => {
     const commit = (groupId: string) =>
-      ask(
+      sendRequest(
         client,
         offsetCommitRequest,
         offsetCommitResponse,
@@ -235,7 +235,7 @@ test('group membership, offsets and listing require group and topic ACLs', () =>
       );
     const errors = async (groupId: string) =>
       (await commit(groupId)).topics.map(({ name, partitions }) => [name, partitions[0]?.errorCode]);
-    await ask(client, findCoordinatorRequest, findCoordinatorResponse, { coordinatorKeys: ['g', 'h'] });
+    await sendRequest(client, findCoordinatorRequest, findCoordinatorResponse, { coordinatorKeys: ['g', 'h'] });
     await deny(client, TOPIC, 'closed', AclOperation.READ);
     assert.deepEqual(await errors('g'), [
       ['open', ErrorCode.NONE],
@@ -247,14 +247,14 @@ test('group membership, offsets and listing require group and topic ACLs', () =>
       ['open', ErrorCode.GROUP_AUTHORIZATION_FAILED],
       ['closed', ErrorCode.GROUP_AUTHORIZATION_FAILED],
     ]);
-    const joined = await ask(client, joinGroupRequest, joinGroupResponse, {
+    const joined = await sendRequest(client, joinGroupRequest, joinGroupResponse, {
       groupId: 'g',
       sessionTimeoutMs: 10_000,
       protocolType: 'consumer',
       protocols: [{ name: 'range' }],
     });
     assert.equal(joined.errorCode, ErrorCode.GROUP_AUTHORIZATION_FAILED);
-    const fetched = await ask(
+    const fetched = await sendRequest(
       client,
       offsetFetchRequest,
       offsetFetchResponse,
@@ -273,12 +273,12 @@ test('group membership, offsets and listing require group and topic ACLs', () =>
         ['g', ErrorCode.GROUP_AUTHORIZATION_FAILED],
       ],
     );
-    const found = await ask(client, findCoordinatorRequest, findCoordinatorResponse, {
+    const found = await sendRequest(client, findCoordinatorRequest, findCoordinatorResponse, {
       coordinatorKeys: ['g'],
     });
     assert.equal(found.coordinators[0]?.errorCode, ErrorCode.GROUP_AUTHORIZATION_FAILED);
-    await rule(client, CLUSTER, 'kafka-cluster', AclOperation.CREATE);
-    const listed = await ask(client, listGroupsRequest, listGroupsResponse, {});
+    await createAcl(client, CLUSTER, 'kafka-cluster', AclOperation.CREATE);
+    const listed = await sendRequest(client, listGroupsRequest, listGroupsResponse, {});
     assert.deepEqual(
       listed.groups.map(({ groupId }) => groupId),
       ['h'],
@@ -286,20 +286,20 @@ test('group membership, offsets and listing require group and topic ACLs', () =>
   }));
 
 test('transactional and idempotent producers require their ACLs', () =>
-  withRules(async (client) => {
+  withAuthorizer(async (client) => {
     const init = (transactionalId: string | null) =>
-      ask(client, initProducerIdRequest, initProducerIdResponse, {
+      sendRequest(client, initProducerIdRequest, initProducerIdResponse, {
         transactionalId,
         transactionTimeoutMs: 10_000,
       });
-    await ask(client, findCoordinatorRequest, findCoordinatorResponse, {
+    await sendRequest(client, findCoordinatorRequest, findCoordinatorResponse, {
       keyType: 1,
       coordinatorKeys: ['t'],
     });
     assert.equal((await init('t')).errorCode, ErrorCode.NONE);
     await deny(client, TRANSACTIONAL_ID, 't', AclOperation.WRITE);
     assert.equal((await init('t')).errorCode, ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
-    const ended = await ask(client, endTxnRequest, endTxnResponse, { transactionalId: 't' });
+    const ended = await sendRequest(client, endTxnRequest, endTxnResponse, { transactionalId: 't' });
     assert.equal(ended.errorCode, ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
     assert.equal((await init(null)).errorCode, ErrorCode.NONE);
     await deny(client, TOPIC, '*', AclOperation.WRITE);
@@ -308,11 +308,11 @@ test('transactional and idempotent producers require their ACLs', () =>
   }));
 
 test('DescribeConfigs checks each resource, and DescribeCluster reports only allowed operations', () =>
-  withRules(async (client) => {
-    await rule(client, CLUSTER, 'kafka-cluster', AclOperation.ALTER);
+  withAuthorizer(async (client) => {
+    await createAcl(client, CLUSTER, 'kafka-cluster', AclOperation.ALTER);
     await deny(client, TOPIC, 'closed', AclOperation.DESCRIBE_CONFIGS);
     await deny(client, CLUSTER, 'kafka-cluster', AclOperation.DESCRIBE_CONFIGS);
-    const described = await ask(client, describeConfigsRequest, describeConfigsResponse, {
+    const described = await sendRequest(client, describeConfigsRequest, describeConfigsResponse, {
       resources: [
         { resourceType: 2, resourceName: 'open' },
         { resourceType: 2, resourceName: 'closed' },
@@ -323,7 +323,7 @@ test('DescribeConfigs checks each resource, and DescribeCluster reports only all
       described.results.map(({ errorCode }) => errorCode),
       [ErrorCode.NONE, ErrorCode.TOPIC_AUTHORIZATION_FAILED, ErrorCode.CLUSTER_AUTHORIZATION_FAILED],
     );
-    const cluster = await ask(client, describeClusterRequest, describeClusterResponse, {
+    const cluster = await sendRequest(client, describeClusterRequest, describeClusterResponse, {
       endpointType: 1,
       includeClusterAuthorizedOperations: true,
     });
@@ -334,11 +334,11 @@ test('DescribeConfigs checks each resource, and DescribeCluster reports only all
   }));
 
 test('inter-broker transaction markers are not subject to client ACLs', () =>
-  withRules(async (client, cluster) => {
+  withAuthorizer(async (client, cluster) => {
     await deny(client, CLUSTER, 'kafka-cluster', AclOperation.ALL);
     await createTopic(client, 'spread', 6);
-    const coordinator = await transactionCoordinator(cluster, client, 'x');
-    const producer = await initialized(cluster, coordinator, 'x');
+    const coordinator = await connectToTxnCoordinator(cluster, client, 'x');
+    const producer = await initProducerWithRetry(cluster, coordinator, 'x');
     assert.equal(await addPartitions(coordinator, producer, 'spread', [0, 1, 2, 3, 4, 5]), 'NONE');
     assert.equal((await endTransaction(coordinator, producer, true)).error, 'NONE');
     await cluster.sleep(1_000);

@@ -76,52 +76,52 @@ import {
 } from '@moldau/protocol/generated/update-features.ts';
 import { AclOperation, CLUSTER_NAME, ResourceType } from '../../image/acl-binding.ts';
 import { CLUSTER_OPERATIONS } from '../authorized-operations.ts';
-import type { Asking, Guard } from './guard.ts';
-import { CLUSTER_REFUSED } from './refusal-text.ts';
+import type { RequestAuthorizer, Guard } from './guard.ts';
+import { CLUSTER_DENIED_MESSAGE } from './refusal-text.ts';
 
-export const REFUSED = { errorCode: ErrorCode.CLUSTER_AUTHORIZATION_FAILED, errorMessage: CLUSTER_REFUSED };
+export const CLUSTER_DENIAL = { errorCode: ErrorCode.CLUSTER_AUTHORIZATION_FAILED, errorMessage: CLUSTER_DENIED_MESSAGE };
 
 /** Creates a guard that requires `operation` on the cluster. */
-export function needs<Request, Response>(
+export function requireClusterOperation<Request, Response>(
   operation: number,
-  refuse: (request: Request) => Response,
+  deny: (request: Request) => Response,
 ): Guard<Request, Response> {
-  return (asking, request) =>
-    asking.cluster(operation) ? { allowed: request } : { refused: refuse(request) };
+  return (acl, request) =>
+    acl.allowsCluster(operation) ? { allowed: request } : { denied: deny(request) };
 }
 
-export const alterClientQuotasGuard = needs<AlterClientQuotasRequest, AlterClientQuotasResponse>(
+export const alterClientQuotasGuard = requireClusterOperation<AlterClientQuotasRequest, AlterClientQuotasResponse>(
   AclOperation.ALTER_CONFIGS,
   ({ entries }) =>
     newAlterClientQuotasResponse({
-      entries: entries.map(({ entity }) => newAlterClientQuotasResponseEntryData({ ...REFUSED, entity })),
+      entries: entries.map(({ entity }) => newAlterClientQuotasResponseEntryData({ ...CLUSTER_DENIAL, entity })),
     }),
 );
 
-export const describeClientQuotasGuard = needs<DescribeClientQuotasRequest, DescribeClientQuotasResponse>(
+export const describeClientQuotasGuard = requireClusterOperation<DescribeClientQuotasRequest, DescribeClientQuotasResponse>(
   AclOperation.DESCRIBE_CONFIGS,
-  () => newDescribeClientQuotasResponse({ ...REFUSED, entries: null }),
+  () => newDescribeClientQuotasResponse({ ...CLUSTER_DENIAL, entries: null }),
 );
 
-export const alterPartitionReassignmentsGuard = needs<
+export const alterPartitionReassignmentsGuard = requireClusterOperation<
   AlterPartitionReassignmentsRequest,
   AlterPartitionReassignmentsResponse
 >(AclOperation.ALTER, ({ topics }) =>
   newAlterPartitionReassignmentsResponse({
-    ...REFUSED,
+    ...CLUSTER_DENIAL,
     responses: topics.map(({ name, partitions }) => ({
       name,
-      partitions: partitions.map(({ partitionIndex }) => ({ ...REFUSED, partitionIndex })),
+      partitions: partitions.map(({ partitionIndex }) => ({ ...CLUSTER_DENIAL, partitionIndex })),
     })),
   }),
 );
 
-export const listPartitionReassignmentsGuard = needs<
+export const listPartitionReassignmentsGuard = requireClusterOperation<
   ListPartitionReassignmentsRequest,
   ListPartitionReassignmentsResponse
->(AclOperation.DESCRIBE, () => newListPartitionReassignmentsResponse(REFUSED));
+>(AclOperation.DESCRIBE, () => newListPartitionReassignmentsResponse(CLUSTER_DENIAL));
 
-export const alterReplicaLogDirsGuard = needs<AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse>(
+export const alterReplicaLogDirsGuard = requireClusterOperation<AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse>(
   AclOperation.ALTER,
   ({ dirs }) =>
     newAlterReplicaLogDirsResponse({
@@ -130,7 +130,7 @@ export const alterReplicaLogDirsGuard = needs<AlterReplicaLogDirsRequest, AlterR
           newAlterReplicaLogDirTopicResult({
             topicName: name,
             partitions: partitions.map((partitionIndex) =>
-              newAlterReplicaLogDirPartitionResult({ partitionIndex, errorCode: REFUSED.errorCode }),
+              newAlterReplicaLogDirPartitionResult({ partitionIndex, errorCode: CLUSTER_DENIAL.errorCode }),
             ),
           }),
         ),
@@ -138,47 +138,47 @@ export const alterReplicaLogDirsGuard = needs<AlterReplicaLogDirsRequest, AlterR
     }),
 );
 
-export const describeLogDirsGuard = needs<DescribeLogDirsRequest, DescribeLogDirsResponse>(
+export const describeLogDirsGuard = requireClusterOperation<DescribeLogDirsRequest, DescribeLogDirsResponse>(
   AclOperation.DESCRIBE,
-  () => newDescribeLogDirsResponse({ errorCode: REFUSED.errorCode }),
+  () => newDescribeLogDirsResponse({ errorCode: CLUSTER_DENIAL.errorCode }),
 );
 
-export const describeQuorumGuard = needs<DescribeQuorumRequest, DescribeQuorumResponse>(
+export const describeQuorumGuard = requireClusterOperation<DescribeQuorumRequest, DescribeQuorumResponse>(
   AclOperation.DESCRIBE,
-  () => newDescribeQuorumResponse(REFUSED),
+  () => newDescribeQuorumResponse(CLUSTER_DENIAL),
 );
 
-export const electLeadersGuard = needs<ElectLeadersRequest, ElectLeadersResponse>(
+export const electLeadersGuard = requireClusterOperation<ElectLeadersRequest, ElectLeadersResponse>(
   AclOperation.ALTER,
   ({ topicPartitions }) =>
     newElectLeadersResponse({
-      errorCode: REFUSED.errorCode,
+      errorCode: CLUSTER_DENIAL.errorCode,
       replicaElectionResults: (topicPartitions ?? []).map(({ topic, partitions }) =>
         newReplicaElectionResult({
           topic,
-          partitionResult: partitions.map((partitionId) => newPartitionResult({ ...REFUSED, partitionId })),
+          partitionResult: partitions.map((partitionId) => newPartitionResult({ ...CLUSTER_DENIAL, partitionId })),
         }),
       ),
     }),
 );
 
-export const listConfigResourcesGuard = needs<ListConfigResourcesRequest, ListConfigResourcesResponse>(
+export const listConfigResourcesGuard = requireClusterOperation<ListConfigResourcesRequest, ListConfigResourcesResponse>(
   AclOperation.DESCRIBE_CONFIGS,
-  () => newListConfigResourcesResponse({ errorCode: REFUSED.errorCode }),
+  () => newListConfigResourcesResponse({ errorCode: CLUSTER_DENIAL.errorCode }),
 );
 
-export const unregisterBrokerGuard = needs<UnregisterBrokerRequest, UnregisterBrokerResponse>(
+export const unregisterBrokerGuard = requireClusterOperation<UnregisterBrokerRequest, UnregisterBrokerResponse>(
   AclOperation.ALTER,
-  () => newUnregisterBrokerResponse(REFUSED),
+  () => newUnregisterBrokerResponse(CLUSTER_DENIAL),
 );
 
-export const unregisterControllerGuard = needs<UnregisterControllerRequest, UnregisterControllerResponse>(
+export const unregisterControllerGuard = requireClusterOperation<UnregisterControllerRequest, UnregisterControllerResponse>(
   AclOperation.ALTER,
-  () => newUnregisterControllerResponse(REFUSED),
+  () => newUnregisterControllerResponse(CLUSTER_DENIAL),
 );
 
-export const updateFeaturesGuard = needs<UpdateFeaturesRequest, UpdateFeaturesResponse>(AclOperation.ALTER, () =>
-  newUpdateFeaturesResponse(REFUSED),
+export const updateFeaturesGuard = requireClusterOperation<UpdateFeaturesRequest, UpdateFeaturesResponse>(AclOperation.ALTER, () =>
+  newUpdateFeaturesResponse(CLUSTER_DENIAL),
 );
 
 
@@ -186,16 +186,16 @@ export const updateFeaturesGuard = needs<UpdateFeaturesRequest, UpdateFeaturesRe
 
 
 /** Any client may list the brokers. Only the authorized operations are filtered. */
-export const describeClusterGuard: Guard<DescribeClusterRequest, DescribeClusterResponse> = (asking, request) => ({
+export const describeClusterGuard: Guard<DescribeClusterRequest, DescribeClusterResponse> = (acl, request) => ({
   allowed: request,
   finish(response) {
     if (!request.includeClusterAuthorizedOperations) return;
-    response.clusterAuthorizedOperations = clusterOperations(asking);
+    response.clusterAuthorizedOperations = authorizedClusterOperations(acl);
   },
 });
 
 /** Returns the client's authorized cluster operations, or none if it lacks DESCRIBE on the cluster. */
-export function clusterOperations(asking: Asking): number {
-  if (!asking.cluster(AclOperation.DESCRIBE)) return 0;
-  return asking.operations(CLUSTER_OPERATIONS, ResourceType.CLUSTER, CLUSTER_NAME);
+export function authorizedClusterOperations(acl: RequestAuthorizer): number {
+  if (!acl.allowsCluster(AclOperation.DESCRIBE)) return 0;
+  return acl.authorizedOperations(CLUSTER_OPERATIONS, ResourceType.CLUSTER, CLUSTER_NAME);
 }

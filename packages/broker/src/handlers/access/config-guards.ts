@@ -17,92 +17,92 @@ import {
   type IncrementalAlterConfigsResponse,
 } from '@moldau/protocol/generated/incremental-alter-configs.ts';
 import { AclOperation } from '../../image/acl-binding.ts';
-import { encodeGrantor, missingDeadLetterPermission } from '../../security/acls/dead-letter-access.ts';
+import { encodeGrantor, findMissingDeadLetterPermission } from '../../security/acls/dead-letter-access.ts';
 import type { AlterContext } from '../../settings/alter-configs.ts';
 import { ConfigResourceType } from '../../settings/config-resource.ts';
-import { refusal } from '../../settings/outcome.ts';
+import { errorOutcome } from '../../settings/outcome.ts';
 import type { RequestContext, Services } from '../services.ts';
-import { split, type Asking, type Guard } from './guard.ts';
-import { CLUSTER_REFUSED, GROUP_REFUSED, TOPIC_REFUSED } from './refusal-text.ts';
+import { splitByAccess, type RequestAuthorizer, type Guard } from './guard.ts';
+import { CLUSTER_DENIED_MESSAGE, GROUP_DENIED_MESSAGE, TOPIC_DENIED_MESSAGE } from './refusal-text.ts';
 
-interface Resource {
+interface ConfigResourceRef {
   readonly resourceType: number;
   readonly resourceName: string;
 }
 
-function may(asking: Asking, operation: number, { resourceType, resourceName }: Resource): boolean {
+function isResourceAuthorized(acl: RequestAuthorizer, operation: number, { resourceType, resourceName }: ConfigResourceRef): boolean {
   switch (resourceType) {
     case ConfigResourceType.TOPIC:
-      return asking.topic(operation, resourceName);
+      return acl.allowsTopic(operation, resourceName);
     case ConfigResourceType.GROUP:
-      return asking.group(operation, resourceName);
+      return acl.allowsGroup(operation, resourceName);
     default:
-      return asking.cluster(operation);
+      return acl.allowsCluster(operation);
   }
 }
 
-function refusalOf({ resourceType, resourceName }: Resource) {
+function toResourceDenial({ resourceType, resourceName }: ConfigResourceRef) {
   switch (resourceType) {
     case ConfigResourceType.TOPIC:
-      return refused(ErrorCode.TOPIC_AUTHORIZATION_FAILED, TOPIC_REFUSED);
+      return denial(ErrorCode.TOPIC_AUTHORIZATION_FAILED, TOPIC_DENIED_MESSAGE);
     case ConfigResourceType.GROUP:
-      return refused(ErrorCode.GROUP_AUTHORIZATION_FAILED, GROUP_REFUSED);
+      return denial(ErrorCode.GROUP_AUTHORIZATION_FAILED, GROUP_DENIED_MESSAGE);
     default:
-      return refused(ErrorCode.CLUSTER_AUTHORIZATION_FAILED, CLUSTER_REFUSED);
+      return denial(ErrorCode.CLUSTER_AUTHORIZATION_FAILED, CLUSTER_DENIED_MESSAGE);
   }
-  function refused(errorCode: ErrorCode, errorMessage: string) {
+  function denial(errorCode: ErrorCode, errorMessage: string) {
     return { errorCode, errorMessage, resourceType, resourceName };
   }
 }
 
-export const describeConfigsGuard: Guard<DescribeConfigsRequest, DescribeConfigsResponse> = (asking, request) => {
-  const { kept, refused } = split(request.resources, (resource) =>
-    may(asking, AclOperation.DESCRIBE_CONFIGS, resource),
+export const describeConfigsGuard: Guard<DescribeConfigsRequest, DescribeConfigsResponse> = (acl, request) => {
+  const { allowed, denied } = splitByAccess(request.resources, (resource) =>
+    isResourceAuthorized(acl, AclOperation.DESCRIBE_CONFIGS, resource),
   );
   return {
-    allowed: { ...request, resources: kept },
+    allowed: { ...request, resources: allowed },
     finish: ({ results }) =>
-      void results.push(...refused.map((resource) => newDescribeConfigsResult(refusalOf(resource)))),
+      void results.push(...denied.map((resource) => newDescribeConfigsResult(toResourceDenial(resource)))),
   };
 };
 
-export const alterConfigsGuard: Guard<AlterConfigsRequest, AlterConfigsResponse> = (asking, request) => {
-  const { kept, refused } = split(request.resources, (resource) =>
-    may(asking, AclOperation.ALTER_CONFIGS, resource),
+export const alterConfigsGuard: Guard<AlterConfigsRequest, AlterConfigsResponse> = (acl, request) => {
+  const { allowed, denied } = splitByAccess(request.resources, (resource) =>
+    isResourceAuthorized(acl, AclOperation.ALTER_CONFIGS, resource),
   );
   return {
-    allowed: { ...request, resources: kept },
+    allowed: { ...request, resources: allowed },
     finish: ({ responses }) =>
-      void responses.push(...refused.map((resource) => newAlterResult(refusalOf(resource)))),
+      void responses.push(...denied.map((resource) => newAlterResult(toResourceDenial(resource)))),
   };
 };
 
 export const incrementalAlterConfigsGuard: Guard<
   IncrementalAlterConfigsRequest,
   IncrementalAlterConfigsResponse
-> = (asking, request) => {
-  const { kept, refused } = split(request.resources, (resource) =>
-    may(asking, AclOperation.ALTER_CONFIGS, resource),
+> = (acl, request) => {
+  const { allowed, denied } = splitByAccess(request.resources, (resource) =>
+    isResourceAuthorized(acl, AclOperation.ALTER_CONFIGS, resource),
   );
   return {
-    allowed: { ...request, resources: kept },
+    allowed: { ...request, resources: allowed },
     finish: ({ responses }) =>
-      void responses.push(...refused.map((resource) => newIncrementalResult(refusalOf(resource)))),
+      void responses.push(...denied.map((resource) => newIncrementalResult(toResourceDenial(resource)))),
   };
 };
 
 /** Checks the dead-letter topic that results from a config change. A guard cannot: it sees only the request. */
-export function deadLetterAuthorizer(
-  { access, audit, settings }: Services,
+export function createDeadLetterAuthorizer(
+  { access, audit, config }: Services,
   context: RequestContext,
 ): AlterContext['authorizeDeadLetters'] {
   if (!access.enabled) return undefined;
   return (image, topic) => {
-    const createsTopic = settings.share.createsDeadLetterTopics && !image.topics.has(topic);
-    const missing = missingDeadLetterPermission(access, context, { topic, createsTopic });
+    const createsTopic = config.share.createsDeadLetterTopics && !image.topics.has(topic);
+    const missing = findMissingDeadLetterPermission(access, context, { topic, createsTopic });
     if (missing === undefined) return encodeGrantor(context);
-    audit.refused(context, missing.operation, `topic ${topic}`);
-    return refusal(
+    audit.denied(context, missing.operation, `topic ${topic}`);
+    return errorOutcome(
       ErrorCode.TOPIC_AUTHORIZATION_FAILED,
       `Cannot configure dead-letter topic '${topic}': User:${context.principal} needs ${missing.operation.toUpperCase()} permission on it.`,
     );

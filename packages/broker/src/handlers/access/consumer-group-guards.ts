@@ -12,41 +12,41 @@ import {
 } from '@moldau/protocol/generated/consumer-group-heartbeat.ts';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { AclOperation } from '../../image/acl-binding.ts';
-import { describedGroupsGuard } from './described-groups-guard.ts';
+import { createGroupDescribeGuard } from './described-groups-guard.ts';
 import type { Guard } from './guard.ts';
-import { GROUP_REFUSED, TOPICS_REFUSED } from './refusal-text.ts';
+import { GROUP_DENIED_MESSAGE, GROUP_TOPICS_DENIED_MESSAGE } from './refusal-text.ts';
 
 const errorCode = ErrorCode.GROUP_AUTHORIZATION_FAILED;
 
 export const consumerGroupHeartbeatGuard: Guard<ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse> = (
-  asking,
+  acl,
   request,
 ) => {
-  if (!asking.group(AclOperation.READ, request.groupId))
-    return { refused: newConsumerGroupHeartbeatResponse({ errorCode }) };
-  const seesAll = (request.subscribedTopicNames ?? []).every((topic) =>
-    asking.topic(AclOperation.DESCRIBE, topic),
+  if (!acl.allowsGroup(AclOperation.READ, request.groupId))
+    return { denied: newConsumerGroupHeartbeatResponse({ errorCode }) };
+  const canDescribeAll = (request.subscribedTopicNames ?? []).every((topic) =>
+    acl.allowsTopic(AclOperation.DESCRIBE, topic),
   );
-  return seesAll
+  return canDescribeAll
     ? { allowed: request }
     : {
-        refused: newConsumerGroupHeartbeatResponse({ errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED }),
+        denied: newConsumerGroupHeartbeatResponse({ errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED }),
       };
 };
 
-export const consumerGroupDescribeGuard = describedGroupsGuard<
+export const consumerGroupDescribeGuard = createGroupDescribeGuard<
   ConsumerGroupDescribeRequest,
   DescribedGroup,
   ConsumerGroupDescribeResponse
 >({
   newGroup: newDescribedGroup,
-  topicsOf: ({ members }) =>
+  getTopics: ({ members }) =>
     members.flatMap(({ assignment, targetAssignment, subscribedTopicNames }) => [
       ...subscribedTopicNames,
       ...[...assignment.topicPartitions, ...targetAssignment.topicPartitions].map(
         ({ topicName }) => topicName,
       ),
     ]),
-  groupRefused: GROUP_REFUSED,
-  topicsRefused: TOPICS_REFUSED,
+  groupDeniedMessage: GROUP_DENIED_MESSAGE,
+  topicsDeniedMessage: GROUP_TOPICS_DENIED_MESSAGE,
 });

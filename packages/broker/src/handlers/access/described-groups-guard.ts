@@ -3,9 +3,9 @@
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { AclOperation, ResourceType } from '../../image/acl-binding.ts';
 import { GROUP_OPERATIONS } from '../authorized-operations.ts';
-import { split, type Guard } from './guard.ts';
+import { splitByAccess, type Guard } from './guard.ts';
 
-interface Described {
+interface DescribedGroupFields {
   readonly groupId: string;
   readonly errorCode: number;
   authorizedOperations: number;
@@ -16,45 +16,45 @@ interface DescribeRequest {
   readonly includeAuthorizedOperations: boolean;
 }
 
-export interface DescribedGroups<Group> {
+export interface DescribeGuardOptions<Group> {
   readonly newGroup: (fields: {
     readonly groupId: string;
     readonly errorCode: number;
     readonly errorMessage: string | null;
   }) => Group;
-  readonly topicsOf: (group: Group) => Iterable<string>;
-  readonly groupRefused: string | null;
-  readonly topicsRefused: string;
+  readonly getTopics: (group: Group) => Iterable<string>;
+  readonly groupDeniedMessage: string | null;
+  readonly topicsDeniedMessage: string;
 }
 
-export const describedGroupsGuard =
-  <Request extends DescribeRequest, Group extends Described, Response extends { groups: Group[] }>({
+export const createGroupDescribeGuard =
+  <Request extends DescribeRequest, Group extends DescribedGroupFields, Response extends { groups: Group[] }>({
     newGroup,
-    topicsOf,
-    groupRefused,
-    topicsRefused,
-  }: DescribedGroups<Group>): Guard<Request, Response> =>
-  (asking, request) => {
-    const { kept, refused } = split(request.groupIds, (group) => asking.group(AclOperation.DESCRIBE, group));
+    getTopics,
+    groupDeniedMessage,
+    topicsDeniedMessage,
+  }: DescribeGuardOptions<Group>): Guard<Request, Response> =>
+  (acl, request) => {
+    const { allowed, denied } = splitByAccess(request.groupIds, (group) => acl.allowsGroup(AclOperation.DESCRIBE, group));
     return {
-      allowed: { ...request, groupIds: kept },
+      allowed: { ...request, groupIds: allowed },
       finish(response) {
         response.groups = response.groups.map((group) => {
           const { groupId } = group;
           if (group.errorCode !== ErrorCode.NONE) return group;
-          if (![...new Set(topicsOf(group))].every((topic) => asking.topic(AclOperation.DESCRIBE, topic)))
+          if (![...new Set(getTopics(group))].every((topic) => acl.allowsTopic(AclOperation.DESCRIBE, topic)))
             return newGroup({
               groupId,
               errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED,
-              errorMessage: topicsRefused,
+              errorMessage: topicsDeniedMessage,
             });
           if (request.includeAuthorizedOperations)
-            group.authorizedOperations = asking.operations(GROUP_OPERATIONS, ResourceType.GROUP, groupId);
+            group.authorizedOperations = acl.authorizedOperations(GROUP_OPERATIONS, ResourceType.GROUP, groupId);
           return group;
         });
         const errorCode = ErrorCode.GROUP_AUTHORIZATION_FAILED;
-        for (const groupId of refused)
-          response.groups.push(newGroup({ groupId, errorCode, errorMessage: groupRefused }));
+        for (const groupId of denied)
+          response.groups.push(newGroup({ groupId, errorCode, errorMessage: groupDeniedMessage }));
       },
     };
   };

@@ -32,80 +32,80 @@ import {
 import { AclOperation, ResourceType } from '../../image/acl-binding.ts';
 import { GROUP_OPERATIONS } from '../authorized-operations.ts';
 import type { RequestContext } from '../services.ts';
-import { split, type Guard } from './guard.ts';
-import { GROUP_REFUSED } from './refusal-text.ts';
+import { splitByAccess, type Guard } from './guard.ts';
+import { GROUP_DENIED_MESSAGE } from './refusal-text.ts';
 
 const errorCode = ErrorCode.GROUP_AUTHORIZATION_FAILED;
 
 /** From this version, the protocol name in a JoinGroup response is nullable. */
-const NO_PROTOCOL_VERSION = 7;
+const NULLABLE_PROTOCOL_VERSION = 7;
 
 /** Creates a guard that requires READ on the request's group. */
-function member<Request extends { readonly groupId: string }, Response>(
-  refuse: (request: Request, context: RequestContext) => Response,
+function requireGroupRead<Request extends { readonly groupId: string }, Response>(
+  deny: (request: Request, context: RequestContext) => Response,
 ): Guard<Request, Response> {
-  return (asking, request) =>
-    asking.group(AclOperation.READ, request.groupId)
+  return (acl, request) =>
+    acl.allowsGroup(AclOperation.READ, request.groupId)
       ? { allowed: request }
-      : { refused: refuse(request, asking.context) };
+      : { denied: deny(request, acl.context) };
 }
 
-export const joinGroupGuard = member<JoinGroupRequest, JoinGroupResponse>(({ memberId }, { apiVersion }) =>
+export const joinGroupGuard = requireGroupRead<JoinGroupRequest, JoinGroupResponse>(({ memberId }, { apiVersion }) =>
   newJoinGroupResponse({
     errorCode,
     memberId,
-    protocolName: apiVersion < NO_PROTOCOL_VERSION ? '' : null,
+    protocolName: apiVersion < NULLABLE_PROTOCOL_VERSION ? '' : null,
   }),
 );
-export const syncGroupGuard = member<SyncGroupRequest, SyncGroupResponse>(() =>
+export const syncGroupGuard = requireGroupRead<SyncGroupRequest, SyncGroupResponse>(() =>
   newSyncGroupResponse({ errorCode }),
 );
-export const heartbeatGuard = member<HeartbeatRequest, HeartbeatResponse>(() =>
+export const heartbeatGuard = requireGroupRead<HeartbeatRequest, HeartbeatResponse>(() =>
   newHeartbeatResponse({ errorCode }),
 );
-export const leaveGroupGuard = member<LeaveGroupRequest, LeaveGroupResponse>(() =>
+export const leaveGroupGuard = requireGroupRead<LeaveGroupRequest, LeaveGroupResponse>(() =>
   newLeaveGroupResponse({ errorCode }),
 );
 
-export const describeGroupsGuard: Guard<DescribeGroupsRequest, DescribeGroupsResponse> = (asking, request) => {
-  const { kept, refused } = split(request.groups, (group) => asking.group(AclOperation.DESCRIBE, group));
+export const describeGroupsGuard: Guard<DescribeGroupsRequest, DescribeGroupsResponse> = (acl, request) => {
+  const { allowed, denied } = splitByAccess(request.groups, (group) => acl.allowsGroup(AclOperation.DESCRIBE, group));
   return {
-    allowed: { ...request, groups: kept },
+    allowed: { ...request, groups: allowed },
     finish({ groups }) {
       if (request.includeAuthorizedOperations) {
         for (const group of groups)
           if (group.errorCode === ErrorCode.NONE)
-            group.authorizedOperations = asking.operations(
+            group.authorizedOperations = acl.authorizedOperations(
               GROUP_OPERATIONS,
               ResourceType.GROUP,
               group.groupId,
             );
       }
       groups.push(
-        ...refused.map((groupId) => newDescribedGroup({ groupId, errorCode, errorMessage: GROUP_REFUSED })),
+        ...denied.map((groupId) => newDescribedGroup({ groupId, errorCode, errorMessage: GROUP_DENIED_MESSAGE })),
       );
     },
   };
 };
 
-export const deleteGroupsGuard: Guard<DeleteGroupsRequest, DeleteGroupsResponse> = (asking, request) => {
-  const { kept, refused } = split(request.groupsNames, (group) => asking.group(AclOperation.DELETE, group));
+export const deleteGroupsGuard: Guard<DeleteGroupsRequest, DeleteGroupsResponse> = (acl, request) => {
+  const { allowed, denied } = splitByAccess(request.groupsNames, (group) => acl.allowsGroup(AclOperation.DELETE, group));
   return {
-    allowed: { ...request, groupsNames: kept },
+    allowed: { ...request, groupsNames: allowed },
     finish: ({ results }) =>
-      void results.push(...refused.map((groupId) => newDeletableGroupResult({ groupId, errorCode }))),
+      void results.push(...denied.map((groupId) => newDeletableGroupResult({ groupId, errorCode }))),
   };
 };
 
 /** A client with DESCRIBE on the cluster sees all groups. Others see the groups that they may describe. */
-export const listGroupsGuard: Guard<ListGroupsRequest, ListGroupsResponse> = (asking, request) =>
-  asking.cluster(AclOperation.DESCRIBE)
+export const listGroupsGuard: Guard<ListGroupsRequest, ListGroupsResponse> = (acl, request) =>
+  acl.allowsCluster(AclOperation.DESCRIBE)
     ? { allowed: request }
     : {
         allowed: request,
         finish(response) {
           response.groups = response.groups.filter(({ groupId }) =>
-            asking.group(AclOperation.DESCRIBE, groupId),
+            acl.allowsGroup(AclOperation.DESCRIBE, groupId),
           );
         },
       };

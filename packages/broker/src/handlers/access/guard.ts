@@ -12,69 +12,69 @@
 // - A denial produces a response and never closes the connection.
 import { AclOperation, CLUSTER_NAME, ResourceType } from '../../image/acl-binding.ts';
 import type { Api, RequestContext, Services } from '../services.ts';
-import { Denials } from './denials.ts';
+import { DenialRecorder } from './denials.ts';
 
 /** Checks ACLs for the principal of one request, and records failed checks for the audit log. */
-export class Asking {
+export class RequestAuthorizer {
   readonly services: Services;
   readonly context: RequestContext;
-  readonly #denials: Denials;
+  readonly #denials: DenialRecorder;
 
-  constructor(services: Services, context: RequestContext, denials: Denials) {
+  constructor(services: Services, context: RequestContext, denials: DenialRecorder) {
     this.services = services;
     this.context = context;
     this.#denials = denials;
   }
 
-  topic(operation: number, name: string): boolean {
-    return this.#may(operation, ResourceType.TOPIC, name);
+  allowsTopic(operation: number, name: string): boolean {
+    return this.#check(operation, ResourceType.TOPIC, name);
   }
 
-  group(operation: number, groupId: string): boolean {
-    return this.#may(operation, ResourceType.GROUP, groupId);
+  allowsGroup(operation: number, groupId: string): boolean {
+    return this.#check(operation, ResourceType.GROUP, groupId);
   }
 
-  transactionalId(operation: number, id: string): boolean {
-    return this.#may(operation, ResourceType.TRANSACTIONAL_ID, id);
+  allowsTransactionalId(operation: number, id: string): boolean {
+    return this.#check(operation, ResourceType.TRANSACTIONAL_ID, id);
   }
 
-  cluster(operation: number): boolean {
-    return this.#may(operation, ResourceType.CLUSTER, CLUSTER_NAME);
+  allowsCluster(operation: number): boolean {
+    return this.#check(operation, ResourceType.CLUSTER, CLUSTER_NAME);
   }
 
   /** Returns true if the client has WRITE on any topic (KIP-679). */
-  writesSomeTopic(): boolean {
+  canWriteAnyTopic(): boolean {
     const { services, context } = this;
-    return services.access.maySomewhere(context, AclOperation.WRITE, ResourceType.TOPIC);
+    return services.access.isAllowedOnAnyResource(context, AclOperation.WRITE, ResourceType.TOPIC);
   }
 
   /** Filters an authorized-operations bit field (KIP-430) to the operations that the client may perform. */
-  operations(field: number, resourceType: number, name: string): number {
+  authorizedOperations(field: number, resourceType: number, name: string): number {
     const { services, context } = this;
     let allowed = 0;
     for (const operation of Object.values(AclOperation)) {
       const bit = 1 << operation;
-      if ((field & bit) !== 0 && services.access.may(context, operation, resourceType, name)) allowed |= bit;
+      if ((field & bit) !== 0 && services.access.isAllowed(context, operation, resourceType, name)) allowed |= bit;
     }
     return allowed;
   }
 
-  #may(operation: number, resourceType: number, name: string): boolean {
+  #check(operation: number, resourceType: number, name: string): boolean {
     const { services, context } = this;
-    const may = services.access.may(context, operation, resourceType, name);
-    if (!may) this.#denials.note(operation, resourceType, name);
-    return may;
+    const isAllowed = services.access.isAllowed(context, operation, resourceType, name);
+    if (!isAllowed) this.#denials.record(operation, resourceType, name);
+    return isAllowed;
   }
 }
 
-export type Verdict<Request, Response> =
-  | { readonly refused: Response }
+export type GuardResult<Request, Response> =
+  | { readonly denied: Response }
   | { readonly allowed: Request; readonly finish?: (response: Response) => void };
 
-export type Guard<Request, Response> = (asking: Asking, request: Request) => Verdict<Request, Response>;
+export type Guard<Request, Response> = (acl: RequestAuthorizer, request: Request) => GuardResult<Request, Response>;
 
 /** Wraps an API's handler with its guard. */
-export function guarded<Request, Response>(
+export function withGuard<Request, Response>(
   api: Api<Request, Response>,
   guard: Guard<Request, Response>,
 ): Api<Request, Response> {
@@ -83,36 +83,36 @@ export function guarded<Request, Response>(
     response: api.response,
     handle(services, context, request) {
       if (!services.access.enabled) return api.handle(services, context, request);
-      const denials = new Denials();
-      const verdict = guard(new Asking(services, context, denials), request);
+      const denials = new DenialRecorder();
+      const checked = guard(new RequestAuthorizer(services, context, denials), request);
       // Checks made by `finish` only filter the response, so they are not audited.
       denials.close();
-      if ('refused' in verdict) {
-        denials.tell(services.audit, context, verdict.refused);
-        return verdict.refused;
+      if ('denied' in checked) {
+        denials.writeToAudit(services.audit, context, checked.denied);
+        return checked.denied;
       }
-      const response = api.handle(services, context, verdict.allowed);
-      const { finish } = verdict;
+      const response = api.handle(services, context, checked.allowed);
+      const { finish } = checked;
       if (finish === undefined) return response;
-      const finished = (answer: Response | undefined): Response | undefined => {
-        if (answer !== undefined) {
-          finish(answer);
-          denials.tell(services.audit, context, answer);
+      const complete = (result: Response | undefined): Response | undefined => {
+        if (result !== undefined) {
+          finish(result);
+          denials.writeToAudit(services.audit, context, result);
         }
-        return answer;
+        return result;
       };
-      return response instanceof Promise ? response.then(finished) : finished(response);
+      return response instanceof Promise ? response.then(complete) : complete(response);
     },
   };
 }
 
 /** Splits items into allowed and denied ones, preserving their order. */
-export function split<Item>(
+export function splitByAccess<Item>(
   items: readonly Item[],
-  mayStay: (item: Item) => boolean,
-): { readonly kept: Item[]; readonly refused: Item[] } {
-  const kept: Item[] = [];
-  const refused: Item[] = [];
-  for (const item of items) (mayStay(item) ? kept : refused).push(item);
-  return { kept, refused };
+  isAllowed: (item: Item) => boolean,
+): { readonly allowed: Item[]; readonly denied: Item[] } {
+  const allowed: Item[] = [];
+  const denied: Item[] = [];
+  for (const item of items) (isAllowed(item) ? allowed : denied).push(item);
+  return { allowed, denied };
 }

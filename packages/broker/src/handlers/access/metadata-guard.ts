@@ -9,9 +9,9 @@ import {
 } from '@moldau/protocol/generated/metadata.ts';
 import { isZeroUuid, uuidToString } from '@moldau/protocol/uuid.ts';
 import { AclOperation } from '../../image/acl-binding.ts';
-import { clusterOperations } from './cluster-guards.ts';
-import { split, type Asking, type Guard } from './guard.ts';
-import { topicOperations } from './topic-guards.ts';
+import { authorizedClusterOperations } from './cluster-guards.ts';
+import { splitByAccess, type RequestAuthorizer, type Guard } from './guard.ts';
+import { authorizedTopicOperations } from './topic-guards.ts';
 
 /** Versions 10 and 11 have a topic id field, but brokers do not support it. */
 export const TOPIC_IDS_VERSION = 12;
@@ -23,11 +23,11 @@ export const TOPIC_IDS_VERSION = 12;
 export const requestedName = ({ name, topicId }: MetadataRequestTopic): string | null =>
   isZeroUuid(topicId) ? name : null;
 
-export const metadataGuard: Guard<MetadataRequest, MetadataResponse> = (asking, request) => {
-  const { kept, refused } = split(request.topics ?? [], (topic) => mayAsk(asking, request, topic));
+export const metadataGuard: Guard<MetadataRequest, MetadataResponse> = (acl, request) => {
+  const { allowed, denied } = splitByAccess(request.topics ?? [], (topic) => isTopicRequestAllowed(acl, request, topic));
   // The name is nullable only in versions that support topic ids.
-  const hiddenName = asking.context.apiVersion >= TOPIC_IDS_VERSION ? null : '';
-  const refusals = refused.map((topic) =>
+  const hiddenName = acl.context.apiVersion >= TOPIC_IDS_VERSION ? null : '';
+  const denials = denied.map((topic) =>
     // Echoes only the identifier that the client sent, so a topic id never reveals a name.
     newMetadataResponseTopic({
       errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED,
@@ -38,40 +38,40 @@ export const metadataGuard: Guard<MetadataRequest, MetadataResponse> = (asking, 
   const all = request.topics === null || request.topics.length === 0;
   // In version 0, an empty list means all topics. If all named topics are denied, keep one in the request and
   // prevent its creation.
-  const emptied = !all && kept.length === 0;
+  const allDenied = !all && allowed.length === 0;
   return {
-    allowed: emptied
-      ? { ...request, topics: refused.slice(0, 1), allowAutoTopicCreation: false }
-      : { ...request, topics: all ? request.topics : kept },
+    allowed: allDenied
+      ? { ...request, topics: denied.slice(0, 1), allowAutoTopicCreation: false }
+      : { ...request, topics: all ? request.topics : allowed },
     finish(response) {
-      const seen = emptied
+      const visible = allDenied
         ? []
-        : response.topics.filter(({ name }) => name === null || !all || describes(asking, name));
-      response.topics = [...seen, ...refusals];
+        : response.topics.filter(({ name }) => name === null || !all || canDescribeTopic(acl, name));
+      response.topics = [...visible, ...denials];
       if (request.includeTopicAuthorizedOperations) {
         // This includes topics that do not exist.
-        for (const topic of seen)
-          if (topic.name !== null) topic.topicAuthorizedOperations = topicOperations(asking, topic.name);
+        for (const topic of visible)
+          if (topic.name !== null) topic.topicAuthorizedOperations = authorizedTopicOperations(acl, topic.name);
       }
       if (!request.includeClusterAuthorizedOperations) return;
-      response.clusterAuthorizedOperations = clusterOperations(asking);
+      response.clusterAuthorizedOperations = authorizedClusterOperations(acl);
     },
   };
 };
 
-const describes = (asking: Asking, name: string): boolean => asking.topic(AclOperation.DESCRIBE, name);
+const canDescribeTopic = (acl: RequestAuthorizer, name: string): boolean => acl.allowsTopic(AclOperation.DESCRIBE, name);
 
-function mayAsk(asking: Asking, request: MetadataRequest, topic: MetadataRequestTopic): boolean {
+function isTopicRequestAllowed(acl: RequestAuthorizer, request: MetadataRequest, topic: MetadataRequestTopic): boolean {
   const name = requestedName(topic);
-  const { image } = asking.services.metadata;
+  const { image } = acl.services.metadata;
   if (name === null) {
     const known = image.topicNamesById.get(uuidToString(topic.topicId));
-    return known === undefined || describes(asking, known);
+    return known === undefined || canDescribeTopic(acl, known);
   }
-  if (!describes(asking, name)) return false;
-  const created =
+  if (!canDescribeTopic(acl, name)) return false;
+  const wouldCreate =
     request.allowAutoTopicCreation &&
-    asking.services.settings.autoCreateTopicsEnable &&
+    acl.services.config.autoCreateTopicsEnable &&
     !image.topics.has(name);
-  return !created || asking.cluster(AclOperation.CREATE) || asking.topic(AclOperation.CREATE, name);
+  return !wouldCreate || acl.allowsCluster(AclOperation.CREATE) || acl.allowsTopic(AclOperation.CREATE, name);
 }

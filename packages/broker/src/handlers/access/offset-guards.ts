@@ -27,85 +27,85 @@ import {
 } from '@moldau/protocol/generated/txn-offset-commit.ts';
 import { uuidToString } from '@moldau/protocol/uuid.ts';
 import { AclOperation } from '../../image/acl-binding.ts';
-import { split, type Asking, type Guard } from './guard.ts';
+import { splitByAccess, type RequestAuthorizer, type Guard } from './guard.ts';
 
 /** From these versions, topics are identified by ID. */
 const COMMIT_BY_ID_VERSION = 10;
 const TXN_COMMIT_BY_ID_VERSION = 6;
 const FETCH_BY_ID_VERSION = 10;
 /** From this version, OffsetFetch has a top-level error code. */
-const FETCH_REFUSED_VERSION = 2;
+const FETCH_TOP_LEVEL_ERROR_VERSION = 2;
 /** From this version, OffsetFetch can request several groups. */
 const FETCH_GROUPS_VERSION = 8;
 
 /** Returns undefined for an unknown topic ID, which the handler reports. */
-function nameOf(
-  asking: Asking,
+function resolveTopicName(
+  acl: RequestAuthorizer,
   { name, topicId }: { readonly name: string; readonly topicId: Uint8Array },
   byId: boolean,
 ): string | undefined {
-  return byId ? asking.services.metadata.image.topicNamesById.get(uuidToString(topicId)) : name;
+  return byId ? acl.services.metadata.image.topicNamesById.get(uuidToString(topicId)) : name;
 }
 
-export const offsetCommitGuard: Guard<OffsetCommitRequest, OffsetCommitResponse> = (asking, request) => {
-  const refusalOf = ({ name, topicId, partitions }: OffsetCommitRequestTopic, errorCode: ErrorCode) => ({
+export const offsetCommitGuard: Guard<OffsetCommitRequest, OffsetCommitResponse> = (acl, request) => {
+  const topicError = ({ name, topicId, partitions }: OffsetCommitRequestTopic, errorCode: ErrorCode) => ({
     name,
     topicId,
     partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode })),
   });
-  if (!asking.group(AclOperation.READ, request.groupId)) {
-    const topics = request.topics.map((topic) => refusalOf(topic, ErrorCode.GROUP_AUTHORIZATION_FAILED));
-    return { refused: newOffsetCommitResponse({ topics }) };
+  if (!acl.allowsGroup(AclOperation.READ, request.groupId)) {
+    const topics = request.topics.map((topic) => topicError(topic, ErrorCode.GROUP_AUTHORIZATION_FAILED));
+    return { denied: newOffsetCommitResponse({ topics }) };
   }
-  const byId = asking.context.apiVersion >= COMMIT_BY_ID_VERSION;
-  const { kept, refused } = split(request.topics, (topic) => {
-    const name = nameOf(asking, topic, byId);
-    return name === undefined || asking.topic(AclOperation.READ, name);
+  const byId = acl.context.apiVersion >= COMMIT_BY_ID_VERSION;
+  const { allowed, denied } = splitByAccess(request.topics, (topic) => {
+    const name = resolveTopicName(acl, topic, byId);
+    return name === undefined || acl.allowsTopic(AclOperation.READ, name);
   });
   return {
-    allowed: { ...request, topics: kept },
+    allowed: { ...request, topics: allowed },
     finish: ({ topics }) =>
-      void topics.push(...refused.map((topic) => refusalOf(topic, ErrorCode.TOPIC_AUTHORIZATION_FAILED))),
+      void topics.push(...denied.map((topic) => topicError(topic, ErrorCode.TOPIC_AUTHORIZATION_FAILED))),
   };
 };
 
-export const txnOffsetCommitGuard: Guard<TxnOffsetCommitRequest, TxnOffsetCommitResponse> = (asking, request) => {
-  const refusalOf = ({ name, topicId, partitions }: TxnOffsetCommitRequestTopic, errorCode: ErrorCode) => ({
+export const txnOffsetCommitGuard: Guard<TxnOffsetCommitRequest, TxnOffsetCommitResponse> = (acl, request) => {
+  const topicError = ({ name, topicId, partitions }: TxnOffsetCommitRequestTopic, errorCode: ErrorCode) => ({
     name,
     topicId,
     partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode })),
   });
-  const whole = !asking.transactionalId(AclOperation.WRITE, request.transactionalId)
+  const requestError = !acl.allowsTransactionalId(AclOperation.WRITE, request.transactionalId)
     ? ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
-    : asking.group(AclOperation.READ, request.groupId)
+    : acl.allowsGroup(AclOperation.READ, request.groupId)
       ? ErrorCode.NONE
       : ErrorCode.GROUP_AUTHORIZATION_FAILED;
-  if (whole !== ErrorCode.NONE) {
-    const topics = request.topics.map((topic) => refusalOf(topic, whole));
-    return { refused: newTxnOffsetCommitResponse({ topics }) };
+  if (requestError !== ErrorCode.NONE) {
+    const topics = request.topics.map((topic) => topicError(topic, requestError));
+    return { denied: newTxnOffsetCommitResponse({ topics }) };
   }
-  const byId = asking.context.apiVersion >= TXN_COMMIT_BY_ID_VERSION;
-  const { kept, refused } = split(request.topics, (topic) => {
-    const name = nameOf(asking, topic, byId);
-    return name === undefined || asking.topic(AclOperation.READ, name);
+  const byId = acl.context.apiVersion >= TXN_COMMIT_BY_ID_VERSION;
+  const { allowed, denied } = splitByAccess(request.topics, (topic) => {
+    const name = resolveTopicName(acl, topic, byId);
+    return name === undefined || acl.allowsTopic(AclOperation.READ, name);
   });
   return {
-    allowed: { ...request, topics: kept },
+    allowed: { ...request, topics: allowed },
     finish: ({ topics }) =>
-      void topics.push(...refused.map((topic) => refusalOf(topic, ErrorCode.TOPIC_AUTHORIZATION_FAILED))),
+      void topics.push(...denied.map((topic) => topicError(topic, ErrorCode.TOPIC_AUTHORIZATION_FAILED))),
   };
 };
 
-export const offsetDeleteGuard: Guard<OffsetDeleteRequest, OffsetDeleteResponse> = (asking, request) => {
-  if (!asking.group(AclOperation.DELETE, request.groupId))
-    return { refused: newOffsetDeleteResponse({ errorCode: ErrorCode.GROUP_AUTHORIZATION_FAILED }) };
-  const { kept, refused } = split(request.topics, ({ name }) => asking.topic(AclOperation.READ, name));
+export const offsetDeleteGuard: Guard<OffsetDeleteRequest, OffsetDeleteResponse> = (acl, request) => {
+  if (!acl.allowsGroup(AclOperation.DELETE, request.groupId))
+    return { denied: newOffsetDeleteResponse({ errorCode: ErrorCode.GROUP_AUTHORIZATION_FAILED }) };
+  const { allowed, denied } = splitByAccess(request.topics, ({ name }) => acl.allowsTopic(AclOperation.READ, name));
   const errorCode = ErrorCode.TOPIC_AUTHORIZATION_FAILED;
   return {
-    allowed: { ...request, topics: kept },
+    allowed: { ...request, topics: allowed },
     finish: ({ topics }) =>
       void topics.push(
-        ...refused.map(({ name, partitions }) => ({
+        ...denied.map(({ name, partitions }) => ({
           name,
           partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode })),
         })),
@@ -113,19 +113,19 @@ export const offsetDeleteGuard: Guard<OffsetDeleteRequest, OffsetDeleteResponse>
   };
 };
 
-export const offsetFetchGuard: Guard<OffsetFetchRequest, OffsetFetchResponse> = (asking, request) =>
-  asking.context.apiVersion >= FETCH_GROUPS_VERSION ? ofGroups(asking, request) : ofGroup(asking, request);
+export const offsetFetchGuard: Guard<OffsetFetchRequest, OffsetFetchResponse> = (acl, request) =>
+  acl.context.apiVersion >= FETCH_GROUPS_VERSION ? multiGroupFetchGuard(acl, request) : singleGroupFetchGuard(acl, request);
 
-const REFUSED_OFFSET = { committedOffset: -1, errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED };
+const DENIED_OFFSET = { committedOffset: -1, errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED };
 
-const ofGroup: Guard<OffsetFetchRequest, OffsetFetchResponse> = (asking, request) => {
+const singleGroupFetchGuard: Guard<OffsetFetchRequest, OffsetFetchResponse> = (acl, request) => {
   const { groupId, topics } = request;
-  if (!asking.group(AclOperation.DESCRIBE, groupId)) {
+  if (!acl.allowsGroup(AclOperation.DESCRIBE, groupId)) {
     const errorCode = ErrorCode.GROUP_AUTHORIZATION_FAILED;
     return {
-      refused: newOffsetFetchResponse({
+      denied: newOffsetFetchResponse({
         errorCode,
-        topics: (asking.context.apiVersion < FETCH_REFUSED_VERSION ? (topics ?? []) : []).map(
+        topics: (acl.context.apiVersion < FETCH_TOP_LEVEL_ERROR_VERSION ? (topics ?? []) : []).map(
           ({ name, partitionIndexes }) => ({
             name,
             partitions: partitionIndexes.map((partitionIndex) =>
@@ -136,57 +136,57 @@ const ofGroup: Guard<OffsetFetchRequest, OffsetFetchResponse> = (asking, request
       }),
     };
   }
-  const describes = ({ name }: { readonly name: string }) => asking.topic(AclOperation.DESCRIBE, name);
-  const { kept, refused } = split(topics ?? [], describes);
+  const canDescribe = ({ name }: { readonly name: string }) => acl.allowsTopic(AclOperation.DESCRIBE, name);
+  const { allowed, denied } = splitByAccess(topics ?? [], canDescribe);
   return {
-    allowed: { ...request, topics: topics === null ? null : kept },
+    allowed: { ...request, topics: topics === null ? null : allowed },
     finish(response) {
-      if (topics === null) response.topics = response.topics.filter(describes);
-      for (const { name, partitionIndexes } of refused)
+      if (topics === null) response.topics = response.topics.filter(canDescribe);
+      for (const { name, partitionIndexes } of denied)
         response.topics.push({
           name,
           partitions: partitionIndexes.map((partitionIndex) =>
-            newOffsetFetchResponsePartition({ ...REFUSED_OFFSET, partitionIndex }),
+            newOffsetFetchResponsePartition({ ...DENIED_OFFSET, partitionIndex }),
           ),
         });
     },
   };
 };
 
-const ofGroups: Guard<OffsetFetchRequest, OffsetFetchResponse> = (asking, request) => {
-  const byId = asking.context.apiVersion >= FETCH_BY_ID_VERSION;
-  const describes = (topic: { readonly name: string; readonly topicId: Uint8Array }): boolean => {
-    const name = nameOf(asking, topic, byId);
-    return name === undefined || asking.topic(AclOperation.DESCRIBE, name);
+const multiGroupFetchGuard: Guard<OffsetFetchRequest, OffsetFetchResponse> = (acl, request) => {
+  const byId = acl.context.apiVersion >= FETCH_BY_ID_VERSION;
+  const canDescribe = (topic: { readonly name: string; readonly topicId: Uint8Array }): boolean => {
+    const name = resolveTopicName(acl, topic, byId);
+    return name === undefined || acl.allowsTopic(AclOperation.DESCRIBE, name);
   };
-  const { kept, refused } = split(request.groups, ({ groupId }) =>
-    asking.group(AclOperation.DESCRIBE, groupId),
+  const { allowed, denied } = splitByAccess(request.groups, ({ groupId }) =>
+    acl.allowsGroup(AclOperation.DESCRIBE, groupId),
   );
-  const parts = kept.map((group) => ({ group, topics: split(group.topics ?? [], describes) }));
+  const perGroup = allowed.map((group) => ({ group, topics: splitByAccess(group.topics ?? [], canDescribe) }));
   return {
     allowed: {
       ...request,
-      groups: parts.map(({ group, topics }) => ({
+      groups: perGroup.map(({ group, topics }) => ({
         ...group,
-        topics: group.topics === null ? null : topics.kept,
+        topics: group.topics === null ? null : topics.allowed,
       })),
     },
     finish({ groups }) {
-      for (const [index, { group, topics }] of parts.entries()) {
-        const answer = groups[index];
-        if (answer === undefined || answer.errorCode !== ErrorCode.NONE) continue;
-        if (group.topics === null) answer.topics = answer.topics.filter(describes);
-        for (const { name, topicId, partitionIndexes } of topics.refused)
-          answer.topics.push({
+      for (const [index, { group, topics }] of perGroup.entries()) {
+        const groupResponse = groups[index];
+        if (groupResponse === undefined || groupResponse.errorCode !== ErrorCode.NONE) continue;
+        if (group.topics === null) groupResponse.topics = groupResponse.topics.filter(canDescribe);
+        for (const { name, topicId, partitionIndexes } of topics.denied)
+          groupResponse.topics.push({
             name,
             topicId,
             partitions: partitionIndexes.map((partitionIndex) =>
-              newOffsetFetchResponsePartitions({ ...REFUSED_OFFSET, partitionIndex }),
+              newOffsetFetchResponsePartitions({ ...DENIED_OFFSET, partitionIndex }),
             ),
           });
       }
       groups.push(
-        ...refused.map(({ groupId }) =>
+        ...denied.map(({ groupId }) =>
           newOffsetFetchResponseGroup({ groupId, errorCode: ErrorCode.GROUP_AUTHORIZATION_FAILED }),
         ),
       );

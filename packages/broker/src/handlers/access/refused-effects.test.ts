@@ -5,14 +5,14 @@ import { ErrorCode } from '@moldau/protocol';
 import { metadataRequest, metadataResponse } from '@moldau/protocol/generated/metadata.ts';
 import { createAclsRequest, createAclsResponse } from '@moldau/protocol/generated/create-acls.ts';
 import { AclOperation } from '../../image/acl-binding.ts';
-import { aclOf } from '../../testing/acls.ts';
-import { ask } from '../../testing/ask.ts';
+import { testAcl } from '../../testing/acls.ts';
+import { sendRequest } from '../../testing/ask.ts';
 import { createTopic, deleteTopic } from '../../testing/calls.ts';
 import { authenticate, handshake } from '../../testing/login-calls.ts';
 import type { SimulatedClient } from '../../testing/simulated-client.ts';
 import { simulate, type SimulatedCluster } from '../../testing/simulated-cluster.ts';
 
-const settings = [
+const config = [
   'listeners=PLAINTEXT://broker:9092,IN://broker:9093',
   'listener.security.protocol.map=PLAINTEXT:PLAINTEXT,IN:SASL_PLAINTEXT',
   'sasl.enabled.mechanisms=PLAIN',
@@ -21,22 +21,22 @@ const settings = [
   'super.users=User:ANONYMOUS',
 ];
 
-async function asAlice(cluster: SimulatedCluster): Promise<SimulatedClient> {
+async function connectAsAlice(cluster: SimulatedCluster): Promise<SimulatedClient> {
   const client = await cluster.connect(1);
   await handshake(client, 'PLAIN');
   await authenticate(client, '\0alice\0secret');
   return client;
 }
 
-const topicsOf = (cluster: SimulatedCluster): string[] => [
+const topicNames = (cluster: SimulatedCluster): string[] => [
   ...cluster.running.brokers[0]!.services.metadata.image.topics.keys(),
 ];
 
 test('a denied Metadata request does not auto-create the topic in any version', () =>
-  simulate({ settings }, async (cluster) => {
-    const alice = await asAlice(cluster);
+  simulate({ config }, async (cluster) => {
+    const alice = await connectAsAlice(cluster);
     for (let version = 0; version <= metadataRequest.highestVersion; version++) {
-      const { topics } = await ask(
+      const { topics } = await sendRequest(
         alice,
         metadataRequest,
         metadataResponse,
@@ -46,19 +46,19 @@ test('a denied Metadata request does not auto-create the topic in any version', 
       assert.equal(topics[0]?.errorCode, ErrorCode.TOPIC_AUTHORIZATION_FAILED);
     }
     await cluster.sleep(500);
-    assert.deepEqual(topicsOf(cluster), []);
+    assert.deepEqual(topicNames(cluster), []);
   }));
 
 test('a client with only DESCRIBE cannot delete a topic that is being created concurrently', () =>
-  simulate({ settings }, async (cluster) => {
-    const [admin, alice] = [await cluster.connect(), await asAlice(cluster)];
-    const { patternType: resourcePatternType, ...rule } = aclOf({ operation: AclOperation.DESCRIBE });
-    await ask(admin, createAclsRequest, createAclsResponse, {
-      creations: [{ ...rule, resourcePatternType }],
+  simulate({ config }, async (cluster) => {
+    const [admin, alice] = [await cluster.connect(), await connectAsAlice(cluster)];
+    const { patternType: resourcePatternType, ...acl } = testAcl({ operation: AclOperation.DESCRIBE });
+    await sendRequest(admin, createAclsRequest, createAclsResponse, {
+      creations: [{ ...acl, resourcePatternType }],
     });
     for (let round = 0; round < 20; round++) {
       await Promise.all([createTopic(admin, 'orders'), deleteTopic(alice, 'orders')]);
-      assert.deepEqual(topicsOf(cluster), ['orders']);
+      assert.deepEqual(topicNames(cluster), ['orders']);
       await deleteTopic(admin, 'orders');
     }
   }));

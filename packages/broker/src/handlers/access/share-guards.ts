@@ -23,45 +23,45 @@ import {
   type ShareGroupHeartbeatResponse,
 } from '@moldau/protocol/generated/share-group-heartbeat.ts';
 import { AclOperation } from '../../image/acl-binding.ts';
-import { describedGroupsGuard } from './described-groups-guard.ts';
+import { createGroupDescribeGuard } from './described-groups-guard.ts';
 import type { Guard } from './guard.ts';
-import { CLUSTER_REFUSED, GROUP_REFUSED, TOPICS_REFUSED } from './refusal-text.ts';
+import { CLUSTER_DENIED_MESSAGE, GROUP_DENIED_MESSAGE, GROUP_TOPICS_DENIED_MESSAGE } from './refusal-text.ts';
 
 const errorCode = ErrorCode.GROUP_AUTHORIZATION_FAILED;
 
-export const shareFetchGuard: Guard<ShareFetchRequest, ShareFetchResponse> = (asking, request) =>
-  asking.group(AclOperation.READ, request.groupId ?? '')
+export const shareFetchGuard: Guard<ShareFetchRequest, ShareFetchResponse> = (acl, request) =>
+  acl.allowsGroup(AclOperation.READ, request.groupId ?? '')
     ? { allowed: request }
-    : { refused: newShareFetchResponse({ errorCode }) };
+    : { denied: newShareFetchResponse({ errorCode }) };
 
-export const shareAcknowledgeGuard: Guard<ShareAcknowledgeRequest, ShareAcknowledgeResponse> = (asking, request) =>
-  asking.group(AclOperation.READ, request.groupId ?? '')
+export const shareAcknowledgeGuard: Guard<ShareAcknowledgeRequest, ShareAcknowledgeResponse> = (acl, request) =>
+  acl.allowsGroup(AclOperation.READ, request.groupId ?? '')
     ? { allowed: request }
-    : { refused: newShareAcknowledgeResponse({ errorCode }) };
+    : { denied: newShareAcknowledgeResponse({ errorCode }) };
 
 export const shareGroupHeartbeatGuard: Guard<ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse> = (
-  asking,
+  acl,
   request,
 ) => {
-  if (!asking.group(AclOperation.READ, request.groupId))
-    return { refused: newShareGroupHeartbeatResponse({ errorCode }) };
-  const seesAll = (request.subscribedTopicNames ?? []).every((topic) =>
-    asking.topic(AclOperation.DESCRIBE, topic),
+  if (!acl.allowsGroup(AclOperation.READ, request.groupId))
+    return { denied: newShareGroupHeartbeatResponse({ errorCode }) };
+  const canDescribeAll = (request.subscribedTopicNames ?? []).every((topic) =>
+    acl.allowsTopic(AclOperation.DESCRIBE, topic),
   );
-  return seesAll
+  return canDescribeAll
     ? { allowed: request }
-    : { refused: newShareGroupHeartbeatResponse({ errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED }) };
+    : { denied: newShareGroupHeartbeatResponse({ errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED }) };
 };
 
-export const shareGroupDescribeGuard = describedGroupsGuard<
+export const shareGroupDescribeGuard = createGroupDescribeGuard<
   ShareGroupDescribeRequest,
   DescribedGroup,
   ShareGroupDescribeResponse
 >({
   newGroup: newDescribedGroup,
-  topicsOf: ({ members }) => members.flatMap(({ subscribedTopicNames }) => subscribedTopicNames),
-  groupRefused: GROUP_REFUSED,
-  topicsRefused: TOPICS_REFUSED,
+  getTopics: ({ members }) => members.flatMap(({ subscribedTopicNames }) => subscribedTopicNames),
+  groupDeniedMessage: GROUP_DENIED_MESSAGE,
+  topicsDeniedMessage: GROUP_TOPICS_DENIED_MESSAGE,
 });
 
 interface StateRequest {
@@ -72,12 +72,12 @@ interface StateRequest {
 }
 
 /** Requires CLUSTER_ACTION. On denial, every partition in the request gets the error. */
-export function betweenBrokers<Request extends StateRequest, Response>(
-  ...[asking, request]: Parameters<Guard<Request, Response>>
+export function shareStateGuard<Request extends StateRequest, Response>(
+  ...[acl, request]: Parameters<Guard<Request, Response>>
 ): ReturnType<Guard<Request, Response>> {
-  if (asking.cluster(AclOperation.CLUSTER_ACTION)) return { allowed: request };
-  const refusal = { errorCode: ErrorCode.CLUSTER_AUTHORIZATION_FAILED, errorMessage: CLUSTER_REFUSED };
-  const unknown = {
+  if (acl.allowsCluster(AclOperation.CLUSTER_ACTION)) return { allowed: request };
+  const denial = { errorCode: ErrorCode.CLUSTER_AUTHORIZATION_FAILED, errorMessage: CLUSTER_DENIED_MESSAGE };
+  const emptyState = {
     stateEpoch: 0,
     leaderEpoch: 0,
     startOffset: 0,
@@ -86,7 +86,7 @@ export function betweenBrokers<Request extends StateRequest, Response>(
   };
   const results = request.topics.map(({ topicId, partitions }) => ({
     topicId,
-    partitions: partitions.map(({ partition }) => ({ partition, ...refusal, ...unknown })),
+    partitions: partitions.map(({ partition }) => ({ partition, ...denial, ...emptyState })),
   }));
-  return { refused: { results } as Response };
+  return { denied: { results } as Response };
 }

@@ -19,66 +19,66 @@ import {
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { ZERO_UUID } from '@moldau/protocol/uuid.ts';
 import { AclOperation } from '../../image/acl-binding.ts';
-import { split, type Guard } from './guard.ts';
-import { GROUP_REFUSED, TOPIC_REFUSED } from './refusal-text.ts';
+import { splitByAccess, type Guard } from './guard.ts';
+import { GROUP_DENIED_MESSAGE, TOPIC_DENIED_MESSAGE } from './refusal-text.ts';
 
 const errorCode = ErrorCode.GROUP_AUTHORIZATION_FAILED;
-const NO_TOPIC = { errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED, errorMessage: TOPIC_REFUSED };
+const TOPIC_DENIAL = { errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED, errorMessage: TOPIC_DENIED_MESSAGE };
 
 export const describeShareGroupOffsetsGuard: Guard<
   DescribeShareGroupOffsetsRequest,
   DescribeShareGroupOffsetsResponse
-> = (asking, request) => {
-  const { kept, refused } = split(request.groups, ({ groupId }) =>
-    asking.group(AclOperation.DESCRIBE, groupId),
+> = (acl, request) => {
+  const { allowed, denied } = splitByAccess(request.groups, ({ groupId }) =>
+    acl.allowsGroup(AclOperation.DESCRIBE, groupId),
   );
   return {
-    allowed: { ...request, groups: kept },
+    allowed: { ...request, groups: allowed },
     finish(response) {
       for (const group of response.groups) {
-        const asked = kept.find(({ groupId }) => groupId === group.groupId)?.topics ?? undefined;
-        const { kept: seen, refused: unseen } = split(group.topics, ({ topicName }) =>
-          asking.topic(AclOperation.DESCRIBE, topicName),
+        const requested = allowed.find(({ groupId }) => groupId === group.groupId)?.topics ?? undefined;
+        const { allowed: visible, denied: hidden } = splitByAccess(group.topics, ({ topicName }) =>
+          acl.allowsTopic(AclOperation.DESCRIBE, topicName),
         );
-        group.topics = seen;
+        group.topics = visible;
         // If the request named no topics, omit the denied ones instead of revealing them.
-        if (asked === undefined) continue;
-        for (const { topicName, partitions } of unseen)
+        if (requested === undefined) continue;
+        for (const { topicName, partitions } of hidden)
           group.topics.push({
             topicName,
             topicId: ZERO_UUID,
             partitions: partitions.map(({ partitionIndex }) =>
-              newDescribeShareGroupOffsetsResponsePartition({ partitionIndex, startOffset: -1, ...NO_TOPIC }),
+              newDescribeShareGroupOffsetsResponsePartition({ partitionIndex, startOffset: -1, ...TOPIC_DENIAL }),
             ),
           });
       }
-      for (const { groupId } of refused)
+      for (const { groupId } of denied)
         response.groups.push(
-          newDescribeShareGroupOffsetsResponseGroup({ groupId, errorCode, errorMessage: GROUP_REFUSED }),
+          newDescribeShareGroupOffsetsResponseGroup({ groupId, errorCode, errorMessage: GROUP_DENIED_MESSAGE }),
         );
     },
   };
 };
 
 export const alterShareGroupOffsetsGuard: Guard<AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse> = (
-  asking,
+  acl,
   request,
 ) => {
-  if (!asking.group(AclOperation.READ, request.groupId))
-    return { refused: newAlterShareGroupOffsetsResponse({ errorCode, errorMessage: GROUP_REFUSED }) };
-  const { kept, refused } = split(request.topics, ({ topicName }) =>
-    asking.topic(AclOperation.READ, topicName),
+  if (!acl.allowsGroup(AclOperation.READ, request.groupId))
+    return { denied: newAlterShareGroupOffsetsResponse({ errorCode, errorMessage: GROUP_DENIED_MESSAGE }) };
+  const { allowed, denied } = splitByAccess(request.topics, ({ topicName }) =>
+    acl.allowsTopic(AclOperation.READ, topicName),
   );
   return {
-    allowed: { ...request, topics: kept },
+    allowed: { ...request, topics: allowed },
     finish(response) {
       // A response with a group-level error lists no topics.
       if (response.errorCode !== ErrorCode.NONE) return;
-      for (const { topicName, partitions } of refused)
+      for (const { topicName, partitions } of denied)
         response.responses.push({
           topicName,
           topicId: ZERO_UUID,
-          partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, ...NO_TOPIC })),
+          partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, ...TOPIC_DENIAL })),
         });
     },
   };
@@ -87,18 +87,18 @@ export const alterShareGroupOffsetsGuard: Guard<AlterShareGroupOffsetsRequest, A
 export const deleteShareGroupOffsetsGuard: Guard<
   DeleteShareGroupOffsetsRequest,
   DeleteShareGroupOffsetsResponse
-> = (asking, request) => {
-  if (!asking.group(AclOperation.DELETE, request.groupId))
-    return { refused: newDeleteShareGroupOffsetsResponse({ errorCode, errorMessage: GROUP_REFUSED }) };
-  const { kept, refused } = split(request.topics, ({ topicName }) =>
-    asking.topic(AclOperation.READ, topicName),
+> = (acl, request) => {
+  if (!acl.allowsGroup(AclOperation.DELETE, request.groupId))
+    return { denied: newDeleteShareGroupOffsetsResponse({ errorCode, errorMessage: GROUP_DENIED_MESSAGE }) };
+  const { allowed, denied } = splitByAccess(request.topics, ({ topicName }) =>
+    acl.allowsTopic(AclOperation.READ, topicName),
   );
   return {
-    allowed: { ...request, topics: kept },
+    allowed: { ...request, topics: allowed },
     finish(response) {
       if (response.errorCode !== ErrorCode.NONE) return;
-      for (const { topicName } of refused)
-        response.responses.push({ topicName, topicId: ZERO_UUID, ...NO_TOPIC });
+      for (const { topicName } of denied)
+        response.responses.push({ topicName, topicId: ZERO_UUID, ...TOPIC_DENIAL });
     },
   };
 };

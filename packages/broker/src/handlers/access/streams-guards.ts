@@ -16,47 +16,47 @@ import {
   type StreamsGroupTopologyDescriptionUpdateRequest,
   type StreamsGroupTopologyDescriptionUpdateResponse,
 } from '@moldau/protocol/generated/streams-group-topology-description-update.ts';
-import { topicsOfTopology } from '../../coordinator/group/streams/streams-request-problem.ts';
+import { topologyTopicNames } from '../../coordinator/group/streams/streams-request-problem.ts';
 import { describedTopics } from '../../coordinator/group/streams/topology-description.ts';
 import { AclOperation } from '../../image/acl-binding.ts';
-import { describedGroupsGuard } from './described-groups-guard.ts';
+import { createGroupDescribeGuard } from './described-groups-guard.ts';
 import type { Guard } from './guard.ts';
 
 export const streamsGroupHeartbeatGuard: Guard<StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse> = (
-  asking,
+  acl,
   request,
 ) => {
-  const refused = (errorCode: number) => ({ refused: newStreamsGroupHeartbeatResponse({ errorCode }) });
-  if (!asking.group(AclOperation.READ, request.groupId)) return refused(ErrorCode.GROUP_AUTHORIZATION_FAILED);
-  const topics = request.topology === null ? [] : [...topicsOfTopology(request.topology)];
-  return topics.every((topic) => asking.topic(AclOperation.DESCRIBE, topic))
+  const deny = (errorCode: number) => ({ denied: newStreamsGroupHeartbeatResponse({ errorCode }) });
+  if (!acl.allowsGroup(AclOperation.READ, request.groupId)) return deny(ErrorCode.GROUP_AUTHORIZATION_FAILED);
+  const topics = request.topology === null ? [] : [...topologyTopicNames(request.topology)];
+  return topics.every((topic) => acl.allowsTopic(AclOperation.DESCRIBE, topic))
     ? { allowed: request }
-    : refused(ErrorCode.TOPIC_AUTHORIZATION_FAILED);
+    : deny(ErrorCode.TOPIC_AUTHORIZATION_FAILED);
 };
 
 export const streamsGroupTopologyDescriptionUpdateGuard: Guard<
   StreamsGroupTopologyDescriptionUpdateRequest,
   StreamsGroupTopologyDescriptionUpdateResponse
-> = (asking, request) =>
-  asking.group(AclOperation.READ, request.groupId)
+> = (acl, request) =>
+  acl.allowsGroup(AclOperation.READ, request.groupId)
     ? { allowed: request }
     : {
-        refused: newStreamsGroupTopologyDescriptionUpdateResponse({
+        denied: newStreamsGroupTopologyDescriptionUpdateResponse({
           errorCode: ErrorCode.GROUP_AUTHORIZATION_FAILED,
           errorMessage: 'Group authorization failed.',
         }),
       };
 
-export const streamsGroupDescribeGuard = describedGroupsGuard<
+export const streamsGroupDescribeGuard = createGroupDescribeGuard<
   StreamsGroupDescribeRequest,
   DescribedGroup,
   StreamsGroupDescribeResponse
 >({
   newGroup: newDescribedGroup,
-  topicsOf: ({ topology, topologyDescription }) => [
-    ...topicsOfTopology({ subtopologies: topology?.subtopologies ?? [] }),
+  getTopics: ({ topology, topologyDescription }) => [
+    ...topologyTopicNames({ subtopologies: topology?.subtopologies ?? [] }),
     ...(topologyDescription === null ? [] : describedTopics(topologyDescription)),
   ],
-  groupRefused: null,
-  topicsRefused: 'The described group uses topics that the client is not authorized to describe.',
+  groupDeniedMessage: null,
+  topicsDeniedMessage: 'The described group uses topics that the client is not authorized to describe.',
 });

@@ -39,26 +39,26 @@ import { ErrorCode, errorMessage } from '@moldau/protocol/generated/errors.ts';
 import { isZeroUuid, uuidToString } from '@moldau/protocol/uuid.ts';
 import { AclOperation, ResourceType } from '../../image/acl-binding.ts';
 import { TOPIC_OPERATIONS } from '../authorized-operations.ts';
-import { split, type Asking, type Guard } from './guard.ts';
-import { TOPIC_REFUSED } from './refusal-text.ts';
+import { splitByAccess, type RequestAuthorizer, type Guard } from './guard.ts';
+import { TOPIC_DENIED_MESSAGE } from './refusal-text.ts';
 
 const errorCode = ErrorCode.TOPIC_AUTHORIZATION_FAILED;
-const REFUSED = { errorCode, errorMessage: TOPIC_REFUSED };
-const inWords = (code: ErrorCode) => ({ errorCode: code, errorMessage: errorMessage(code) });
-const UNKNOWN_NAME = inWords(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
-const UNKNOWN_ID = inWords(ErrorCode.UNKNOWN_TOPIC_ID);
+const TOPIC_DENIAL = { errorCode, errorMessage: TOPIC_DENIED_MESSAGE };
+const withDefaultMessage = (code: ErrorCode) => ({ errorCode: code, errorMessage: errorMessage(code) });
+const UNKNOWN_NAME = withDefaultMessage(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
+const UNKNOWN_ID = withDefaultMessage(ErrorCode.UNKNOWN_TOPIC_ID);
 
-export const createTopicsGuard: Guard<CreateTopicsRequest, CreateTopicsResponse> = (asking, request) => {
-  const creates = asking.cluster(AclOperation.CREATE);
-  const { kept, refused } = split(
+export const createTopicsGuard: Guard<CreateTopicsRequest, CreateTopicsResponse> = (acl, request) => {
+  const canCreateAny = acl.allowsCluster(AclOperation.CREATE);
+  const { allowed, denied } = splitByAccess(
     request.topics,
-    ({ name }) => creates || asking.topic(AclOperation.CREATE, name),
+    ({ name }) => canCreateAny || acl.allowsTopic(AclOperation.CREATE, name),
   );
   return {
-    allowed: { ...request, topics: kept },
+    allowed: { ...request, topics: allowed },
     finish({ topics }) {
       for (const topic of topics) {
-        if (topic.errorCode !== ErrorCode.NONE || asking.topic(AclOperation.DESCRIBE_CONFIGS, topic.name))
+        if (topic.errorCode !== ErrorCode.NONE || acl.allowsTopic(AclOperation.DESCRIBE_CONFIGS, topic.name))
           continue;
         Object.assign(topic, {
           numPartitions: -1,
@@ -67,21 +67,21 @@ export const createTopicsGuard: Guard<CreateTopicsRequest, CreateTopicsResponse>
           topicConfigErrorCode: errorCode,
         });
       }
-      const names = new Set(refused.map(({ name }) => name));
-      topics.push(...[...names].map((name) => newCreatableTopicResult({ ...REFUSED, name })));
+      const names = new Set(denied.map(({ name }) => name));
+      topics.push(...[...names].map((name) => newCreatableTopicResult({ ...TOPIC_DENIAL, name })));
     },
   };
 };
 
 export const createPartitionsGuard: Guard<CreatePartitionsRequest, CreatePartitionsResponse> = (
-  asking,
+  acl,
   request,
 ) => {
-  const { kept, refused } = split(request.topics, ({ name }) => asking.topic(AclOperation.ALTER, name));
+  const { allowed, denied } = splitByAccess(request.topics, ({ name }) => acl.allowsTopic(AclOperation.ALTER, name));
   return {
-    allowed: { ...request, topics: kept },
+    allowed: { ...request, topics: allowed },
     finish: ({ results }) =>
-      void results.push(...refused.map(({ name }) => newCreatePartitionsTopicResult({ ...REFUSED, name }))),
+      void results.push(...denied.map(({ name }) => newCreatePartitionsTopicResult({ ...TOPIC_DENIAL, name }))),
   };
 };
 
@@ -89,38 +89,38 @@ export const createPartitionsGuard: Guard<CreatePartitionsRequest, CreatePartiti
  * DELETE on the cluster covers all topics. Only a client that may describe a topic learns that it does not
  * exist.
  */
-export const deleteTopicsGuard: Guard<DeleteTopicsRequest, DeleteTopicsResponse> = (asking, request) => {
-  const { topics, topicNamesById } = asking.services.metadata.image;
-  const deletesAll = asking.cluster(AclOperation.DELETE);
-  const deletes = (name: string): boolean => deletesAll || asking.topic(AclOperation.DELETE, name);
-  const describes = (name: string): boolean => deletesAll || asking.topic(AclOperation.DESCRIBE, name);
+export const deleteTopicsGuard: Guard<DeleteTopicsRequest, DeleteTopicsResponse> = (acl, request) => {
+  const { topics, topicNamesById } = acl.services.metadata.image;
+  const canDeleteAny = acl.allowsCluster(AclOperation.DELETE);
+  const canDelete = (name: string): boolean => canDeleteAny || acl.allowsTopic(AclOperation.DELETE, name);
+  const canDescribe = (name: string): boolean => canDeleteAny || acl.allowsTopic(AclOperation.DESCRIBE, name);
   // Report a missing topic here. If it were passed to the handler, it could be created in the meantime and
   // then deleted without permission.
-  const refusalOf = (name: string) =>
-    newDeletableTopicResult({ ...(!topics.has(name) && describes(name) ? UNKNOWN_NAME : REFUSED), name });
-  const byName = split(request.topicNames, deletes);
-  const byState = split(request.topics, ({ name, topicId }) => {
-    const known = name ?? topicNamesById.get(uuidToString(topicId));
-    return known === undefined ? deletesAll || isZeroUuid(topicId) : deletes(known);
+  const errorForName = (name: string) =>
+    newDeletableTopicResult({ ...(!topics.has(name) && canDescribe(name) ? UNKNOWN_NAME : TOPIC_DENIAL), name });
+  const byName = splitByAccess(request.topicNames, canDelete);
+  const byState = splitByAccess(request.topics, ({ name, topicId }) => {
+    const topicName = name ?? topicNamesById.get(uuidToString(topicId));
+    return topicName === undefined ? canDeleteAny || isZeroUuid(topicId) : canDelete(topicName);
   });
-  const refusals = [
-    ...byName.refused.map(refusalOf),
-    ...byState.refused.map(({ name, topicId }) => {
-      if (name !== null) return refusalOf(name);
-      const known = topicNamesById.get(uuidToString(topicId));
-      if (known === undefined) return newDeletableTopicResult({ ...UNKNOWN_ID, topicId, name });
-      return newDeletableTopicResult({ ...REFUSED, topicId, name: describes(known) ? known : null });
+  const denials = [
+    ...byName.denied.map(errorForName),
+    ...byState.denied.map(({ name, topicId }) => {
+      if (name !== null) return errorForName(name);
+      const topicName = topicNamesById.get(uuidToString(topicId));
+      if (topicName === undefined) return newDeletableTopicResult({ ...UNKNOWN_ID, topicId, name });
+      return newDeletableTopicResult({ ...TOPIC_DENIAL, topicId, name: canDescribe(topicName) ? topicName : null });
     }),
   ];
   return {
-    allowed: { ...request, topicNames: byName.kept, topics: byState.kept },
-    finish: ({ responses }) => void responses.push(...refusals),
+    allowed: { ...request, topicNames: byName.allowed, topics: byState.allowed },
+    finish: ({ responses }) => void responses.push(...denials),
   };
 };
 
-export const deleteRecordsGuard: Guard<DeleteRecordsRequest, DeleteRecordsResponse> = (asking, request) => {
-  const { kept, refused } = split(request.topics, ({ name }) => asking.topic(AclOperation.DELETE, name));
-  const refusals = refused.map(({ name, partitions }) =>
+export const deleteRecordsGuard: Guard<DeleteRecordsRequest, DeleteRecordsResponse> = (acl, request) => {
+  const { allowed, denied } = splitByAccess(request.topics, ({ name }) => acl.allowsTopic(AclOperation.DELETE, name));
+  const denials = denied.map(({ name, partitions }) =>
     newDeleteRecordsTopicResult({
       name,
       partitions: partitions.map(({ partitionIndex }) =>
@@ -129,8 +129,8 @@ export const deleteRecordsGuard: Guard<DeleteRecordsRequest, DeleteRecordsRespon
     }),
   );
   return {
-    allowed: { ...request, topics: kept },
-    finish: ({ topics }) => void topics.push(...refusals),
+    allowed: { ...request, topics: allowed },
+    finish: ({ topics }) => void topics.push(...denials),
   };
 };
 
@@ -139,46 +139,46 @@ export const deleteRecordsGuard: Guard<DeleteRecordsRequest, DeleteRecordsRespon
 
 
 export const describeProducersGuard: Guard<DescribeProducersRequest, DescribeProducersResponse> = (
-  asking,
+  acl,
   request,
 ) => {
-  const { kept, refused } = split(request.topics, ({ name }) => asking.topic(AclOperation.READ, name));
-  const refusals = refused.map(({ name, partitionIndexes }) =>
+  const { allowed, denied } = splitByAccess(request.topics, ({ name }) => acl.allowsTopic(AclOperation.READ, name));
+  const denials = denied.map(({ name, partitionIndexes }) =>
     newTopicResponse({
       name,
       partitions: partitionIndexes.map((partitionIndex) =>
-        newPartitionResponse({ ...REFUSED, partitionIndex }),
+        newPartitionResponse({ ...TOPIC_DENIAL, partitionIndex }),
       ),
     }),
   );
   return {
-    allowed: { ...request, topics: kept },
-    finish: ({ topics }) => void topics.push(...refusals),
+    allowed: { ...request, topics: allowed },
+    finish: ({ topics }) => void topics.push(...denials),
   };
 };
 
 export const describeTopicPartitionsGuard: Guard<
   DescribeTopicPartitionsRequest,
   DescribeTopicPartitionsResponse
-> = (asking, request) => {
-  const describes = (name: string): boolean => asking.topic(AclOperation.DESCRIBE, name);
+> = (acl, request) => {
+  const canDescribe = (name: string): boolean => acl.allowsTopic(AclOperation.DESCRIBE, name);
   // An empty list means all topics, so replace it with the topics that the client may describe.
-  const asked =
+  const requested =
     request.topics.length > 0
       ? request.topics
-      : [...asking.services.metadata.image.topics.keys()].filter(describes).map((name) => ({ name }));
-  const { kept, refused } = split(asked, ({ name }) => describes(name));
-  const refusals = refused.map(({ name }) => newDescribeTopicPartitionsResponseTopic({ name, errorCode }));
-  if (kept.length === 0) return { refused: newDescribeTopicPartitionsResponse({ topics: refusals }) };
+      : [...acl.services.metadata.image.topics.keys()].filter(canDescribe).map((name) => ({ name }));
+  const { allowed, denied } = splitByAccess(requested, ({ name }) => canDescribe(name));
+  const denials = denied.map(({ name }) => newDescribeTopicPartitionsResponseTopic({ name, errorCode }));
+  if (allowed.length === 0) return { denied: newDescribeTopicPartitionsResponse({ topics: denials }) };
   return {
-    allowed: { ...request, topics: kept },
+    allowed: { ...request, topics: allowed },
     finish({ topics }) {
-      for (const topic of topics) topic.topicAuthorizedOperations = topicOperations(asking, topic.name ?? '');
-      topics.push(...refusals);
+      for (const topic of topics) topic.topicAuthorizedOperations = authorizedTopicOperations(acl, topic.name ?? '');
+      topics.push(...denials);
     },
   };
 };
 
-export function topicOperations(asking: Asking, name: string): number {
-  return asking.operations(TOPIC_OPERATIONS, ResourceType.TOPIC, name);
+export function authorizedTopicOperations(acl: RequestAuthorizer, name: string): number {
+  return acl.authorizedOperations(TOPIC_OPERATIONS, ResourceType.TOPIC, name);
 }

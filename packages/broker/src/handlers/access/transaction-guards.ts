@@ -43,89 +43,89 @@ import {
   type WriteTxnMarkersResponse,
 } from '@moldau/protocol/generated/write-txn-markers.ts';
 import { AclOperation } from '../../image/acl-binding.ts';
-import { split, type Asking, type Guard } from './guard.ts';
+import { splitByAccess, type RequestAuthorizer, type Guard } from './guard.ts';
 
 
 /** From this version, only brokers send AddPartitionsToTxn. */
-const BROKERS_VERSION = 4;
+const INTER_BROKER_VERSION = 4;
 
 
 /**
  * An idempotent producer without a transactional ID needs WRITE on any topic (KIP-679) or IDEMPOTENT_WRITE on
  * the cluster.
  */
-export const initProducerIdGuard: Guard<InitProducerIdRequest, InitProducerIdResponse> = (asking, request) => {
-  const refuse = (errorCode: ErrorCode) => ({
-    refused: newInitProducerIdResponse({ errorCode, producerId: -1, producerEpoch: -1 }),
+export const initProducerIdGuard: Guard<InitProducerIdRequest, InitProducerIdResponse> = (acl, request) => {
+  const deny = (errorCode: ErrorCode) => ({
+    denied: newInitProducerIdResponse({ errorCode, producerId: -1, producerEpoch: -1 }),
   });
   const { transactionalId } = request;
   if (transactionalId === null) {
-    const may = asking.cluster(AclOperation.IDEMPOTENT_WRITE) || asking.writesSomeTopic();
-    return may ? { allowed: request } : refuse(ErrorCode.CLUSTER_AUTHORIZATION_FAILED);
+    const isAllowed = acl.allowsCluster(AclOperation.IDEMPOTENT_WRITE) || acl.canWriteAnyTopic();
+    return isAllowed ? { allowed: request } : deny(ErrorCode.CLUSTER_AUTHORIZATION_FAILED);
   }
-  return asking.transactionalId(AclOperation.WRITE, transactionalId)
+  return acl.allowsTransactionalId(AclOperation.WRITE, transactionalId)
     ? { allowed: request }
-    : refuse(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
+    : deny(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
 };
 
 export const addPartitionsToTxnGuard: Guard<AddPartitionsToTxnRequest, AddPartitionsToTxnResponse> = (
-  asking,
+  acl,
   request,
-) => (asking.context.apiVersion >= BROKERS_VERSION ? byBroker(asking, request) : byClient(asking, request));
+) => (acl.context.apiVersion >= INTER_BROKER_VERSION ? brokerAddPartitionsGuard(acl, request) : clientAddPartitionsGuard(acl, request));
 
-const byBroker: Guard<AddPartitionsToTxnRequest, AddPartitionsToTxnResponse> = (asking, request) =>
-  asking.cluster(AclOperation.CLUSTER_ACTION)
+const brokerAddPartitionsGuard: Guard<AddPartitionsToTxnRequest, AddPartitionsToTxnResponse> = (acl, request) =>
+  acl.allowsCluster(AclOperation.CLUSTER_ACTION)
     ? { allowed: request }
     : {
-        refused: newAddPartitionsToTxnResponse({ errorCode: ErrorCode.CLUSTER_AUTHORIZATION_FAILED }),
+        denied: newAddPartitionsToTxnResponse({ errorCode: ErrorCode.CLUSTER_AUTHORIZATION_FAILED }),
       };
 
 /** If any topic is denied, no partition is added. */
-const byClient: Guard<AddPartitionsToTxnRequest, AddPartitionsToTxnResponse> = (asking, request) => {
+const clientAddPartitionsGuard: Guard<AddPartitionsToTxnRequest, AddPartitionsToTxnResponse> = (acl, request) => {
   const { v3AndBelowTransactionalId: id, v3AndBelowTopics: topics } = request;
-  const answer = (errorOf: (name: string) => ErrorCode) =>
+  const buildResponse = (errorForTopic: (name: string) => ErrorCode) =>
     newAddPartitionsToTxnResponse({
       resultsByTopicV3AndBelow: topics.map(({ name, partitions }) =>
         newAddPartitionsToTxnTopicResult({
           name,
           resultsByPartition: partitions.map((partitionIndex) =>
-            newAddPartitionsToTxnPartitionResult({ partitionIndex, partitionErrorCode: errorOf(name) }),
+            newAddPartitionsToTxnPartitionResult({ partitionIndex, partitionErrorCode: errorForTopic(name) }),
           ),
         }),
       ),
     });
-  if (!asking.transactionalId(AclOperation.WRITE, id))
-    return { refused: answer(() => ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED) };
-  const writes = (name: string): boolean => asking.topic(AclOperation.WRITE, name);
-  if (topics.every(({ name }) => writes(name))) return { allowed: request };
+  if (!acl.allowsTransactionalId(AclOperation.WRITE, id))
+    return { denied: buildResponse(() => ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED) };
+  const canWrite = (name: string): boolean => acl.allowsTopic(AclOperation.WRITE, name);
+  if (topics.every(({ name }) => canWrite(name))) return { allowed: request };
   return {
-    refused: answer((name) =>
-      writes(name) ? ErrorCode.OPERATION_NOT_ATTEMPTED : ErrorCode.TOPIC_AUTHORIZATION_FAILED,
+    denied: buildResponse((name) =>
+      canWrite(name) ? ErrorCode.OPERATION_NOT_ATTEMPTED : ErrorCode.TOPIC_AUTHORIZATION_FAILED,
     ),
   };
 };
 
-export const addOffsetsToTxnGuard: Guard<AddOffsetsToTxnRequest, AddOffsetsToTxnResponse> = (asking, request) => {
-  const refuse = (errorCode: ErrorCode) => ({ refused: newAddOffsetsToTxnResponse({ errorCode }) });
-  if (!asking.transactionalId(AclOperation.WRITE, request.transactionalId))
-    return refuse(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
-  return asking.group(AclOperation.READ, request.groupId)
+export const addOffsetsToTxnGuard: Guard<AddOffsetsToTxnRequest, AddOffsetsToTxnResponse> = (acl, request) => {
+  const deny = (errorCode: ErrorCode) => ({ denied: newAddOffsetsToTxnResponse({ errorCode }) });
+  if (!acl.allowsTransactionalId(AclOperation.WRITE, request.transactionalId))
+    return deny(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
+  return acl.allowsGroup(AclOperation.READ, request.groupId)
     ? { allowed: request }
-    : refuse(ErrorCode.GROUP_AUTHORIZATION_FAILED);
+    : deny(ErrorCode.GROUP_AUTHORIZATION_FAILED);
 };
 
-export const endTxnGuard: Guard<EndTxnRequest, EndTxnResponse> = (asking, request) =>
-  asking.transactionalId(AclOperation.WRITE, request.transactionalId)
+export const endTxnGuard: Guard<EndTxnRequest, EndTxnResponse> = (acl, request) =>
+  acl.allowsTransactionalId(AclOperation.WRITE, request.transactionalId)
     ? { allowed: request }
-    : { refused: newEndTxnResponse({ errorCode: ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED }) };
+    : { denied: newEndTxnResponse({ errorCode: ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED }) };
 
-export const writeTxnMarkersGuard: Guard<WriteTxnMarkersRequest, WriteTxnMarkersResponse> = (asking, request) => {
+export const writeTxnMarkersGuard: Guard<WriteTxnMarkersRequest, WriteTxnMarkersResponse> = (acl, request) => {
   // ALTER lets administrators abort hanging transactions.
-  if (asking.cluster(AclOperation.ALTER) || asking.cluster(AclOperation.CLUSTER_ACTION))
+  if (acl.allowsCluster(AclOperation.ALTER) || acl.allowsCluster(AclOperation.CLUSTER_ACTION))
     return { allowed: request };
   const errorCode = ErrorCode.CLUSTER_AUTHORIZATION_FAILED;
   return {
-    refused: newWriteTxnMarkersResponse({
+    denied: newWriteTxnMarkersResponse({
       markers: request.markers.map(({ producerId, topics }) =>
         newWritableTxnMarkerResult({
           producerId,
@@ -143,40 +143,40 @@ export const writeTxnMarkersGuard: Guard<WriteTxnMarkersRequest, WriteTxnMarkers
   };
 };
 
-const describesTransaction = (asking: Asking, id: string): boolean =>
-  asking.transactionalId(AclOperation.DESCRIBE, id);
+const canDescribeTransaction = (acl: RequestAuthorizer, id: string): boolean =>
+  acl.allowsTransactionalId(AclOperation.DESCRIBE, id);
 
 /** Omits topics that the client may not describe. */
 export const describeTransactionsGuard: Guard<DescribeTransactionsRequest, DescribeTransactionsResponse> = (
-  asking,
+  acl,
   request,
 ) => {
-  const { kept, refused } = split(request.transactionalIds, (id) => describesTransaction(asking, id));
-  const refusals = refused.map((transactionalId) =>
+  const { allowed, denied } = splitByAccess(request.transactionalIds, (id) => canDescribeTransaction(acl, id));
+  const denials = denied.map((transactionalId) =>
     newTransactionState({
       transactionalId,
       errorCode: ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
     }),
   );
-  if (kept.length === 0) return { refused: newDescribeTransactionsResponse({ transactionStates: refusals }) };
+  if (allowed.length === 0) return { denied: newDescribeTransactionsResponse({ transactionStates: denials }) };
   return {
-    allowed: { ...request, transactionalIds: kept },
+    allowed: { ...request, transactionalIds: allowed },
     finish({ transactionStates }) {
       for (const state of transactionStates)
-        state.topics = state.topics.filter(({ topic }) => asking.topic(AclOperation.DESCRIBE, topic));
-      transactionStates.push(...refusals);
+        state.topics = state.topics.filter(({ topic }) => acl.allowsTopic(AclOperation.DESCRIBE, topic));
+      transactionStates.push(...denials);
     },
   };
 };
 
 export const listTransactionsGuard: Guard<ListTransactionsRequest, ListTransactionsResponse> = (
-  asking,
+  acl,
   request,
 ) => ({
   allowed: request,
   finish(response) {
     response.transactionStates = response.transactionStates.filter(({ transactionalId }) =>
-      describesTransaction(asking, transactionalId),
+      canDescribeTransaction(acl, transactionalId),
     );
   },
 });

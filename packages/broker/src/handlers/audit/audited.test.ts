@@ -16,43 +16,43 @@ import { listGroupsRequest, listGroupsResponse } from '@moldau/protocol/generate
 import { metadataRequest, metadataResponse } from '@moldau/protocol/generated/metadata.ts';
 import type { Broker } from '../../broker.ts';
 import { AclOperation, PatternType, PermissionType, ResourceType } from '../../image/acl-binding.ts';
-import { ask } from '../../testing/ask.ts';
+import { sendRequest } from '../../testing/ask.ts';
 import { createTopic } from '../../testing/calls.ts';
-import { commitOffset, findCoordinator, joinAlone } from '../../testing/group-calls.ts';
+import { commitOffset, findCoordinator, joinAsOnlyMember } from '../../testing/group-calls.ts';
 import { simulate } from '../../testing/simulated-cluster.ts';
 
-const SETTINGS = [
+const CONFIG = [
   'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
   'allow.everyone.if.no.acl.found=true',
 ];
 
 /** Captures the broker's audit calls from now on. */
-function listened({ services: { audit } }: Broker): string[] {
-  const heard: string[] = [];
-  for (const method of ['done', 'doneOften'] as const)
+function captureAudit({ services: { audit } }: Broker): string[] {
+  const entries: string[] = [];
+  for (const method of ['record', 'recordRateLimited'] as const)
     mock.method(audit, method, (_: unknown, action: string, what: readonly string[]) => {
-      heard.push(...what.map((name) => `${action} ${name}`));
+      entries.push(...what.map((name) => `${action} ${name}`));
     });
-  mock.method(audit, 'refused', (_: unknown, operation: string, what: string) => {
-    heard.push(`denied ${operation} ${what}`);
+  mock.method(audit, 'denied', (_: unknown, operation: string, what: string) => {
+    entries.push(`denied ${operation} ${what}`);
   });
-  return heard;
+  return entries;
 }
 
 test('audits successful changes and denials', () =>
-  simulate({ settings: SETTINGS }, async (cluster) => {
+  simulate({ config: CONFIG }, async (cluster) => {
     const client = await cluster.connect();
-    const heard = listened(cluster.running.brokers[0]!);
+    const entries = captureAudit(cluster.running.brokers[0]!);
     const topics = ['a', 'b'].map((name) => ({ name, numPartitions: 1, replicationFactor: 1 }));
-    await ask(client, createTopicsRequest, createTopicsResponse, { topics, validateOnly: true });
-    await ask(client, createTopicsRequest, createTopicsResponse, { topics });
-    await ask(client, createTopicsRequest, createTopicsResponse, { topics });
-    await ask(client, incrementalAlterConfigsRequest, incrementalAlterConfigsResponse, {
+    await sendRequest(client, createTopicsRequest, createTopicsResponse, { topics, validateOnly: true });
+    await sendRequest(client, createTopicsRequest, createTopicsResponse, { topics });
+    await sendRequest(client, createTopicsRequest, createTopicsResponse, { topics });
+    await sendRequest(client, incrementalAlterConfigsRequest, incrementalAlterConfigsResponse, {
       resources: [
         { resourceType: 2, resourceName: 'a', configs: [{ name: 'retention.ms', value: '12345' }] },
       ],
     });
-    await ask(client, alterUserScramCredentialsRequest, alterUserScramCredentialsResponse, {
+    await sendRequest(client, alterUserScramCredentialsRequest, alterUserScramCredentialsResponse, {
       upsertions: [
         {
           name: 'al',
@@ -63,19 +63,19 @@ test('audits successful changes and denials', () =>
         },
       ],
     });
-    const rule = { resourceType: ResourceType.TOPIC, resourcePatternType: PatternType.LITERAL, host: '*' };
-    const denied = { ...rule, principal: 'User:*', permissionType: PermissionType.DENY };
-    const ofCluster = {
+    const acl = { resourceType: ResourceType.TOPIC, resourcePatternType: PatternType.LITERAL, host: '*' };
+    const denied = { ...acl, principal: 'User:*', permissionType: PermissionType.DENY };
+    const clusterAcl = {
       ...denied,
       resourceType: ResourceType.CLUSTER,
       resourceName: 'kafka-cluster',
       permissionType: PermissionType.ALLOW,
       operation: AclOperation.ALTER,
     };
-    await ask(client, createAclsRequest, createAclsResponse, {
-      creations: [{ ...denied, resourceName: 'a', operation: AclOperation.ALL }, ofCluster],
+    await sendRequest(client, createAclsRequest, createAclsResponse, {
+      creations: [{ ...denied, resourceName: 'a', operation: AclOperation.ALL }, clusterAcl],
     });
-    assert.deepEqual(heard.splice(0), [
+    assert.deepEqual(entries.splice(0), [
       'topic.create a',
       'topic.create b',
       'config.alter topic a: retention.ms',
@@ -83,25 +83,25 @@ test('audits successful changes and denials', () =>
       'acl.add User:* deny all topic a from *',
       'acl.add User:* allow alter cluster kafka-cluster from *',
     ]);
-    await ask(client, deleteTopicsRequest, deleteTopicsResponse, { topics: [{ name: 'a' }, { name: 'b' }] });
-    assert.deepEqual(heard.splice(0), ['denied delete topic a', 'topic.delete b']);
-    await ask(client, metadataRequest, metadataResponse, {
+    await sendRequest(client, deleteTopicsRequest, deleteTopicsResponse, { topics: [{ name: 'a' }, { name: 'b' }] });
+    assert.deepEqual(entries.splice(0), ['denied delete topic a', 'topic.delete b']);
+    await sendRequest(client, metadataRequest, metadataResponse, {
       topics: null,
       includeTopicAuthorizedOperations: true,
     });
-    await ask(client, listGroupsRequest, listGroupsResponse, {});
-    assert.deepEqual(heard, [], 'resources that are filtered from a list are not audited as denials');
+    await sendRequest(client, listGroupsRequest, listGroupsResponse, {});
+    assert.deepEqual(entries, [], 'resources that are filtered from a list are not audited as denials');
   }));
 
 test('audits offset commits only from outside the group', () =>
-  simulate({ settings: SETTINGS }, async (cluster) => {
+  simulate({ config: CONFIG }, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'a');
     await findCoordinator(client, 'g');
-    const heard = listened(cluster.running.brokers[0]!);
+    const entries = captureAudit(cluster.running.brokers[0]!);
     const outside = { groupId: 'g', memberId: '', generationId: -1 };
     await commitOffset(client, outside, 'a', 0, 5);
-    assert.deepEqual(heard.splice(0), ['group.set-offsets g: a']);
-    await commitOffset(client, await joinAlone(client, 'g'), 'a', 0, 6);
-    assert.deepEqual(heard, []);
+    assert.deepEqual(entries.splice(0), ['group.set-offsets g: a']);
+    await commitOffset(client, await joinAsOnlyMember(client, 'g'), 'a', 0, 6);
+    assert.deepEqual(entries, []);
   }));

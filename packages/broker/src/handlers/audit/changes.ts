@@ -38,64 +38,64 @@ import type {
 import type { OffsetCommitRequest, OffsetCommitResponse } from '@moldau/protocol/generated/offset-commit.ts';
 import type { OffsetDeleteRequest, OffsetDeleteResponse } from '@moldau/protocol/generated/offset-delete.ts';
 import { AclOperation, PatternType, PermissionType, ResourceType } from '../../image/acl-binding.ts';
-import { idIn } from '../../security/tokens/token-secret.ts';
+import { extractTokenId } from '../../security/tokens/token-secret.ts';
 import { ConfigResourceType } from '../../settings/config-resource.ts';
 
-export interface Change {
+export interface AuditEntry {
   readonly action: string;
-  readonly what: readonly string[];
+  readonly resources: readonly string[];
   /** Set for actions that clients may perform constantly. */
-  readonly often?: boolean;
+  readonly rateLimited?: boolean;
 }
 
-type ChangesOf<Request, Response> = (request: Request, response: Response) => readonly Change[];
+type AuditExtractor<Request, Response> = (request: Request, response: Response) => readonly AuditEntry[];
 
-const TABLE = new Map<number, ChangesOf<never, never>>();
+const EXTRACTORS = new Map<number, AuditExtractor<never, never>>();
 
-function changes<Request, Response>(apiKey: number, of: ChangesOf<Request, Response>): void {
-  TABLE.set(apiKey, of);
+function registerAudit<Request, Response>(apiKey: number, extractor: AuditExtractor<Request, Response>): void {
+  EXTRACTORS.set(apiKey, extractor);
 }
 
 /** Returns the function that derives an API's audit entries, or undefined if the API is not audited. */
-export function changesOf(apiKey: number): ChangesOf<unknown, unknown> | undefined {
-  return TABLE.get(apiKey) as ChangesOf<unknown, unknown> | undefined;
+export function findAuditExtractor(apiKey: number): AuditExtractor<unknown, unknown> | undefined {
+  return EXTRACTORS.get(apiKey) as AuditExtractor<unknown, unknown> | undefined;
 }
 
-const done = ({ errorCode }: { readonly errorCode: number }): boolean => errorCode === ErrorCode.NONE;
+const succeeded = ({ errorCode }: { readonly errorCode: number }): boolean => errorCode === ErrorCode.NONE;
 
-changes<CreateTopicsRequest, CreateTopicsResponse>(ApiKey.CreateTopics, ({ validateOnly }, { topics }) => [
-  { action: 'topic.create', what: validateOnly ? [] : topics.filter(done).map(({ name }) => name) },
+registerAudit<CreateTopicsRequest, CreateTopicsResponse>(ApiKey.CreateTopics, ({ validateOnly }, { topics }) => [
+  { action: 'topic.create', resources: validateOnly ? [] : topics.filter(succeeded).map(({ name }) => name) },
 ]);
-changes<unknown, DeleteTopicsResponse>(ApiKey.DeleteTopics, (_, { responses }) => [
+registerAudit<unknown, DeleteTopicsResponse>(ApiKey.DeleteTopics, (_, { responses }) => [
   {
     action: 'topic.delete',
-    what: responses.filter(done).map(({ name, topicId }) => name ?? uuidToString(topicId)),
+    resources: responses.filter(succeeded).map(({ name, topicId }) => name ?? uuidToString(topicId)),
   },
 ]);
-changes<CreatePartitionsRequest, CreatePartitionsResponse>(
+registerAudit<CreatePartitionsRequest, CreatePartitionsResponse>(
   ApiKey.CreatePartitions,
   ({ validateOnly }, { results }) => [
     {
       action: 'topic.add-partitions',
-      what: validateOnly ? [] : results.filter(done).map(({ name }) => name),
+      resources: validateOnly ? [] : results.filter(succeeded).map(({ name }) => name),
     },
   ],
 );
-changes<unknown, DeleteRecordsResponse>(ApiKey.DeleteRecords, (_, { topics }) => [
+registerAudit<unknown, DeleteRecordsResponse>(ApiKey.DeleteRecords, (_, { topics }) => [
   {
     action: 'topic.delete-records',
-    what: topics.flatMap(({ name, partitions }) =>
-      partitions.filter(done).map(({ partitionIndex }) => `${name}-${partitionIndex}`),
+    resources: topics.flatMap(({ name, partitions }) =>
+      partitions.filter(succeeded).map(({ partitionIndex }) => `${name}-${partitionIndex}`),
     ),
   },
 ]);
-changes<unknown, AlterPartitionReassignmentsResponse>(
+registerAudit<unknown, AlterPartitionReassignmentsResponse>(
   ApiKey.AlterPartitionReassignments,
   (_, { responses }) => [
     {
       action: 'topic.reassign',
-      what: responses.flatMap(({ name, partitions }) =>
-        partitions.filter(done).map(({ partitionIndex }) => `${name}-${partitionIndex}`),
+      resources: responses.flatMap(({ name, partitions }) =>
+        partitions.filter(succeeded).map(({ partitionIndex }) => `${name}-${partitionIndex}`),
       ),
     },
   ],
@@ -105,134 +105,134 @@ changes<unknown, AlterPartitionReassignmentsResponse>(
  * For AlterConfigs and IncrementalAlterConfigs. Lists only the config names, because a value may be a
  * password.
  */
-const settings: ChangesOf<AlterConfigsRequest, AlterConfigsResponse> = (
+const configChanges: AuditExtractor<AlterConfigsRequest, AlterConfigsResponse> = (
   { validateOnly, resources },
   { responses },
 ) => {
-  const altered = validateOnly ? [] : responses.filter(done);
+  const altered = validateOnly ? [] : responses.filter(succeeded);
   return [
     {
-      action: 'settings.alter',
-      what: altered.map(({ resourceType, resourceName }) => {
-        const asked = resources.find(
-          (each) => each.resourceType === resourceType && each.resourceName === resourceName,
+      action: 'config.alter',
+      resources: altered.map(({ resourceType, resourceName }) => {
+        const requested = resources.find(
+          (candidate) => candidate.resourceType === resourceType && candidate.resourceName === resourceName,
         );
-        const names = (asked?.configs ?? []).map(({ name }) => name).join(', ');
-        return `${wordOf(ConfigResourceType, resourceType)} ${resourceName}: ${names}`;
+        const names = (requested?.configs ?? []).map(({ name }) => name).join(', ');
+        return `${enumName(ConfigResourceType, resourceType)} ${resourceName}: ${names}`;
       }),
     },
   ];
 };
-changes(ApiKey.AlterConfigs, settings);
-changes(ApiKey.IncrementalAlterConfigs, settings);
+registerAudit(ApiKey.AlterConfigs, configChanges);
+registerAudit(ApiKey.IncrementalAlterConfigs, configChanges);
 
-changes<CreateAclsRequest, CreateAclsResponse>(ApiKey.CreateAcls, ({ creations }, { results }) => [
+registerAudit<CreateAclsRequest, CreateAclsResponse>(ApiKey.CreateAcls, ({ creations }, { results }) => [
   {
-    action: 'rule.add',
-    what: creations
+    action: 'acl.add',
+    resources: creations
       .filter((_, index) => results[index]?.errorCode === ErrorCode.NONE)
-      .map(({ resourcePatternType, ...rule }) => ruleText({ ...rule, patternType: resourcePatternType })),
+      .map(({ resourcePatternType, ...acl }) => formatAcl({ ...acl, patternType: resourcePatternType })),
   },
 ]);
-changes<unknown, DeleteAclsResponse>(ApiKey.DeleteAcls, (_, { filterResults }) => [
+registerAudit<unknown, DeleteAclsResponse>(ApiKey.DeleteAcls, (_, { filterResults }) => [
   {
-    action: 'rule.remove',
-    what: filterResults.flatMap(({ matchingAcls }) => matchingAcls.filter(done).map(ruleText)),
+    action: 'acl.remove',
+    resources: filterResults.flatMap(({ matchingAcls }) => matchingAcls.filter(succeeded).map(formatAcl)),
   },
 ]);
 
-changes<AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse>(
+registerAudit<AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse>(
   ApiKey.AlterUserScramCredentials,
   ({ upsertions }, { results }) => {
-    const users = results.filter(done).map(({ user }) => user);
+    const users = results.filter(succeeded).map(({ user }) => user);
     const isSet = (user: string): boolean => upsertions.some(({ name }) => name === user);
     return [
-      { action: 'user.set', what: users.filter(isSet) },
-      { action: 'user.remove', what: users.filter((user) => !isSet(user)) },
+      { action: 'user.set', resources: users.filter(isSet) },
+      { action: 'user.remove', resources: users.filter((user) => !isSet(user)) },
     ];
   },
 );
 /** Tokens are identified by their ID, which is not secret. */
-changes<unknown, CreateDelegationTokenResponse>(ApiKey.CreateDelegationToken, (_, response) => [
+registerAudit<unknown, CreateDelegationTokenResponse>(ApiKey.CreateDelegationToken, (_, response) => [
   {
     action: 'token.create',
-    what: done(response) ? [`${response.tokenId} for ${response.principalName}`] : [],
+    resources: succeeded(response) ? [`${response.tokenId} for ${response.principalName}`] : [],
   },
 ]);
 for (const [apiKey, action] of [
   [ApiKey.RenewDelegationToken, 'token.renew'],
   [ApiKey.ExpireDelegationToken, 'token.expire'],
 ] as const)
-  changes<ExpireDelegationTokenRequest, ExpireDelegationTokenResponse>(apiKey, ({ hmac }, response) => [
-    { action, what: done(response) ? [idIn(hmac)] : [] },
+  registerAudit<ExpireDelegationTokenRequest, ExpireDelegationTokenResponse>(apiKey, ({ hmac }, response) => [
+    { action, resources: succeeded(response) ? [extractTokenId(hmac)] : [] },
   ]);
 
-changes<AlterClientQuotasRequest, AlterClientQuotasResponse>(
+registerAudit<AlterClientQuotasRequest, AlterClientQuotasResponse>(
   ApiKey.AlterClientQuotas,
   ({ validateOnly }, { entries }) => [
     {
       action: 'quota.alter',
-      what: (validateOnly ? [] : entries.filter(done)).map(({ entity }) =>
+      resources: (validateOnly ? [] : entries.filter(succeeded)).map(({ entity }) =>
         entity.map(({ entityType, entityName }) => `${entityType} ${entityName ?? '(default)'}`).join(', '),
       ),
     },
   ],
 );
 
-changes<unknown, DeleteGroupsResponse>(ApiKey.DeleteGroups, (_, { results }) => [
-  { action: 'group.delete', what: results.filter(done).map(({ groupId }) => groupId) },
+registerAudit<unknown, DeleteGroupsResponse>(ApiKey.DeleteGroups, (_, { results }) => [
+  { action: 'group.delete', resources: results.filter(succeeded).map(({ groupId }) => groupId) },
 ]);
-changes<OffsetDeleteRequest, OffsetDeleteResponse>(
+registerAudit<OffsetDeleteRequest, OffsetDeleteResponse>(
   ApiKey.OffsetDelete,
   ({ groupId }, { errorCode, topics }) => [
     {
       action: 'group.delete-offsets',
-      what:
+      resources:
         errorCode === ErrorCode.NONE
-          ? topics.filter(({ partitions }) => partitions.some(done)).map(({ name }) => `${groupId}: ${name}`)
+          ? topics.filter(({ partitions }) => partitions.some(succeeded)).map(({ name }) => `${groupId}: ${name}`)
           : [],
     },
   ],
 );
 
 /** Audits only commits from non-members: administrators and standalone consumers. */
-changes<OffsetCommitRequest, OffsetCommitResponse>(
+registerAudit<OffsetCommitRequest, OffsetCommitResponse>(
   ApiKey.OffsetCommit,
   ({ groupId, memberId }, { topics }) => [
     {
       action: 'group.set-offsets',
-      often: true,
-      what:
+      rateLimited: true,
+      resources:
         memberId === ''
           ? topics
-              .filter(({ partitions }) => partitions.some(done))
+              .filter(({ partitions }) => partitions.some(succeeded))
               .map(({ name, topicId }) => `${groupId}: ${name === '' ? uuidToString(topicId) : name}`)
           : [],
     },
   ],
 );
-changes<AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse>(
+registerAudit<AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse>(
   ApiKey.AlterShareGroupOffsets,
   ({ groupId }, { responses }) => [
     {
       action: 'group.set-offsets',
-      what: responses
-        .filter(({ partitions }) => partitions.some(done))
+      resources: responses
+        .filter(({ partitions }) => partitions.some(succeeded))
         .map(({ topicName }) => `${groupId}: ${topicName}`),
     },
   ],
 );
-changes<DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse>(
+registerAudit<DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse>(
   ApiKey.DeleteShareGroupOffsets,
   ({ groupId }, { responses }) => [
     {
       action: 'group.delete-offsets',
-      what: responses.filter(done).map(({ topicName }) => `${groupId}: ${topicName}`),
+      resources: responses.filter(succeeded).map(({ topicName }) => `${groupId}: ${topicName}`),
     },
   ],
 );
 
-interface Rule {
+interface AclFields {
   readonly resourceType: number;
   readonly resourceName: string;
   readonly patternType: number;
@@ -243,21 +243,21 @@ interface Rule {
 }
 
 /** Formats an ACL like `User:alice allow read topic orders* from *`. */
-function ruleText(rule: Rule): string {
-  const ending = rule.patternType === PatternType.PREFIXED ? '*' : '';
+function formatAcl(acl: AclFields): string {
+  const suffix = acl.patternType === PatternType.PREFIXED ? '*' : '';
   return [
-    rule.principal,
-    wordOf(PermissionType, rule.permissionType),
-    wordOf(AclOperation, rule.operation),
-    wordOf(ResourceType, rule.resourceType),
-    `${rule.resourceName}${ending}`,
+    acl.principal,
+    enumName(PermissionType, acl.permissionType),
+    enumName(AclOperation, acl.operation),
+    enumName(ResourceType, acl.resourceType),
+    `${acl.resourceName}${suffix}`,
     'from',
-    rule.host,
+    acl.host,
   ].join(' ');
 }
 
 /** Returns the name of an enum code in kebab case, such as `alter-configs`. */
-export function wordOf(codes: Readonly<Record<string, number>>, code: number): string {
-  const name = Object.entries(codes).find(([, each]) => each === code)?.[0] ?? String(code);
+export function enumName(codes: Readonly<Record<string, number>>, code: number): string {
+  const name = Object.entries(codes).find(([, candidate]) => candidate === code)?.[0] ?? String(code);
   return name.toLowerCase().replaceAll('_', '-');
 }

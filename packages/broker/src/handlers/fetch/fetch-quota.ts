@@ -9,8 +9,8 @@ import type { RequestContext, Services } from '../services.ts';
 const LENGTH_SIZE = 4;
 
 /** Returns the largest response that the client's quota could ever allow. */
-export function fetchableBytes({ quotas }: Services, context: RequestContext): number {
-  return quotas.active ? Math.trunc(quotas.fetchable(context)) : Number.POSITIVE_INFINITY;
+export function maxFetchBytesForQuota({ quotas }: Services, context: RequestContext): number {
+  return quotas.active ? Math.trunc(quotas.maxFetchBytes(context)) : Number.POSITIVE_INFINITY;
 }
 
 /** Records the response against the quota. Returns true, and throttles the client, if it must be withheld. */
@@ -22,17 +22,17 @@ export function exceedsQuota(
   if (!quotas.active) return false;
   const workMs = context.throttleForWork();
   // Without a byte rate quota, there is no need to compute the size.
-  if (quotas.fetchable(context) === Number.POSITIVE_INFINITY) return workMs > 0;
-  const bytes = sizeOf(response, context.apiVersion);
+  if (quotas.maxFetchBytes(context) === Number.POSITIVE_INFINITY) return workMs > 0;
+  const bytes = encodedResponseSize(response, context.apiVersion);
   const nowMs = clock.monotonic();
-  const bytesMs = quotas.fetched(context, bytes, nowMs);
+  const bytesMs = quotas.recordFetch(context, bytes, nowMs);
   if (workMs === 0 && bytesMs === 0) return false;
-  quotas.notFetched(context, bytes, nowMs);
+  quotas.unrecordFetch(context, bytes, nowMs);
   context.throttle(bytesMs);
   return true;
 }
 
-function sizeOf(response: FetchResponse, version: number): number {
+function encodedResponseSize(response: FetchResponse, version: number): number {
   const writer = new Writer();
   fetchResponse.encode(writer, response, version);
   return writer.length + LENGTH_SIZE;

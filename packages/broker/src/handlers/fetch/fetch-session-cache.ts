@@ -10,7 +10,7 @@
 // too
 // many partitions, the largest session is evicted first.
 import type { Random } from '@moldau/runtime';
-import { FairPool, holderOf, type PoolClient } from '../../fairness/fair-pool.ts';
+import { FairPool, toHolderPath, type PoolClient } from '../../fairness/fair-pool.ts';
 import { FetchSession } from './fetch-session.ts';
 import type { FetchTargets } from './fetch-targets.ts';
 
@@ -20,16 +20,16 @@ import type { FetchTargets } from './fetch-targets.ts';
  */
 export const SESSION_EVICTION_MS = 120_000;
 /** Clients normally have one. Exceeding the limit evicts the connection's oldest session. */
-export const SESSIONS_OF_CONNECTION = 8;
+export const MAX_SESSIONS_PER_CONNECTION = 8;
 
 /** A session belongs to the connection that used it last. */
 export interface SessionOwner extends PoolClient {
   onClosed(callback: () => void): () => void;
 }
 
-interface Owned {
+interface ConnectionSessions {
   readonly sessions: Set<FetchSession>;
-  readonly forget: () => void;
+  readonly unsubscribe: () => void;
 }
 
 export interface SessionLimits {
@@ -43,8 +43,8 @@ export class FetchSessionCache {
   readonly #random: Random;
   /** Least recently used first. */
   readonly #sessions = new Map<number, FetchSession>();
-  readonly #owners = new Map<object, Owned>();
-  readonly #ownerOf = new Map<FetchSession, object>();
+  readonly #owners = new Map<object, ConnectionSessions>();
+  readonly #connectionBySession = new Map<FetchSession, object>();
   /** The weight that each session was last counted with. Its partitions may have changed since. */
   readonly #sizes = new Map<FetchSession, number>();
   readonly #slots = new FairPool<FetchSession>();
@@ -69,15 +69,15 @@ export class FetchSessionCache {
   }
 
   /** Marks the session as used by `owner` and recounts its partitions. */
-  used(session: FetchSession, owner: SessionOwner): void {
+  touch(session: FetchSession, owner: SessionOwner): void {
     if (!this.#sessions.delete(session.id)) return;
     this.#sessions.set(session.id, session);
-    if (this.#ownerOf.get(session) !== owner.connection) {
-      this.#disown(session);
-      this.#own(session, owner);
+    if (this.#connectionBySession.get(session) !== owner.connection) {
+      this.#detach(session);
+      this.#attach(session, owner);
     }
-    this.#count(session);
-    if (session.targets.weight > this.#maxOfOne) this.remove(session.id);
+    this.#updateSize(session);
+    if (session.targets.weight > this.#maxPartitionsPerSession) this.remove(session.id);
     while (this.#partitions > this.#limits.maxPartitions) this.remove(this.#largest().id);
   }
 
@@ -88,7 +88,7 @@ export class FetchSessionCache {
     this.#partitions -= this.#sizes.get(session) ?? 0;
     this.#sizes.delete(session);
     this.#slots.delete(session);
-    this.#disown(session);
+    this.#detach(session);
   }
 
   /** Creates a session, or returns undefined if the cache is full. */
@@ -98,25 +98,25 @@ export class FetchSessionCache {
     nowMs: number,
     owner: SessionOwner,
   ): FetchSession | undefined {
-    if (!this.#makeRoom(targets.weight, nowMs, owner)) return undefined;
+    if (!this.#ensureCapacity(targets.weight, nowMs, owner)) return undefined;
     let id = 0;
     while (id === 0 || this.#sessions.has(id)) id = this.#random.integer(0x7fff_ffff);
     const session = new FetchSession(id, usesTopicIds, targets, nowMs);
     this.#sessions.set(id, session);
-    this.#own(session, owner);
-    this.#count(session);
+    this.#attach(session, owner);
+    this.#updateSize(session);
     return session;
   }
 
-  get #maxOfOne(): number {
+  get #maxPartitionsPerSession(): number {
     return this.#limits.maxPartitions / 4;
   }
 
-  #makeRoom(size: number, nowMs: number, owner: SessionOwner): boolean {
-    if (this.#limits.slots <= 0 || size > this.#maxOfOne) return false;
-    const own = this.#owners.get(owner.connection)?.sessions;
-    if (own !== undefined && own.size >= SESSIONS_OF_CONNECTION) {
-      const [oldest] = own as Iterable<FetchSession> as [FetchSession];
+  #ensureCapacity(size: number, nowMs: number, owner: SessionOwner): boolean {
+    if (this.#limits.slots <= 0 || size > this.#maxPartitionsPerSession) return false;
+    const existing = this.#owners.get(owner.connection)?.sessions;
+    if (existing !== undefined && existing.size >= MAX_SESSIONS_PER_CONNECTION) {
+      const [oldest] = existing as Iterable<FetchSession> as [FetchSession];
       this.remove(oldest.id);
     }
     if (this.#sessions.size >= this.#limits.slots && !this.#freeSlot(size, nowMs) && !this.#evictFor(owner))
@@ -139,52 +139,52 @@ export class FetchSessionCache {
   }
 
   #evictFor(owner: SessionOwner): boolean {
-    const victim = this.#slots.victimFor(holderOf(owner));
+    const victim = this.#slots.victimFor(toHolderPath(owner));
     if (victim !== undefined) this.remove(victim.id);
     return victim !== undefined;
   }
 
   #largest(): FetchSession {
     let largest: FetchSession | undefined;
-    let most = -1;
+    let largestSize = -1;
     for (const [session, size] of this.#sizes) {
-      if (size <= most) continue;
+      if (size <= largestSize) continue;
       largest = session;
-      most = size;
+      largestSize = size;
     }
     return largest as FetchSession;
   }
 
-  #count(session: FetchSession): void {
+  #updateSize(session: FetchSession): void {
     const size = session.targets.weight;
     this.#partitions += size - (this.#sizes.get(session) ?? 0);
     this.#sizes.set(session, size);
   }
 
-  #own(session: FetchSession, owner: SessionOwner): void {
+  #attach(session: FetchSession, owner: SessionOwner): void {
     const { connection } = owner;
     let owned = this.#owners.get(connection);
     if (owned === undefined) {
       const sessions = new Set<FetchSession>();
-      const forget = owner.onClosed(() => {
+      const unsubscribe = owner.onClosed(() => {
         for (const { id } of sessions) this.remove(id);
       });
-      owned = { sessions, forget };
+      owned = { sessions, unsubscribe };
       this.#owners.set(connection, owned);
     }
     owned.sessions.add(session);
-    this.#slots.set(session, holderOf(owner));
-    this.#ownerOf.set(session, connection);
+    this.#slots.set(session, toHolderPath(owner));
+    this.#connectionBySession.set(session, connection);
   }
 
-  #disown(session: FetchSession): void {
-    const connection = this.#ownerOf.get(session);
+  #detach(session: FetchSession): void {
+    const connection = this.#connectionBySession.get(session);
     const owned = connection === undefined ? undefined : this.#owners.get(connection);
-    this.#ownerOf.delete(session);
+    this.#connectionBySession.delete(session);
     if (connection === undefined || owned === undefined) return;
     owned.sessions.delete(session);
     if (owned.sessions.size > 0) return;
-    owned.forget();
+    owned.unsubscribe();
     this.#owners.delete(connection);
   }
 }

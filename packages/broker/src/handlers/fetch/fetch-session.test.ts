@@ -12,7 +12,7 @@ import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import {
   FetchSessionCache,
   SESSION_EVICTION_MS,
-  SESSIONS_OF_CONNECTION,
+  MAX_SESSIONS_PER_CONNECTION,
   type SessionOwner,
 } from './fetch-session-cache.ts';
 import type { FetchSession } from './fetch-session.ts';
@@ -31,17 +31,17 @@ function request(offsets: Record<number, number>, extra: Partial<FetchRequest> =
   });
 }
 
-const goOn = () => undefined;
+const noYield = () => undefined;
 
-async function targetsOf(asked: FetchRequest): Promise<FetchTargets> {
+async function toTargets(fetchRequest: FetchRequest): Promise<FetchTargets> {
   const targets = new FetchTargets();
-  await targets.take(asked, VERSION, goOn);
+  await targets.update(fetchRequest, VERSION, noYield);
   return targets;
 }
 
 /** Creates targets for this many partitions. */
-const targetsOver = (partitions: number): Promise<FetchTargets> =>
-  targetsOf(request(Object.fromEntries(Array.from({ length: partitions }, (_, i) => [i, 0]))));
+const targetsWithPartitions = (partitions: number): Promise<FetchTargets> =>
+  toTargets(request(Object.fromEntries(Array.from({ length: partitions }, (_, i) => [i, 0]))));
 
 class Owner implements SessionOwner {
   principal = 'ada';
@@ -66,7 +66,7 @@ async function newSession(
   offsets: Record<number, number>,
   nowMs = 0,
 ): Promise<FetchSession> {
-  const session = cache.create(true, await targetsOf(request(offsets)), nowMs, new Owner());
+  const session = cache.create(true, await toTargets(request(offsets)), nowMs, new Owner());
   assert.ok(session);
   return session;
 }
@@ -76,8 +76,8 @@ test('an incremental fetch updates, adds and removes partitions', async () => {
   const forgotten = [newForgottenTopic({ topicId: ID, partitions: [2] })];
   const update = request({ 1: 25, 3: 0 }, { sessionEpoch: 1, forgottenTopicsData: forgotten });
   assert.equal(session.accept(update, VERSION, 0), ErrorCode.NONE);
-  await session.targets.take(update, VERSION, goOn);
-  await session.targets.forget(update, VERSION, goOn);
+  await session.targets.update(update, VERSION, noYield);
+  await session.targets.removeForgotten(update, VERSION, noYield);
   assert.deepEqual(
     [...session.targets].map((t) => [t.index, t.fetchOffset]),
     [
@@ -121,12 +121,12 @@ test('a full cache evicts a session only if it is idle, or old and smaller than 
   const old = await newSession(cache, { 0: 0 }, 0);
   const used = await newSession(cache, { 0: 0 }, 0);
   const owner = new Owner();
-  assert.equal(cache.create(true, await targetsOver(1), 1000, owner), undefined);
+  assert.equal(cache.create(true, await targetsWithPartitions(1), 1000, owner), undefined);
   old.lastUsedMs = SESSION_EVICTION_MS;
-  cache.used(used, new Owner());
+  cache.touch(used, new Owner());
   const later = SESSION_EVICTION_MS + 1;
-  assert.equal(cache.create(true, await targetsOver(1), later, owner), undefined);
-  assert.ok(cache.create(true, await targetsOver(2), later, owner));
+  assert.equal(cache.create(true, await targetsWithPartitions(1), later, owner), undefined);
+  assert.ok(cache.create(true, await targetsWithPartitions(2), later, owner));
   assert.equal(cache.get(old.id), undefined);
   assert.equal(cache.get(used.id), used);
   assert.equal(cache.size, 2);
@@ -135,9 +135,9 @@ test('a full cache evicts a session only if it is idle, or old and smaller than 
 test('a session is removed when the connection that last used it closes', async () => {
   const cache = newCache(10);
   const [first, second] = [new Owner(), new Owner()];
-  const session = cache.create(true, await targetsOver(5), 0, first);
+  const session = cache.create(true, await targetsWithPartitions(5), 0, first);
   assert.ok(session);
-  cache.used(session, second);
+  cache.touch(session, second);
   first.close();
   assert.deepEqual([cache.size, cache.partitions], [1, 5]);
   second.close();
@@ -147,19 +147,19 @@ test('a session is removed when the connection that last used it closes', async 
 test('the partition limit evicts only larger sessions, and one session may use at most a quarter', async () => {
   const cache = newCache(100, 1000);
   const large: (FetchSession | undefined)[] = [];
-  for (let i = 0; i < 4; i++) large.push(cache.create(true, await targetsOver(250), 0, new Owner()));
+  for (let i = 0; i < 4; i++) large.push(cache.create(true, await targetsWithPartitions(250), 0, new Owner()));
   assert.ok(large.every((session) => session !== undefined));
-  assert.equal(cache.create(true, await targetsOver(250), 0, new Owner()), undefined);
-  assert.equal(newCache(100, 1000).create(true, await targetsOver(251), 0, new Owner()), undefined);
+  assert.equal(cache.create(true, await targetsWithPartitions(250), 0, new Owner()), undefined);
+  assert.equal(newCache(100, 1000).create(true, await targetsWithPartitions(251), 0, new Owner()), undefined);
   const small = await newSession(cache, { 0: 0 });
   assert.deepEqual([cache.size, cache.partitions], [4, 751]);
   // A session that grows is recounted.
   const growing = request(Object.fromEntries(Array.from({ length: 249 }, (_, i) => [i, 0])));
-  await small.targets.take(growing, VERSION, goOn);
-  cache.used(small, new Owner());
+  await small.targets.update(growing, VERSION, noYield);
+  cache.touch(small, new Owner());
   assert.equal(cache.partitions, 999);
-  await small.targets.take(request({ 300: 0, 301: 0 }), VERSION, goOn);
-  cache.used(small, new Owner());
+  await small.targets.update(request({ 300: 0, 301: 0 }), VERSION, noYield);
+  cache.touch(small, new Owner());
   assert.deepEqual([cache.get(small.id), cache.partitions], [undefined, 750]);
 });
 
@@ -167,16 +167,16 @@ test('a connection that exceeds its session limit loses its oldest session', asy
   const cache = newCache(100);
   const owner = new Owner();
   const ids: number[] = [];
-  for (let i = 0; i <= SESSIONS_OF_CONNECTION; i++)
-    ids.push(cache.create(true, await targetsOver(1), 0, owner)!.id);
-  assert.equal(cache.size, SESSIONS_OF_CONNECTION);
+  for (let i = 0; i <= MAX_SESSIONS_PER_CONNECTION; i++)
+    ids.push(cache.create(true, await targetsWithPartitions(1), 0, owner)!.id);
+  assert.equal(cache.size, MAX_SESSIONS_PER_CONNECTION);
   assert.equal(cache.get(ids[0]!), undefined);
 });
 
 test('a principal that fills the cache from many connections loses a session to another principal', async () => {
   const cache = new FetchSessionCache({ slots: 4, maxPartitions: 1000 }, new SeededRandom(1));
   const open = async (principal: string): Promise<boolean> =>
-    cache.create(true, await targetsOver(1), 0, Object.assign(new Owner(), { principal })) !== undefined;
+    cache.create(true, await targetsWithPartitions(1), 0, Object.assign(new Owner(), { principal })) !== undefined;
   for (let slot = 0; slot < 4; slot++) await open('eve');
   assert.deepEqual([await open('eve'), await open('bob'), await open('eve')], [false, true, false]);
   assert.equal(cache.size, 4);

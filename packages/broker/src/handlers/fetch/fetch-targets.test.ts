@@ -8,24 +8,24 @@ import {
 } from '@moldau/protocol/generated/fetch.ts';
 import { FetchTargets, TARGET_BYTES } from './fetch-targets.ts';
 
-const noPause = (): undefined => undefined;
+const noYield = (): undefined => undefined;
 const topic = 'x'.repeat(10_000);
 const partitions = [newFetchPartition()];
 
 test('a topic name counts towards the weight only while the topic has partitions', async () => {
   const targets = new FetchTargets();
-  await targets.take(newFetchRequest({ topics: [newFetchTopic({ topic })] }), 12, noPause);
+  await targets.update(newFetchRequest({ topics: [newFetchTopic({ topic })] }), 12, noYield);
   assert.equal(targets.weight, 0);
-  await targets.take(newFetchRequest({ topics: [newFetchTopic({ topic, partitions })] }), 12, noPause);
+  await targets.update(newFetchRequest({ topics: [newFetchTopic({ topic, partitions })] }), 12, noYield);
   assert.ok(targets.weight * TARGET_BYTES > topic.length);
   const forgottenTopicsData = [newForgottenTopic({ topic, partitions: [0] })];
-  await targets.forget(newFetchRequest({ forgottenTopicsData }), 12, noPause);
+  await targets.removeForgotten(newFetchRequest({ forgottenTopicsData }), 12, noYield);
   assert.equal(targets.weight, 0);
 });
 
 test('a topic ID does not retain the request buffer', async () => {
   const targets = new FetchTargets();
   const topicId = Buffer.alloc(100_000, 1).subarray(0, 16);
-  await targets.take(newFetchRequest({ topics: [newFetchTopic({ topicId, partitions })] }), 13, noPause);
+  await targets.update(newFetchRequest({ topics: [newFetchTopic({ topicId, partitions })] }), 13, noYield);
   assert.equal([...targets][0]?.topic.id.buffer.byteLength, 16);
 });

@@ -35,25 +35,25 @@ export interface FetchTarget {
   currentLeaderEpoch: number;
   lastFetchedEpoch: number;
   /** The value in the last response. -1 before the first response. */
-  toldHighWatermark: number;
-  toldLogStartOffset: number;
+  reportedHighWatermark: number;
+  reportedLogStartOffset: number;
   /** True if the last response had an error. The next response then always includes the partition. */
-  toldError: boolean;
+  reportedError: boolean;
 }
 
-interface TargetsOfTopic {
+interface TopicTargets {
   readonly topic: FetchTopic;
   readonly byIndex: Map<number, FetchTarget>;
 }
 
 /** Called between steps of long work. Returns a promise to await, or undefined to continue. */
-export type Pause = () => Promise<void> | undefined;
+export type YieldIfNeeded = () => Promise<void> | undefined;
 
 /** The number of partitions processed between yields. */
-export const TARGETS_BETWEEN_PAUSES = 128;
+export const TARGETS_PER_STEP = 128;
 
 export class FetchTargets implements Iterable<FetchTarget> {
-  readonly #topics = new Map<string, TargetsOfTopic>();
+  readonly #topics = new Map<string, TopicTargets>();
   readonly #order = new Set<FetchTarget>();
   #topicBytes = 0;
 
@@ -71,28 +71,28 @@ export class FetchTargets implements Iterable<FetchTarget> {
   }
 
   /** Adds or updates the request's partitions. If a partition is listed twice, the last entry wins. */
-  async take(request: FetchRequest, version: number, pause: Pause): Promise<void> {
-    let done = 0;
-    for (const asked of request.topics) {
-      if (asked.partitions.length === 0) continue;
-      const known = this.#topicOf(asked.topic, asked.topicId, version);
-      for (const partition of asked.partitions) {
-        this.#put(known, partition);
-        done += 1;
-        if (done % TARGETS_BETWEEN_PAUSES === 0) await pause();
+  async update(request: FetchRequest, version: number, yieldIfNeeded: YieldIfNeeded): Promise<void> {
+    let processed = 0;
+    for (const requested of request.topics) {
+      if (requested.partitions.length === 0) continue;
+      const existing = this.#getOrAddTopic(requested.topic, requested.topicId, version);
+      for (const partition of requested.partitions) {
+        this.#put(existing, partition);
+        processed += 1;
+        if (processed % TARGETS_PER_STEP === 0) await yieldIfNeeded();
       }
     }
   }
 
   /** Removes the partitions in `forgottenTopicsData`. */
-  async forget(request: FetchRequest, version: number, pause: Pause): Promise<void> {
-    let done = 0;
+  async removeForgotten(request: FetchRequest, version: number, yieldIfNeeded: YieldIfNeeded): Promise<void> {
+    let processed = 0;
     for (const forgotten of request.forgottenTopicsData) {
-      const key = keyOf(forgotten.topic, idTextOf(forgotten.topicId, version));
+      const key = topicKey(forgotten.topic, toIdText(forgotten.topicId, version));
       for (const index of forgotten.partitions) {
         this.#remove(key, index);
-        done += 1;
-        if (done % TARGETS_BETWEEN_PAUSES === 0) await pause();
+        processed += 1;
+        if (processed % TARGETS_PER_STEP === 0) await yieldIfNeeded();
       }
     }
   }
@@ -102,11 +102,11 @@ export class FetchTargets implements Iterable<FetchTarget> {
     if (this.#order.delete(target)) this.#order.add(target);
   }
 
-  #topicOf(name: string, id: Uint8Array, version: number): TargetsOfTopic {
-    const idText = idTextOf(id, version);
-    const key = keyOf(name, idText);
-    const known = this.#topics.get(key);
-    if (known !== undefined) return known;
+  #getOrAddTopic(name: string, id: Uint8Array, version: number): TopicTargets {
+    const idText = toIdText(id, version);
+    const key = topicKey(name, idText);
+    const existing = this.#topics.get(key);
+    if (existing !== undefined) return existing;
     // Copy the ID, because a view would keep the whole request in memory.
     const topic = {
       topic: { name, id: new Uint8Array(id), idText },
@@ -117,27 +117,27 @@ export class FetchTargets implements Iterable<FetchTarget> {
     return topic;
   }
 
-  #put({ topic, byIndex }: TargetsOfTopic, asked: FetchPartition): void {
-    const known = byIndex.get(asked.partition);
-    if (known !== undefined) {
-      known.fetchOffset = asked.fetchOffset;
-      known.maxBytes = asked.partitionMaxBytes;
-      known.currentLeaderEpoch = asked.currentLeaderEpoch;
-      known.lastFetchedEpoch = asked.lastFetchedEpoch;
+  #put({ topic, byIndex }: TopicTargets, requested: FetchPartition): void {
+    const existing = byIndex.get(requested.partition);
+    if (existing !== undefined) {
+      existing.fetchOffset = requested.fetchOffset;
+      existing.maxBytes = requested.partitionMaxBytes;
+      existing.currentLeaderEpoch = requested.currentLeaderEpoch;
+      existing.lastFetchedEpoch = requested.lastFetchedEpoch;
       return;
     }
     const target = {
       topic,
-      index: asked.partition,
-      fetchOffset: asked.fetchOffset,
-      maxBytes: asked.partitionMaxBytes,
-      currentLeaderEpoch: asked.currentLeaderEpoch,
-      lastFetchedEpoch: asked.lastFetchedEpoch,
-      toldHighWatermark: -1,
-      toldLogStartOffset: -1,
-      toldError: false,
+      index: requested.partition,
+      fetchOffset: requested.fetchOffset,
+      maxBytes: requested.partitionMaxBytes,
+      currentLeaderEpoch: requested.currentLeaderEpoch,
+      lastFetchedEpoch: requested.lastFetchedEpoch,
+      reportedHighWatermark: -1,
+      reportedLogStartOffset: -1,
+      reportedError: false,
     };
-    byIndex.set(asked.partition, target);
+    byIndex.set(requested.partition, target);
     this.#order.add(target);
   }
 
@@ -153,10 +153,10 @@ export class FetchTargets implements Iterable<FetchTarget> {
   }
 }
 
-function idTextOf(id: Uint8Array, version: number): string {
+function toIdText(id: Uint8Array, version: number): string {
   return version >= TOPIC_IDS_VERSION ? uuidToString(id) : '';
 }
 
-function keyOf(name: string, idText: string): string {
+function topicKey(name: string, idText: string): string {
   return idText === '' ? `n${name}` : idText;
 }

@@ -10,11 +10,11 @@ import type { AbortedTransaction } from '../../log/aborted-transaction.ts';
 import type { LogSlice, ReadLimits } from '../../log/partition-log.ts';
 import { LogError } from '../../log/partition-log.ts';
 import type { Partition } from '../../partition/partition.ts';
-import { leaderEpochError, type LedPartition } from '../led-partition.ts';
+import { checkLeaderEpoch, type LeaderLookup } from '../led-partition.ts';
 import type { Services } from '../services.ts';
-import { nearReplica, readablePartition } from './near-replica.ts';
-import { TARGETS_BETWEEN_PAUSES, type FetchTarget, type Pause } from './fetch-targets.ts';
-import { UpcomingReads } from './upcoming-reads.ts';
+import { findPreferredReadReplica, findReadablePartition } from './near-replica.ts';
+import { TARGETS_PER_STEP, type FetchTarget, type YieldIfNeeded } from './fetch-targets.ts';
+import { PartitionPrefetcher } from './upcoming-reads.ts';
 
 export interface FetchLimits {
   readonly maxBytes: number;
@@ -22,21 +22,21 @@ export interface FetchLimits {
   /** The client's rack (KIP-392), or an empty string. */
   readonly rack: string;
   /** Checked on every fetch, because ACLs can change during a session. */
-  mayRead(topic: string): boolean;
+  isReadAuthorized(topic: string): boolean;
   /** Called periodically while reading many partitions. */
-  readonly pause: Pause;
+  readonly yieldIfNeeded: YieldIfNeeded;
 }
 
 export interface TargetRead {
   readonly target: FetchTarget;
   readonly error: ErrorCode;
-  readonly led: LedPartition;
+  readonly resolved: LeaderLookup;
   readonly highWatermark: number;
   readonly lastStableOffset: number;
   readonly logStartOffset: number;
   readonly diverging: { readonly epoch: number; readonly endOffset: number } | undefined;
   /** The broker that the client should read from instead, or -1. */
-  readonly nearReplica: number;
+  readonly preferredReadReplica: number;
   readonly slice: LogSlice;
   /** The aborted transactions that overlap the slice. Set only for read_committed. */
   readonly aborted: readonly AbortedTransaction[];
@@ -61,11 +61,11 @@ const LARGE_READ_BYTES = 256 * 1024;
  * The response counts as full once this many partitions had a next batch that did not fit. Otherwise every
  * remaining partition would be read from disk or object storage in vain.
  */
-export const MAX_MISFITS = 4;
+export const MAX_OVERSIZED_READS = 4;
 
-export const NOTHING_READ: FetchPass = { reads: [], byteLength: 0, urgent: false, full: false };
+export const EMPTY_PASS: FetchPass = { reads: [], byteLength: 0, urgent: false, full: false };
 
-const EMPTY: LogSlice = { buffers: [], byteLength: 0 };
+const EMPTY_SLICE: LogSlice = { buffers: [], byteLength: 0 };
 const NONE_ABORTED: readonly AbortedTransaction[] = [];
 
 export async function readTargets(
@@ -77,32 +77,32 @@ export async function readTargets(
   let byteLength = 0;
   let urgent = false;
   let full = false;
-  let misfits = 0;
-  let done = 0;
-  let upcoming: UpcomingReads<FetchTarget> | undefined;
+  let oversizedReads = 0;
+  let processed = 0;
+  let prefetcher: PartitionPrefetcher<FetchTarget> | undefined;
   for (const target of targets) {
-    done += 1;
-    if (done % TARGETS_BETWEEN_PAUSES === 0) await limits.pause();
+    processed += 1;
+    if (processed % TARGETS_PER_STEP === 0) await limits.yieldIfNeeded();
     const checked = checkTarget(services, target, limits);
     if (checked.partition === undefined) {
       reads.push(checked.read);
-      const { error, diverging, nearReplica } = checked.read;
-      urgent ||= error !== ErrorCode.NONE || diverging !== undefined || nearReplica >= 0;
+      const { error, diverging, preferredReadReplica } = checked.read;
+      urgent ||= error !== ErrorCode.NONE || diverging !== undefined || preferredReadReplica >= 0;
       continue;
     }
     const { partition, read } = checked;
     const upToOffset = readableEnd(partition, limits);
-    const room = Math.min(target.maxBytes, limits.maxBytes - byteLength);
-    if (target.fetchOffset >= upToOffset || (room <= 0 && byteLength > 0) || misfits === MAX_MISFITS) {
+    const maxReadBytes = Math.min(target.maxBytes, limits.maxBytes - byteLength);
+    if (target.fetchOffset >= upToOffset || (maxReadBytes <= 0 && byteLength > 0) || oversizedReads === MAX_OVERSIZED_READS) {
       full ||= target.fetchOffset < upToOffset && limits.maxBytes <= byteLength;
       reads.push(read);
       continue;
     }
-    if (partition.log.expectRead?.(target.fetchOffset) === true) {
-      upcoming ??= new UpcomingReads(targets, (next) => announce(services, next, limits));
-      upcoming.reading(done, (limits.maxBytes - byteLength - room) / Math.max(1, room));
+    if (partition.log.prefetch?.(target.fetchOffset) === true) {
+      prefetcher ??= new PartitionPrefetcher(targets, (next) => prefetch(services, next, limits));
+      prefetcher.onRead(processed, (limits.maxBytes - byteLength - maxReadBytes) / Math.max(1, maxReadBytes));
     }
-    const readLimits = { maxBytes: room, atLeastOneBatch: byteLength === 0, upToOffset };
+    const readLimits = { maxBytes: maxReadBytes, atLeastOneBatch: byteLength === 0, upToOffset };
     const outcome = await readSlice(
       services,
       partition,
@@ -113,9 +113,9 @@ export async function readTargets(
     reads.push({ ...read, error: outcome.error, slice: outcome.slice, aborted: outcome.aborted });
     urgent ||= outcome.error !== ErrorCode.NONE;
     byteLength += outcome.slice.byteLength;
-    if (byteLength > 0 && room < target.maxBytes && isMisfit(outcome)) misfits += 1;
-    if (outcome.slice.byteLength >= LARGE_READ_BYTES) await limits.pause();
-    full ||= room < target.maxBytes && (outcome.slice.byteLength === 0 || endOf(outcome.slice) < upToOffset);
+    if (byteLength > 0 && maxReadBytes < target.maxBytes && didNotFit(outcome)) oversizedReads += 1;
+    if (outcome.slice.byteLength >= LARGE_READ_BYTES) await limits.yieldIfNeeded();
+    full ||= maxReadBytes < target.maxBytes && (outcome.slice.byteLength === 0 || sliceEndOffset(outcome.slice) < upToOffset);
   }
   return { reads, byteLength, urgent, full };
 }
@@ -123,14 +123,14 @@ export async function readTargets(
 const readableEnd = (partition: Partition, { readCommitted }: FetchLimits): number =>
   readCommitted ? partition.lastStableOffset : partition.highWatermark;
 
-function announce(services: Services, target: FetchTarget, limits: FetchLimits): void {
+function prefetch(services: Services, target: FetchTarget, limits: FetchLimits): void {
   const { partition } = checkTarget(services, target, limits);
   if (partition !== undefined && target.maxBytes > 0 && target.fetchOffset < readableEnd(partition, limits))
-    partition.log.expectRead?.(target.fetchOffset);
+    partition.log.prefetch?.(target.fetchOffset);
 }
 
 /** For a partition with unread records: returns true if its next batch did not fit. */
-export const isMisfit = ({ error, slice }: Pick<TargetRead, 'error' | 'slice'>): boolean =>
+export const didNotFit = ({ error, slice }: Pick<TargetRead, 'error' | 'slice'>): boolean =>
   error === ErrorCode.NONE && slice.byteLength === 0;
 
 /** Releases the pooled buffers of a pass. Call it once the response has been sent or dropped. */
@@ -146,18 +146,18 @@ export async function readSlice(
   limits: ReadLimits,
   readCommitted: boolean,
 ): Promise<Pick<TargetRead, 'error' | 'slice' | 'aborted'>> {
-  let slice = EMPTY;
+  let slice = EMPTY_SLICE;
   try {
-    const answer = partition.read(offset, limits);
-    slice = answer instanceof Promise ? await answer : answer;
+    const pending = partition.read(offset, limits);
+    slice = pending instanceof Promise ? await pending : pending;
     if (!readCommitted || slice.byteLength === 0)
       return { error: ErrorCode.NONE, slice, aborted: NONE_ABORTED };
-    const found = partition.log.abortedTransactions(offset, endOf(slice));
+    const found = partition.log.abortedTransactions(offset, sliceEndOffset(slice));
     const aborted = found instanceof Promise ? await found : found;
     if (offset >= partition.logStartOffset) return { error: ErrorCode.NONE, slice, aborted };
     // The records were deleted during the read, so the list of aborted transactions may be incomplete.
     for (const memory of slice.memory ?? []) memory.release();
-    return { error: ErrorCode.NONE, slice: EMPTY, aborted: NONE_ABORTED };
+    return { error: ErrorCode.NONE, slice: EMPTY_SLICE, aborted: NONE_ABORTED };
   } catch (error) {
     for (const memory of slice.memory ?? []) memory.release();
     if (!(error instanceof LogError)) throw error;
@@ -167,14 +167,14 @@ export async function readSlice(
     );
     return {
       error: error.code === 'CORRUPT' ? ErrorCode.CORRUPT_MESSAGE : ErrorCode.KAFKA_STORAGE_ERROR,
-      slice: EMPTY,
+      slice: EMPTY_SLICE,
       aborted: NONE_ABORTED,
     };
   }
 }
 
 /** Returns the offset after the last batch of the slice. */
-function endOf(slice: LogSlice): number {
+function sliceEndOffset(slice: LogSlice): number {
   const last = slice.buffers.at(-1) as Uint8Array;
   let at = 0;
   for (let size = batchSizeInBytes(last, at); at + size < last.length; size = batchSizeInBytes(last, at))
@@ -187,86 +187,86 @@ type CheckedTarget =
   | { readonly partition: undefined; readonly read: TargetRead };
 
 function checkTarget(services: Services, target: FetchTarget, limits: FetchLimits): CheckedTarget {
-  const led = locate(services, target, limits);
-  if (led.partition === undefined) return { partition: undefined, read: failed(target, led, led.error) };
-  const { partition, image } = led;
-  const epochError = leaderEpochError(target.currentLeaderEpoch, image.leaderEpoch);
-  if (epochError !== ErrorCode.NONE) return { partition: undefined, read: failed(target, led, epochError) };
+  const resolved = resolveTarget(services, target, limits);
+  if (resolved.partition === undefined) return { partition: undefined, read: failedRead(target, resolved, resolved.error) };
+  const { partition, image } = resolved;
+  const epochError = checkLeaderEpoch(target.currentLeaderEpoch, image.leaderEpoch);
+  if (epochError !== ErrorCode.NONE) return { partition: undefined, read: failedRead(target, resolved, epochError) };
   const read: TargetRead = {
     target,
     error: ErrorCode.NONE,
-    led,
+    resolved,
     highWatermark: partition.highWatermark,
     lastStableOffset: partition.lastStableOffset,
     logStartOffset: partition.logStartOffset,
     diverging: undefined,
-    nearReplica: nearReplica(services, partition.id.topic, image, limits.rack),
-    slice: EMPTY,
+    preferredReadReplica: findPreferredReadReplica(services, partition.id.topic, image, limits.rack),
+    slice: EMPTY_SLICE,
     aborted: NONE_ABORTED,
   };
-  const diverging = divergence(partition, target);
+  const diverging = findDivergence(partition, target);
   if (diverging === 'unknown-epoch')
-    return { partition: undefined, read: failed(target, led, ErrorCode.OFFSET_OUT_OF_RANGE) };
+    return { partition: undefined, read: failedRead(target, resolved, ErrorCode.OFFSET_OUT_OF_RANGE) };
   if (diverging !== undefined) return { partition: undefined, read: { ...read, diverging } };
   if (target.fetchOffset < partition.logStartOffset || target.fetchOffset > partition.log.endOffset) {
-    const isBehindEnd = target.fetchOffset > partition.log.endOffset;
-    const error = isBehindEnd ? behindTheEnd(services, image.leader) : ErrorCode.OFFSET_OUT_OF_RANGE;
-    return { partition: undefined, read: failed(target, led, error) };
+    const isBeyondEnd = target.fetchOffset > partition.log.endOffset;
+    const error = isBeyondEnd ? beyondEndError(services, image.leader) : ErrorCode.OFFSET_OUT_OF_RANGE;
+    return { partition: undefined, read: failedRead(target, resolved, error) };
   }
-  return read.nearReplica < 0 ? { partition, read } : { partition: undefined, read };
+  return read.preferredReadReplica < 0 ? { partition, read } : { partition: undefined, read };
 }
 
 /**
  * Returns the error for a fetch offset beyond the log end. OFFSET_OUT_OF_RANGE makes a consumer reset its
  * position, so only a leader that holds its lease returns it.
  */
-function behindTheEnd({ brokerId, holdsLease }: Services, leader: number): ErrorCode {
+function beyondEndError({ brokerId, holdsLease }: Services, leader: number): ErrorCode {
   // A follower may lag the leader.
   if (leader !== brokerId) return ErrorCode.OFFSET_NOT_AVAILABLE;
   return holdsLease() ? ErrorCode.OFFSET_OUT_OF_RANGE : ErrorCode.NOT_LEADER_OR_FOLLOWER;
 }
 
-function locate(services: Services, target: FetchTarget, limits: FetchLimits): LedPartition {
-  const refused = (error: ErrorCode): LedPartition => ({
+function resolveTarget(services: Services, target: FetchTarget, limits: FetchLimits): LeaderLookup {
+  const failure = (error: ErrorCode): LeaderLookup => ({
     error,
     partition: undefined,
     image: undefined,
     topic: undefined,
   });
   if (target.topic.idText === '') {
-    return limits.mayRead(target.topic.name)
-      ? readablePartition(services, target.topic.name, target.index, limits.rack)
-      : refused(ErrorCode.TOPIC_AUTHORIZATION_FAILED);
+    return limits.isReadAuthorized(target.topic.name)
+      ? findReadablePartition(services, target.topic.name, target.index, limits.rack)
+      : failure(ErrorCode.TOPIC_AUTHORIZATION_FAILED);
   }
   const name = services.metadata.image.topicNamesById.get(target.topic.idText);
-  if (name === undefined) return refused(ErrorCode.UNKNOWN_TOPIC_ID);
-  if (!limits.mayRead(name)) return refused(ErrorCode.TOPIC_AUTHORIZATION_FAILED);
-  return readablePartition(services, name, target.index, limits.rack);
+  if (name === undefined) return failure(ErrorCode.UNKNOWN_TOPIC_ID);
+  if (!limits.isReadAuthorized(name)) return failure(ErrorCode.TOPIC_AUTHORIZATION_FAILED);
+  return findReadablePartition(services, name, target.index, limits.rack);
 }
 
 /** Detects log divergence (KIP-595): the client's last fetched epoch ended before its fetch offset. */
-function divergence(
+function findDivergence(
   partition: Partition,
   target: FetchTarget,
 ): { epoch: number; endOffset: number } | 'unknown-epoch' | undefined {
   if (target.lastFetchedEpoch < 0) return undefined;
-  const known = partition.log.endOffsetOfEpoch(target.lastFetchedEpoch);
-  if (known === undefined) return 'unknown-epoch';
-  const parted = known.epoch < target.lastFetchedEpoch || known.endOffset < target.fetchOffset;
-  return parted ? { epoch: known.epoch, endOffset: known.endOffset } : undefined;
+  const epochEnd = partition.log.endOffsetForEpoch(target.lastFetchedEpoch);
+  if (epochEnd === undefined) return 'unknown-epoch';
+  const hasDiverged = epochEnd.epoch < target.lastFetchedEpoch || epochEnd.endOffset < target.fetchOffset;
+  return hasDiverged ? { epoch: epochEnd.epoch, endOffset: epochEnd.endOffset } : undefined;
 }
 
-function failed(target: FetchTarget, led: LedPartition, error: ErrorCode): TargetRead {
+function failedRead(target: FetchTarget, resolved: LeaderLookup, error: ErrorCode): TargetRead {
   return {
     target,
     error,
-    led,
+    resolved,
     highWatermark: -1,
     lastStableOffset: -1,
     logStartOffset: -1,
     diverging: undefined,
-    nearReplica: -1,
-    slice: EMPTY,
+    preferredReadReplica: -1,
+    slice: EMPTY_SLICE,
     aborted: NONE_ABORTED,
   };
 }

@@ -1,18 +1,18 @@
-const MAX_AHEAD = 8;
+const MAX_PREFETCHED_PARTITIONS = 8;
 
 /**
  * Prefetches the next few partitions of a fetch while one is being read. Partitions are read sequentially,
  * because each gets the bytes that the earlier ones left. Without prefetching, each would cost a round trip
  * to object storage. It iterates over the partitions at most once.
  */
-export class UpcomingReads<Target> {
+export class PartitionPrefetcher<Target> {
   readonly #targets: Iterator<Target>;
-  readonly #announce: (target: Target) => void;
-  #passed = 0;
+  readonly #prefetch: (target: Target) => void;
+  #visited = 0;
 
-  constructor(targets: Iterable<Target>, announce: (target: Target) => void) {
+  constructor(targets: Iterable<Target>, prefetch: (target: Target) => void) {
     this.#targets = targets[Symbol.iterator]();
-    this.#announce = announce;
+    this.#prefetch = prefetch;
   }
 
   /**
@@ -20,13 +20,13 @@ export class UpcomingReads<Target> {
    *
    * @param fitting how many more partitions would fit in the response if each were full
    */
-  reading(number: number, fitting: number): void {
-    const last = number + Math.min(MAX_AHEAD, Math.floor(fitting));
-    while (this.#passed < last) {
+  onRead(position: number, fitting: number): void {
+    const last = position + Math.min(MAX_PREFETCHED_PARTITIONS, Math.floor(fitting));
+    while (this.#visited < last) {
       const next = this.#targets.next();
       if (next.done === true) return;
-      this.#passed += 1;
-      if (this.#passed > number) this.#announce(next.value);
+      this.#visited += 1;
+      if (this.#visited > position) this.#prefetch(next.value);
     }
   }
 }

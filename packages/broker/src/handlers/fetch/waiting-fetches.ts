@@ -16,69 +16,69 @@ export type WakeReason = 'records' | 'time' | 'closed';
  * The memory that a delayed fetch uses per partition: the request, the fetch target and the waiter
  * registration.
  */
-export const WAITING_PARTITION_BYTES = 1000;
+export const DELAYED_FETCH_PARTITION_BYTES = 1000;
 
 /** A partition or a share partition. */
-export interface WaitedFor {
+export interface WatchedPartition {
   addWaiter(waiter: PartitionWaiter): void;
   removeWaiter(waiter: PartitionWaiter): void;
 }
 
-export interface WaitLimits {
-  readonly waits: number;
+export interface DelayedFetchLimits {
+  readonly maxFetches: number;
   /** Across all delayed fetches. */
   readonly maxPartitions: number;
 }
 
-export class WaitingFetches {
+export class DelayedFetches {
   readonly #clock: Clock;
-  readonly #limits: WaitLimits;
-  readonly #waits = new Set<Wait>();
+  readonly #limits: DelayedFetchLimits;
+  readonly #fetches = new Set<DelayedFetch>();
   #partitions = 0;
 
-  constructor(clock: Clock, limits: WaitLimits) {
+  constructor(clock: Clock, limits: DelayedFetchLimits) {
     this.#clock = clock;
     this.#limits = limits;
   }
 
   get size(): number {
-    return this.#waits.size;
+    return this.#fetches.size;
   }
 
   /** Registers a delayed fetch. Returns undefined if a limit is reached. */
-  open(partitions: ReadonlySet<WaitedFor>, maxWaitMs: number): Wait | undefined {
-    const { waits, maxPartitions } = this.#limits;
+  open(partitions: ReadonlySet<WatchedPartition>, maxWaitMs: number): DelayedFetch | undefined {
+    const { maxFetches, maxPartitions } = this.#limits;
     const { size } = partitions;
-    if (this.#waits.size >= waits) return undefined;
-    if (this.#partitions + size > maxPartitions && size > maxPartitions / (this.#waits.size + 1))
+    if (this.#fetches.size >= maxFetches) return undefined;
+    if (this.#partitions + size > maxPartitions && size > maxPartitions / (this.#fetches.size + 1))
       return undefined;
-    const wait = new Wait(this.#clock, [...partitions], maxWaitMs, () => {
-      this.#waits.delete(wait);
+    const wait = new DelayedFetch(this.#clock, [...partitions], maxWaitMs, () => {
+      this.#fetches.delete(wait);
       this.#partitions -= size;
     });
-    this.#waits.add(wait);
+    this.#fetches.add(wait);
     this.#partitions += size;
     return wait;
   }
 
   /** Ends all delayed fetches, at shutdown. */
   close(): void {
-    for (const wait of this.#waits) wait.end('closed');
+    for (const wait of this.#fetches) wait.end('closed');
   }
 }
 
-export class Wait implements PartitionWaiter {
+export class DelayedFetch implements PartitionWaiter {
   readonly #clock: Clock;
-  readonly #partitions: readonly WaitedFor[];
+  readonly #partitions: readonly WatchedPartition[];
   readonly #timer: Timer;
   readonly #onEnd: () => void;
   #woken = false;
   /** Set if a wakeup arrived during a read, possibly for a partition that the read had already passed. */
-  #missed = false;
-  #ended: WakeReason | undefined;
+  #missedWakeup = false;
+  #endReason: WakeReason | undefined;
   #listener: ((reason: WakeReason) => void) | undefined;
 
-  constructor(clock: Clock, partitions: readonly WaitedFor[], maxWaitMs: number, onEnd: () => void) {
+  constructor(clock: Clock, partitions: readonly WatchedPartition[], maxWaitMs: number, onEnd: () => void) {
     this.#clock = clock;
     this.#partitions = partitions;
     this.#onEnd = onEnd;
@@ -95,8 +95,8 @@ export class Wait implements PartitionWaiter {
 
   /** Resolves at the next wakeup. */
   next(): Promise<WakeReason> {
-    if (this.#ended !== undefined) return Promise.resolve(this.#ended);
-    if (this.#missed) this.wake();
+    if (this.#endReason !== undefined) return Promise.resolve(this.#endReason);
+    if (this.#missedWakeup) this.wake();
     return new Promise((resolve) => {
       this.#listener = resolve;
     });
@@ -104,8 +104,8 @@ export class Wait implements PartitionWaiter {
 
   /** Ends the wait and unregisters it from its partitions. */
   end(reason: WakeReason): void {
-    if (this.#ended !== undefined) return;
-    this.#ended = reason;
+    if (this.#endReason !== undefined) return;
+    this.#endReason = reason;
     this.#timer.cancel();
     for (const partition of this.#partitions) partition.removeWaiter(this);
     this.#onEnd();
@@ -116,7 +116,7 @@ export class Wait implements PartitionWaiter {
     this.#woken = false;
     const listener = this.#listener;
     this.#listener = undefined;
-    this.#missed = listener === undefined;
+    this.#missedWakeup = listener === undefined;
     listener?.(reason);
   }
 }

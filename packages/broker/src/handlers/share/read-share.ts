@@ -11,15 +11,15 @@ import type { AbortedTransaction } from '../../log/aborted-transaction.ts';
 import type { OffsetRange, ReadBatch } from '../../share/delivery.ts';
 
 /** Yields the batches lazily, because a member usually needs only the first few. */
-export function* batchesOf(
+export function* iterateBatches(
   buffers: readonly Uint8Array[],
   aborted: readonly AbortedTransaction[],
 ): Generator<ReadBatch> {
   for (const buffer of buffers) {
     for (let at = 0; at < buffer.length; at += batchSizeInBytes(buffer, at)) {
       const firstOffset = batchBaseOffset(buffer, at);
-      const delivered = batchIsControl(buffer, at) || !isAborted(buffer, at, firstOffset, aborted);
-      yield { firstOffset, lastOffset: batchLastOffset(buffer, at), delivered };
+      const deliverable = batchIsControl(buffer, at) || !isAborted(buffer, at, firstOffset, aborted);
+      yield { firstOffset, lastOffset: batchLastOffset(buffer, at), deliverable };
     }
   }
 }
@@ -33,7 +33,7 @@ function isAborted(
   if (aborted.length === 0 || !batchIsTransactional(buffer, at)) return false;
   const producerId = batchProducerId(buffer, at);
   return aborted.some(
-    (one) => one.producerId === producerId && one.firstOffset <= offset && offset <= one.lastOffset,
+    (transaction) => transaction.producerId === producerId && transaction.firstOffset <= offset && offset <= transaction.lastOffset,
   );
 }
 
@@ -41,8 +41,8 @@ function isAborted(
  * Returns the batches that overlap any of the ranges, merging adjacent ones into one view. Both inputs must
  * be in offset order.
  */
-export function bytesOf(buffers: readonly Uint8Array[], ranges: readonly OffsetRange[]): Uint8Array[] {
-  const pieces: Uint8Array[] = [];
+export function selectBatchBytes(buffers: readonly Uint8Array[], ranges: readonly OffsetRange[]): Uint8Array[] {
+  const views: Uint8Array[] = [];
   let next = 0;
   for (const buffer of buffers) {
     let from = -1;
@@ -54,12 +54,12 @@ export function bytesOf(buffers: readonly Uint8Array[], ranges: readonly OffsetR
       const isWanted = next < ranges.length && (ranges[next] as OffsetRange).firstOffset <= last;
       if (isWanted && from < 0) from = at;
       if (!isWanted && from >= 0) {
-        pieces.push(buffer.subarray(from, at));
+        views.push(buffer.subarray(from, at));
         from = -1;
       }
       at += batchSizeInBytes(buffer, at);
     }
-    if (from >= 0) pieces.push(buffer.subarray(from, at));
+    if (from >= 0) views.push(buffer.subarray(from, at));
   }
-  return pieces;
+  return views;
 }

@@ -1,25 +1,25 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
-import { Turns } from '../../fairness/turns.ts';
+import { CooperativeScheduler } from '../../fairness/turns.ts';
 import { ShareSession } from '../../share/share-sessions.ts';
 import type { RequestContext, Services } from '../services.ts';
-import { acknowledge, askedPartitions } from './share-session-request.ts';
+import { acknowledge, listRequestedPartitions } from './share-session-request.ts';
 
 const MANY = 1000;
 
 test('many partitions are deduplicated and acknowledged in time slices', async () => {
   let nowMs = 0;
-  let passes = 0;
+  let iterations = 0;
   const clock = {
     monotonic: () => (nowMs += 0.5),
     defer(callback: () => void) {
-      passes += 1;
+      iterations += 1;
       setImmediate(callback);
     },
   };
   const services = {
-    turns: new Turns(clock as never),
+    scheduler: new CooperativeScheduler(clock as never),
     metadata: { image: { topicNamesById: new Map() } },
   } as unknown as Services;
   const context = { connection: {} } as RequestContext;
@@ -31,16 +31,16 @@ test('many partitions are deduplicated and acknowledged in time slices', async (
       acknowledgementBatches,
     })),
   };
-  const asked = await askedPartitions(services, context, [topic, topic]);
-  assert.equal(asked.length, MANY);
+  const requested = await listRequestedPartitions(services, context, [topic, topic]);
+  assert.equal(requested.length, MANY);
   // Four elements take 2 ms of this clock.
-  assert.ok(passes > MANY / 4, `${passes} event loop iterations`);
-  passes = 0;
-  const acknowledged = await acknowledge(services, context, new ShareSession('g', 'm'), asked, false);
+  assert.ok(iterations > MANY / 4, `${iterations} event loop iterations`);
+  iterations = 0;
+  const acknowledged = await acknowledge(services, context, new ShareSession('g', 'm'), requested, false);
   assert.deepEqual(
-    new Set(acknowledged.map(({ refusal }) => refusal?.error)),
+    new Set(acknowledged.map(({ failure }) => failure?.error)),
     new Set([ErrorCode.UNKNOWN_TOPIC_ID]),
   );
   assert.equal(acknowledged.length, MANY);
-  assert.ok(passes > 0, 'yields to the event loop');
+  assert.ok(iterations > 0, 'yields to the event loop');
 });

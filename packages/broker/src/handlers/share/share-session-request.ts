@@ -3,18 +3,18 @@ import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { uuidToString } from '@moldau/protocol/uuid.ts';
 import type { PartitionImage } from '../../image/image.ts';
 import { AclOperation, ResourceType } from '../../image/acl-binding.ts';
-import { AcknowledgeType, type AcknowledgedBatch, type Refusal } from '../../share/delivery.ts';
+import { AcknowledgeType, type AcknowledgedBatch, type AcknowledgeError } from '../../share/delivery.ts';
 import { INITIAL_EPOCH, type SessionPartition, type ShareSession } from '../../share/share-sessions.ts';
-import { ledPartition, type LedPartition } from '../led-partition.ts';
+import { findLeaderPartition, type LeaderLookup } from '../led-partition.ts';
 import type { RequestContext, Services } from '../services.ts';
 
 /** One partition of a request, with its acknowledgements. */
-export interface AskedPartition {
+export interface RequestedPartition {
   readonly partition: SessionPartition;
   readonly batches: readonly AcknowledgedBatch[];
 }
 
-export interface AskedTopic {
+export interface RequestedTopic {
   readonly topicId: Uint8Array;
   readonly partitions: readonly {
     readonly partitionIndex: number;
@@ -26,19 +26,19 @@ export interface AskedTopic {
  * Lists the request's partitions. If one is listed twice, the last entry wins, as in Kafka. Otherwise a
  * request could repeat an acknowledgement thousands of times.
  */
-export async function askedPartitions(
-  { turns }: Services,
+export async function listRequestedPartitions(
+  { scheduler }: Services,
   { connection }: RequestContext,
-  topics: readonly AskedTopic[],
-): Promise<AskedPartition[]> {
-  const asked = new Map<string, AskedPartition>();
-  await turns.each(connection, partitionsOf(topics), (one) =>
-    asked.set(`${one.partition.topicId}:${one.partition.partition}`, one),
+  topics: readonly RequestedTopic[],
+): Promise<RequestedPartition[]> {
+  const requested = new Map<string, RequestedPartition>();
+  await scheduler.forEach(connection, iteratePartitions(topics), (entry) =>
+    requested.set(`${entry.partition.topicId}:${entry.partition.partition}`, entry),
   );
-  return asked.values().toArray();
+  return requested.values().toArray();
 }
 
-function* partitionsOf(topics: readonly AskedTopic[]): Generator<AskedPartition> {
+function* iteratePartitions(topics: readonly RequestedTopic[]): Generator<RequestedPartition> {
   for (const { topicId, partitions } of topics) {
     const id = uuidToString(topicId);
     for (const { partitionIndex, acknowledgementBatches } of partitions)
@@ -47,33 +47,33 @@ function* partitionsOf(topics: readonly AskedTopic[]): Generator<AskedPartition>
 }
 
 /** Returns the member's session, or an error. Creates one only if `canCreate` is set. */
-export function sessionOf(
+export function resolveShareSession(
   { shares }: Services,
   context: RequestContext,
   request: { readonly groupId: string; readonly memberId: string; readonly shareSessionEpoch: number },
-  mayBegin: boolean,
+  canCreate: boolean,
 ): ShareSession | ErrorCode {
   const { groupId, memberId, shareSessionEpoch: epoch } = request;
-  if (epoch !== INITIAL_EPOCH) return shares.sessions.take(groupId, memberId, epoch);
-  return mayBegin
+  if (epoch !== INITIAL_EPOCH) return shares.sessions.advance(groupId, memberId, epoch);
+  return canCreate
     ? shares.sessions.create(groupId, memberId, context)
     : ErrorCode.INVALID_SHARE_SESSION_EPOCH;
 }
 
 /** Returns the partition if the client may read it and this broker leads it, else the error. */
-export function readableShare(
+export function findAuthorizedPartition(
   services: Services,
   context: RequestContext,
   { topicId, partition }: SessionPartition,
-): LedPartition {
+): LeaderLookup {
   const name = services.metadata.image.topicNamesById.get(topicId);
-  if (name === undefined) return refused(ErrorCode.UNKNOWN_TOPIC_ID);
-  if (!services.access.may(context, AclOperation.READ, ResourceType.TOPIC, name))
-    return refused(ErrorCode.TOPIC_AUTHORIZATION_FAILED);
-  return ledPartition(services, name, partition);
+  if (name === undefined) return failedLookup(ErrorCode.UNKNOWN_TOPIC_ID);
+  if (!services.access.isAllowed(context, AclOperation.READ, ResourceType.TOPIC, name))
+    return failedLookup(ErrorCode.TOPIC_AUTHORIZATION_FAILED);
+  return findLeaderPartition(services, name, partition);
 }
 
-const refused = (error: ErrorCode): LedPartition => ({
+const failedLookup = (error: ErrorCode): LeaderLookup => ({
   error,
   partition: undefined,
   image: undefined,
@@ -81,70 +81,70 @@ const refused = (error: ErrorCode): LedPartition => ({
 });
 
 /** The result of one partition's acknowledgements. */
-export interface Acknowledged {
+export interface AcknowledgeResult {
   readonly partition: SessionPartition;
-  readonly refusal: Refusal | undefined;
+  readonly failure: AcknowledgeError | undefined;
   /** The partition's metadata, used to name the current leader. */
   readonly image: PartitionImage | undefined;
 }
 
 /** The number of partitions acknowledged concurrently. */
-const TOLD_AT_ONCE = 100;
+const ACKNOWLEDGE_CONCURRENCY = 100;
 
 /** Applies the acknowledgements and resolves once they are durable. */
 export async function acknowledge(
   services: Services,
   context: RequestContext,
   session: ShareSession,
-  asked: readonly AskedPartition[],
-  mayRenew: boolean,
-): Promise<Acknowledged[]> {
-  const told = asked.filter(({ batches }) => batches.length > 0);
-  const acknowledged: Acknowledged[] = [];
-  for (let from = 0; from < told.length; from += TOLD_AT_ONCE) {
-    await services.turns.pause(context.connection);
-    const some = told
-      .slice(from, from + TOLD_AT_ONCE)
-      .map((one) => acknowledgeOne(services, context, session, one, mayRenew));
-    acknowledged.push(...(await Promise.all(some)));
+  requested: readonly RequestedPartition[],
+  allowsRenew: boolean,
+): Promise<AcknowledgeResult[]> {
+  const withAcks = requested.filter(({ batches }) => batches.length > 0);
+  const acknowledged: AcknowledgeResult[] = [];
+  for (let from = 0; from < withAcks.length; from += ACKNOWLEDGE_CONCURRENCY) {
+    await services.scheduler.yieldIfNeeded(context.connection);
+    const inFlight = withAcks
+      .slice(from, from + ACKNOWLEDGE_CONCURRENCY)
+      .map((entry) => acknowledgePartition(services, context, session, entry, allowsRenew));
+    acknowledged.push(...(await Promise.all(inFlight)));
   }
   return acknowledged;
 }
 
-async function acknowledgeOne(
+async function acknowledgePartition(
   services: Services,
   context: RequestContext,
   { groupId, memberId }: ShareSession,
-  { partition, batches }: AskedPartition,
-  mayRenew: boolean,
-): Promise<Acknowledged> {
-  const invalid = problemOf(batches, mayRenew);
-  if (invalid !== undefined) return { partition, refusal: invalid, image: undefined };
-  const led = readableShare(services, context, partition);
-  if (led.partition === undefined)
-    return { partition, refusal: { error: led.error, message: '' }, image: led.image };
+  { partition, batches }: RequestedPartition,
+  allowsRenew: boolean,
+): Promise<AcknowledgeResult> {
+  const invalid = validateAcknowledgements(batches, allowsRenew);
+  if (invalid !== undefined) return { partition, failure: invalid, image: undefined };
+  const resolved = findAuthorizedPartition(services, context, partition);
+  if (resolved.partition === undefined)
+    return { partition, failure: { error: resolved.error, message: '' }, image: resolved.image };
   const share = services.shares.partitions.find({ groupId, ...partition });
-  const refusal =
+  const failure =
     share === undefined
       ? { error: ErrorCode.INVALID_RECORD_STATE, message: 'No records of this partition are acquired.' }
       : await share.acknowledge(memberId, batches);
-  return { partition, refusal, image: led.image };
+  return { partition, failure, image: resolved.image };
 }
 
 /** Validates the structure of the acknowledgements, regardless of the partition's state. */
-function problemOf(batches: readonly AcknowledgedBatch[], mayRenew: boolean): Refusal | undefined {
-  const invalid = (message: string): Refusal => ({ error: ErrorCode.INVALID_REQUEST, message });
-  const last = mayRenew ? AcknowledgeType.RENEW : AcknowledgeType.REJECT;
-  let before = -1;
+function validateAcknowledgements(batches: readonly AcknowledgedBatch[], allowsRenew: boolean): AcknowledgeError | undefined {
+  const invalid = (message: string): AcknowledgeError => ({ error: ErrorCode.INVALID_REQUEST, message });
+  const maxType = allowsRenew ? AcknowledgeType.RENEW : AcknowledgeType.REJECT;
+  let previousLastOffset = -1;
   for (const { firstOffset, lastOffset, acknowledgeTypes } of batches) {
     if (firstOffset > lastOffset)
       return invalid('The first offset of an acknowledgement is greater than its last offset.');
-    if (firstOffset <= before) return invalid('Acknowledgements overlap or are out of order.');
-    before = lastOffset;
+    if (firstOffset <= previousLastOffset) return invalid('Acknowledgements overlap or are out of order.');
+    previousLastOffset = lastOffset;
     const types = acknowledgeTypes.length;
     if (types === 0 || (types > 1 && types !== lastOffset - firstOffset + 1))
       return invalid('An acknowledgement must have either one type or one type per offset.');
-    if (acknowledgeTypes.some((type) => type < AcknowledgeType.GAP || type > last))
+    if (acknowledgeTypes.some((type) => type < AcknowledgeType.GAP || type > maxType))
       return invalid('Invalid acknowledgement type.');
   }
   return undefined;

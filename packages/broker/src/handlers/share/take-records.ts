@@ -14,12 +14,12 @@ import type { PartitionImage } from '../../image/image.ts';
 import type { AcquiredRange } from '../../share/delivery.ts';
 import type { SharePartition } from '../../share/share-partition.ts';
 import type { SessionPartition, ShareSession } from '../../share/share-sessions.ts';
-import { MAX_MISFITS, isMisfit, readSlice } from '../fetch/read-targets.ts';
+import { MAX_OVERSIZED_READS, didNotFit, readSlice } from '../fetch/read-targets.ts';
 import type { RequestContext, Services } from '../services.ts';
-import { batchesOf, bytesOf } from './read-share.ts';
-import { readableShare } from './share-session-request.ts';
+import { iterateBatches, selectBatchBytes } from './read-share.ts';
+import { findAuthorizedPartition } from './share-session-request.ts';
 
-export interface TakeLimits {
+export interface AcquireLimits {
   readonly maxWaitMs: number;
   readonly minBytes: number;
   readonly maxBytes: number;
@@ -29,7 +29,7 @@ export interface TakeLimits {
 }
 
 /** The result for one partition. */
-export interface TakenRecords {
+export interface AcquiredPartitionRecords {
   readonly partition: SessionPartition;
   readonly error: ErrorCode;
   /** The partition's metadata, if it exists. Used to name the leader. */
@@ -38,7 +38,7 @@ export interface TakenRecords {
   readonly records: readonly Uint8Array[];
 }
 
-interface Read {
+interface SharePartitionRead {
   readonly partition: SessionPartition;
   readonly share: SharePartition;
   readonly image: PartitionImage | undefined;
@@ -47,90 +47,90 @@ interface Read {
   readonly aborted: readonly AbortedTransaction[];
 }
 
-interface Pass {
+interface ReadPass {
   readonly shares: ReadonlySet<SharePartition>;
-  readonly failed: readonly TakenRecords[];
-  readonly reads: readonly Read[];
+  readonly failed: readonly AcquiredPartitionRecords[];
+  readonly reads: readonly SharePartitionRead[];
   readonly byteLength: number;
 }
 
 /** Partitions with neither records nor an error are omitted. */
-export async function takeRecords(
+export async function acquireRecords(
   services: Services,
   context: RequestContext,
   session: ShareSession,
-  limits: TakeLimits,
-): Promise<readonly TakenRecords[]> {
+  limits: AcquireLimits,
+): Promise<readonly AcquiredPartitionRecords[]> {
   let wait: ReturnType<Services['delayedFetches']['open']>;
   let shares: ReadonlySet<SharePartition> = new Set();
-  let over = limits.maxWaitMs <= 0;
-  const forget = context.onClosed(() => wait?.end('closed'));
+  let isExpired = limits.maxWaitMs <= 0;
+  const unsubscribe = context.onClosed(() => wait?.end('closed'));
   try {
     for (;;) {
-      const maxBytes = await context.answerRoom(Math.max(1, limits.maxBytes));
-      const pass = await read(services, context, session, { ...limits, maxBytes });
+      const maxBytes = await context.reserveResponseBytes(Math.max(1, limits.maxBytes));
+      const pass = await readSessionPartitions(services, context, session, { ...limits, maxBytes });
       shares = pass.shares;
-      if (session.ended) return release(pass, []);
-      if (over || pass.failed.length > 0 || pass.byteLength >= limits.minBytes) {
-        const taken = [...pass.failed, ...acquire(pass, session, limits)];
-        if (taken.length > 0) {
-          context.onSent(() => release(pass, []));
-          return taken;
+      if (session.ended) return releaseReads(pass, []);
+      if (isExpired || pass.failed.length > 0 || pass.byteLength >= limits.minBytes) {
+        const results = [...pass.failed, ...acquireFromPass(pass, session, limits)];
+        if (results.length > 0) {
+          context.onSent(() => releaseReads(pass, []));
+          return results;
         }
         // Other members acquired the records, or none were deliverable. Either way, the next read starts
         // further on.
         if (pass.byteLength > 0) {
-          release(pass, []);
+          releaseReads(pass, []);
           continue;
         }
       }
-      release(pass, []);
-      if (over) return [];
+      releaseReads(pass, []);
+      if (isExpired) return [];
       if (wait === undefined) {
         // Read once more after registering, in case records arrived in between.
-        wait = services.waitingFetches.open(shares, limits.maxWaitMs);
+        wait = services.delayedFetches.open(shares, limits.maxWaitMs);
         if (wait === undefined) return [];
         continue;
       }
-      await context.answerRoom(0);
+      await context.reserveResponseBytes(0);
       const reason = await wait.next();
       if (reason === 'closed') return [];
-      over = reason === 'time';
+      isExpired = reason === 'time';
     }
   } finally {
-    forget();
+    unsubscribe();
     wait?.end('closed');
     for (const share of shares) share.wake();
   }
 }
 
-async function read(
+async function readSessionPartitions(
   services: Services,
   context: RequestContext,
   session: ShareSession,
-  { maxBytes }: TakeLimits,
-): Promise<Pass> {
+  { maxBytes }: AcquireLimits,
+): Promise<ReadPass> {
   const shares = new Set<SharePartition>();
-  const failed: TakenRecords[] = [];
-  const reads: Read[] = [];
+  const failed: AcquiredPartitionRecords[] = [];
+  const reads: SharePartitionRead[] = [];
   let byteLength = 0;
-  let misfits = 0;
+  let oversizedReads = 0;
   // Copy, because the session may change while this function yields.
   const partitions = session.partitions.values().toArray();
   for (const partition of partitions) {
-    const pause = services.turns.pause(context.connection);
-    if (pause !== undefined) await pause;
-    const led = readableShare(services, context, partition);
+    const yielded = services.scheduler.yieldIfNeeded(context.connection);
+    if (yielded !== undefined) await yielded;
+    const resolved = findAuthorizedPartition(services, context, partition);
     const fail = (error: ErrorCode): number =>
-      failed.push({ partition, error, image: led.image, acquired: [], records: [] });
-    if (led.partition === undefined) {
-      fail(led.error);
+      failed.push({ partition, error, image: resolved.image, acquired: [], records: [] });
+    if (resolved.partition === undefined) {
+      fail(resolved.error);
       continue;
     }
     const id = { groupId: session.groupId, ...partition };
     const opened = services.shares.partitions.get(id, {
-      partition: led.partition,
-      leaderEpoch: led.image.leaderEpoch,
+      partition: resolved.partition,
+      leaderEpoch: resolved.image.leaderEpoch,
     });
     const share = opened instanceof Promise ? await opened : opened;
     if (typeof share === 'number') {
@@ -139,42 +139,42 @@ async function read(
     }
     shares.add(share);
     const fromOffset = share.nextOffset;
-    const room = maxBytes - byteLength;
-    if (fromOffset === undefined || room <= 0 || misfits === MAX_MISFITS) continue;
-    const readLimits = { maxBytes: room, atLeastOneBatch: byteLength === 0, upToOffset: share.deliveredTo };
+    const remainingBytes = maxBytes - byteLength;
+    if (fromOffset === undefined || remainingBytes <= 0 || oversizedReads === MAX_OVERSIZED_READS) continue;
+    const readLimits = { maxBytes: remainingBytes, atLeastOneBatch: byteLength === 0, upToOffset: share.fetchLimitOffset };
     const found = await readSlice(services, share.partition, fromOffset, readLimits, share.readsCommitted);
     if (found.error !== ErrorCode.NONE) fail(found.error);
-    reads.push({ partition, share, image: led.image, fromOffset, ...found });
+    reads.push({ partition, share, image: resolved.image, fromOffset, ...found });
     byteLength += found.slice.byteLength;
-    if (byteLength > 0 && fromOffset < share.deliveredTo && isMisfit(found)) misfits += 1;
+    if (byteLength > 0 && fromOffset < share.fetchLimitOffset && didNotFit(found)) oversizedReads += 1;
   }
   return { shares, failed, reads, byteLength };
 }
 
-function acquire({ reads }: Pass, session: ShareSession, limits: TakeLimits): TakenRecords[] {
-  const taken: TakenRecords[] = [];
-  let left = limits.maxRecords;
+function acquireFromPass({ reads }: ReadPass, session: ShareSession, limits: AcquireLimits): AcquiredPartitionRecords[] {
+  const results: AcquiredPartitionRecords[] = [];
+  let remainingRecords = limits.maxRecords;
   for (const { partition, share, image, fromOffset, slice, aborted } of reads) {
-    if (left <= 0) break;
+    if (remainingRecords <= 0) break;
     const acquired = share.acquire({
       memberId: session.memberId,
-      maxRecords: left,
+      maxRecords: remainingRecords,
       batchSize: limits.batchSize,
       strict: limits.strict,
       fromOffset,
-      batches: batchesOf(slice.buffers, aborted),
+      batches: iterateBatches(slice.buffers, aborted),
     });
     if (acquired.length === 0) continue;
-    for (const { firstOffset, lastOffset } of acquired) left -= lastOffset - firstOffset + 1;
-    const records = bytesOf(slice.buffers, acquired);
-    taken.push({ partition, error: ErrorCode.NONE, image, acquired, records });
+    for (const { firstOffset, lastOffset } of acquired) remainingRecords -= lastOffset - firstOffset + 1;
+    const records = selectBatchBytes(slice.buffers, acquired);
+    results.push({ partition, error: ErrorCode.NONE, image, acquired, records });
     session.rotate(partition);
   }
-  return taken;
+  return results;
 }
 
 /** Releases the pooled buffers of a pass. */
-function release<Result>({ reads }: Pass, result: Result): Result {
+function releaseReads<Result>({ reads }: ReadPass, result: Result): Result {
   for (const { slice } of reads) for (const memory of slice.memory ?? []) memory.release();
   return result;
 }

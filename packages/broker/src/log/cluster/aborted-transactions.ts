@@ -10,7 +10,7 @@
 // Invariants:
 // - Every abort marker that is visible to consumers has an entry.
 // - Memory holds the entries since the last snapshot, plus at most RECENT_ENTRIES older ones.
-import { AbortedSearch } from '../aborted-search.ts';
+import { AbortedTransactionSearch } from '../aborted-search.ts';
 import type { AbortedTransaction } from '../aborted-transaction.ts';
 import type { FollowedPartition, Sequencer } from './sequencer.ts';
 
@@ -19,16 +19,16 @@ const RECENT_ENTRIES = 256;
 
 export class AbortedTransactions {
   readonly #sequencer: Pick<Sequencer, 'aborted'>;
-  readonly #number: number;
+  readonly #logId: number;
   #recent: AbortedTransaction[] = [];
   #recentFrom: number;
   /** The number of entries at the front of `#recent` that have been saved. */
   #stored = 0;
 
   /** The caller must `add` the transactions that were aborted after the snapshot. */
-  constructor(sequencer: Pick<Sequencer, 'aborted'>, { number, snapshot }: FollowedPartition) {
+  constructor(sequencer: Pick<Sequencer, 'aborted'>, { logId, snapshot }: FollowedPartition) {
     this.#sequencer = sequencer;
-    this.#number = number;
+    this.#logId = logId;
     this.#recentFrom = snapshot?.offset ?? 0;
   }
 
@@ -37,7 +37,7 @@ export class AbortedTransactions {
     return this.#recent.length;
   }
 
-  note(aborted: AbortedTransaction): void {
+  add(aborted: AbortedTransaction): void {
     this.#recent.push(aborted);
   }
 
@@ -60,11 +60,11 @@ export class AbortedTransactions {
 
   /** Applies a compaction of the offsets [from, to). `markers` lists the marker offsets that survived it. */
   compacted(from: number, to: number, markers: readonly number[]): void {
-    const left = new Set(markers);
-    const isLeft = ({ lastOffset }: AbortedTransaction): boolean =>
-      lastOffset < from || lastOffset >= to || left.has(lastOffset);
-    const stored = this.#recent.slice(0, this.#stored).filter(isLeft);
-    this.#recent = [...stored, ...this.#recent.slice(this.#stored).filter(isLeft)];
+    const surviving = new Set(markers);
+    const survives = ({ lastOffset }: AbortedTransaction): boolean =>
+      lastOffset < from || lastOffset >= to || surviving.has(lastOffset);
+    const stored = this.#recent.slice(0, this.#stored).filter(survives);
+    this.#recent = [...stored, ...this.#recent.slice(this.#stored).filter(survives)];
     this.#stored = stored.length;
   }
 
@@ -73,8 +73,8 @@ export class AbortedTransactions {
     fromOffset: number,
     upToOffset: number,
   ): readonly AbortedTransaction[] | Promise<readonly AbortedTransaction[]> {
-    const recent = new AbortedSearch(fromOffset, upToOffset);
-    recent.through(this.#recent);
+    const recent = new AbortedTransactionSearch(fromOffset, upToOffset);
+    recent.visitAll(this.#recent);
     return fromOffset >= this.#recentFrom
       ? recent.found
       : this.#findAll(fromOffset, upToOffset, recent.found);
@@ -85,8 +85,8 @@ export class AbortedTransactions {
     upToOffset: number,
     recent: readonly AbortedTransaction[],
   ): Promise<readonly AbortedTransaction[]> {
-    const search = new AbortedSearch(fromOffset, upToOffset);
-    search.through(await this.#sequencer.aborted(this.#number, fromOffset, this.#recentFrom, upToOffset));
+    const search = new AbortedTransactionSearch(fromOffset, upToOffset);
+    search.visitAll(await this.#sequencer.aborted(this.#logId, fromOffset, this.#recentFrom, upToOffset));
     return search.complete ? search.found : [...search.found, ...recent];
   }
 }

@@ -55,7 +55,7 @@ export class ClockAndReadFaults {
 
   /** The clock of a new process on a machine with a wrong clock, assembled as in server-monitor.ts. */
   processClock(): Clock {
-    const skew = { ms: this.#anySkew() };
+    const skew = { ms: this.#randomSkew() };
     this.#skews.push(skew);
     const local = this.#skewed(skew);
     if (this.#removed.clusterClock === true) return local;
@@ -77,9 +77,9 @@ export class ClockAndReadFaults {
    * Skews the clock of a random process, or toggles PostgreSQL's clock between the true time and a time in
    * the future.
    */
-  setSomeClock(): void {
+  skewRandomClock(): void {
     const skew = this.#skews[this.#random.integer(this.#skews.length + 1)];
-    if (skew !== undefined) skew.ms = this.#anySkew();
+    if (skew !== undefined) skew.ms = this.#randomSkew();
     else this.#postgresSkew.ms = this.#postgresSkew.ms === 0 ? 8 * DAY_MS : 0;
   }
 
@@ -113,13 +113,13 @@ export class ClockAndReadFaults {
     // The most harmful swap is with an object that has the same offset at the same position.
     const others = [...store.objects.values()].map((other) => other.subarray(start));
     const offset = Buffer.from(bytes.subarray(0, 8));
-    const alike = others.find(
+    const similar = others.find(
       (other) => offset.equals(other.subarray(0, 8)) && other[61 + 3] !== bytes[61 + 3],
     );
-    return alike ?? others[random.integer(others.length)]!;
+    return similar ?? others[random.integer(others.length)]!;
   }
 
-  #anySkew(): number {
+  #randomSkew(): number {
     return SKEWS_MS[this.#random.integer(SKEWS_MS.length)]!;
   }
 

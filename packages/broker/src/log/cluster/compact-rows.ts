@@ -18,38 +18,38 @@ import { batchSizeInBytes } from '@moldau/protocol/records/batch-header.ts';
 
 import { DatabaseError } from '../../database/database.ts';
 import { BatchCleaner } from '../compaction/batch-cleaner.ts';
-import { Scratch, type FilterRules } from '../compaction/batch-filter.ts';
-import type { CleanerSettings } from '../compaction/cleaner-settings.ts';
+import { ScratchBuffer, type FilterRules } from '../compaction/batch-filter.ts';
+import type { CleanerConfig } from '../compaction/cleaner-settings.ts';
 import type { Dirtiness } from '../compaction/compactor.ts';
 import { KeyMap } from '../compaction/key-map.ts';
-import { Slices } from '../compaction/slices.ts';
-import { TransactionFates } from '../compaction/transaction-fates.ts';
-import type { LogLogger } from '../log-logger.ts';
-import { LogError, type CompactionResult, type LastOfProducer, type LogConfig } from '../partition-log.ts';
+import { TimeSlicer } from '../compaction/slices.ts';
+import { TransactionOutcomes } from '../compaction/transaction-fates.ts';
+import type { StorageLogger } from '../log-logger.ts';
+import { LogError, type CompactionResult, type ProducerLastRecord, type LogConfig } from '../partition-log.ts';
 import type { AbortedTransactions } from './aborted-transactions.ts';
 import { CompactedRow } from './compacted-row.ts';
-import { writeObject, type ObjectIds } from './object-ids.ts';
-import type { Outage } from './outage.ts';
-import type { Owned, Sequencer, Span } from './sequencer.ts';
-import type { SharedLogSettings } from './settings.ts';
-import type { StoredBatches, StoredPiece } from './stored-batches.ts';
-import type { Upkeep } from './upkeep.ts';
+import { writeObject, type ObjectIdAllocator } from './object-ids.ts';
+import type { OutageTracker } from './outage.ts';
+import type { OwnedPartition, Sequencer, Span } from './sequencer.ts';
+import type { ClusterLogConfig } from './settings.ts';
+import type { StoredBatches, StoredChunk } from './stored-batches.ts';
+import type { Maintenance } from './upkeep.ts';
 
-export interface CompactionParts {
+export interface CompactionDeps {
   readonly clock: Clock;
   readonly sequencer: Sequencer;
-  readonly upkeep: Upkeep;
-  readonly database: Outage;
+  readonly maintenance: Maintenance;
+  readonly database: OutageTracker;
   readonly objects: ObjectStore;
-  readonly ids: ObjectIds;
+  readonly ids: ObjectIdAllocator;
   readonly stored: StoredBatches;
-  readonly settings: Pick<SharedLogSettings, 'mergedMaxBytes' | 'mergedInlineMaxBytes' | 'compactMinBytes'>;
-  readonly logger: LogLogger | undefined;
-  cleaner(): CleanerSettings;
+  readonly config: Pick<ClusterLogConfig, 'mergedMaxBytes' | 'mergedInlineMaxBytes' | 'compactMinBytes'>;
+  readonly logger: StorageLogger | undefined;
+  cleaner(): CleanerConfig;
 }
 
 /** The view of a log that compaction needs. */
-export interface LogToCompact extends Owned {
+export interface CompactableRows extends OwnedPartition {
   readonly name: string;
   readonly config: LogConfig;
   readonly closed: boolean;
@@ -63,12 +63,12 @@ export interface LogToCompact extends Owned {
    */
   readonly compactableEnd: number;
   readonly aborted: AbortedTransactions;
-  lastOfProducer(producerId: number): LastOfProducer | undefined;
+  lastOfProducer(producerId: number): ProducerLastRecord | undefined;
   /**
    * Called after the rows in [from, to) were replaced. `markers` lists the surviving abort markers, and
    * `bytes` is the change in size.
    */
-  compacted(from: number, to: number, markers: readonly number[], bytes: number): void;
+  onCompacted(from: number, to: number, markers: readonly number[], bytes: number): void;
 }
 
 const MAX_SPANS = 100_000;
@@ -80,7 +80,7 @@ const MAX_GROWTH = 8;
  */
 const ATTEMPTS = 3;
 
-interface Cleanable extends Dirtiness {
+interface CleanableRows extends Dirtiness {
   readonly spans: readonly Span[];
   readonly firstDirty: number;
   readonly endOffset: number;
@@ -90,29 +90,29 @@ interface Cleanable extends Dirtiness {
  * Finds the cleanable rows and decides whether compaction is due.
  * @throws DatabaseError
  */
-export async function cleanableOf(
-  { sequencer, settings }: Pick<CompactionParts, 'sequencer' | 'settings'>,
-  log: LogToCompact,
+export async function findCleanableRows(
+  { sequencer, config: configs }: Pick<CompactionDeps, 'sequencer' | 'config'>,
+  log: CompactableRows,
   nowMs: number,
-): Promise<Cleanable> {
+): Promise<CleanableRows> {
   const { config, startOffset, compactableEnd } = log;
-  const spans = await sequencer.spans(log.number, startOffset, MAX_SPANS);
+  const spans = await sequencer.spans(log.logId, startOffset, MAX_SPANS);
   const clean = spans.findLastIndex(({ level }) => level === 2) + 1;
-  const isYoung = ({ maxTimestamp }: Span): boolean =>
+  const isTooRecent = ({ maxTimestamp }: Span): boolean =>
     config.minCompactionLagMs > 0 &&
     (maxTimestamp >= 0 ? maxTimestamp : log.openedMs) > nowMs - config.minCompactionLagMs;
   let end = clean;
-  while (end < spans.length && spans[end]!.nextOffset <= compactableEnd && !isYoung(spans[end]!)) end += 1;
-  const bytesOf = (some: readonly Span[]): number => some.reduce((sum, { length }) => sum + length, 0);
-  const dirtyBytes = bytesOf(spans.slice(clean, end));
+  while (end < spans.length && spans[end]!.nextOffset <= compactableEnd && !isTooRecent(spans[end]!)) end += 1;
+  const totalBytes = (list: readonly Span[]): number => list.reduce((sum, { length }) => sum + length, 0);
+  const dirtyBytes = totalBytes(spans.slice(clean, end));
   const firstDirty = spans[clean - 1]?.nextOffset ?? startOffset;
-  const ratio = dirtyBytes === 0 ? 0 : dirtyBytes / (dirtyBytes + bytesOf(spans.slice(0, clean)));
+  const ratio = dirtyBytes === 0 ? 0 : dirtyBytes / (dirtyBytes + totalBytes(spans.slice(0, clean)));
   const oldest =
     spans.slice(clean, end).find(({ maxTimestamp }) => maxTimestamp >= 0)?.maxTimestamp ?? Infinity;
   const isTooOld = oldest < nowMs - Math.max(0, config.maxCompactionLagMs);
-  const isMuch = dirtyBytes >= Math.min(settings.compactMinBytes, config.segmentBytes);
+  const isLargeEnough = dirtyBytes >= Math.min(configs.compactMinBytes, config.segmentBytes);
   return {
-    isDue: dirtyBytes > 0 && (isTooOld || (isMuch && ratio > config.minCleanableDirtyRatio)),
+    isDue: dirtyBytes > 0 && (isTooOld || (isLargeEnough && ratio > config.minCleanableDirtyRatio)),
     ratio,
     spans: spans.slice(0, end),
     firstDirty,
@@ -121,51 +121,51 @@ export async function cleanableOf(
 }
 
 /** Thrown to stop a compaction when the log is closed or compaction is disabled. */
-class Abandoned extends Error {}
+class CompactionAbortedError extends Error {}
 
 /** @throws LogError, DatabaseError or ObjectStoreError. The log is then unchanged or partially compacted. */
 export async function compactRows(
-  parts: CompactionParts,
-  log: LogToCompact,
+  deps: CompactionDeps,
+  log: CompactableRows,
   nowMs: number,
   attempts = ATTEMPTS,
 ): Promise<CompactionResult> {
   const { startOffset } = log;
-  const cleanable = await cleanableOf(parts, log, nowMs);
-  const compaction = new RowCompaction(parts, log, nowMs);
+  const cleanable = await findCleanableRows(deps, log, nowMs);
+  const compaction = new RowCompaction(deps, log, nowMs);
   let foundRows = true;
   try {
     foundRows = await compaction.run(cleanable);
   } catch (error) {
     // Retention may have deleted rows during the compaction. Real corruption will be reported by the next
     // run.
-    const isOvertaken = error instanceof LogError && log.firstOffset > startOffset;
-    if (!(error instanceof Abandoned) && !log.closed && !isOvertaken) throw error;
+    const startAdvanced = error instanceof LogError && log.firstOffset > startOffset;
+    if (!(error instanceof CompactionAbortedError) && !log.closed && !startAdvanced) throw error;
   }
-  if (!foundRows && attempts > 1) return compactRows(parts, log, nowMs, attempts - 1);
+  if (!foundRows && attempts > 1) return compactRows(deps, log, nowMs, attempts - 1);
   return compaction.result(cleanable.firstDirty);
 }
 
 class RowCompaction {
-  readonly #parts: CompactionParts;
-  readonly #log: LogToCompact;
+  readonly #deps: CompactionDeps;
+  readonly #log: CompactableRows;
   readonly #nowMs: number;
   readonly #cleaner: BatchCleaner;
-  readonly #scratch = new Scratch();
+  readonly #scratch = new ScratchBuffer();
   #bytesBefore = 0;
   #bytesAfter = 0;
   #passes = 0;
   #cleanedTo: number | undefined;
 
-  constructor(parts: CompactionParts, log: LogToCompact, nowMs: number) {
-    this.#parts = parts;
+  constructor(deps: CompactionDeps, log: CompactableRows, nowMs: number) {
+    this.#deps = deps;
     this.#log = log;
     this.#nowMs = nowMs;
     this.#cleaner = new BatchCleaner({
-      slices: new Slices(parts.clock, () => parts.cleaner().ioBytesPerSecond),
-      goOn: () => this.#goOn(),
-      unreadable: ({ message }) =>
-        parts.logger?.warn(
+      slicer: new TimeSlicer(deps.clock, () => deps.cleaner().ioBytesPerSecond),
+      throwIfAborted: () => this.#throwIfAborted(),
+      onUnreadable: ({ message }) =>
+        deps.logger?.warn(
           { event: 'compaction.batch_unreadable', partition: log.name, reason: message },
           'compaction skipped a batch with unreadable records',
         ),
@@ -183,9 +183,9 @@ class RowCompaction {
   }
 
   /** Returns false if the rows were replaced concurrently. */
-  async run({ spans, firstDirty, endOffset }: Cleanable): Promise<boolean> {
+  async run({ spans, firstDirty, endOffset }: CleanableRows): Promise<boolean> {
     if (firstDirty >= endOffset) return true;
-    const { keys, upTo } = await this.#map(spans, firstDirty, endOffset);
+    const { keys, upTo } = await this.#buildKeyMap(spans, firstDirty, endOffset);
     const rules = {
       keys,
       mappedTo: upTo,
@@ -193,7 +193,7 @@ class RowCompaction {
       nowMs: this.#nowMs,
       // A delete horizon is a timestamp, so it counts from the real wall clock even while deletion lags.
       deleteRetentionMs:
-        Math.max(0, this.#log.config.deleteRetentionMs) + (this.#parts.clock.expiryLagMs?.() ?? 0),
+        Math.max(0, this.#log.config.deleteRetentionMs) + (this.#deps.clock.expiryLagMs?.() ?? 0),
       lastOfProducer: (producerId: number) => this.#log.lastOfProducer(producerId),
       scratch: this.#scratch,
     };
@@ -207,18 +207,18 @@ class RowCompaction {
    * must not be removed before the records that it deletes.
    * @throws LogError `NO_SPACE`
    */
-  async #map(
+  async #buildKeyMap(
     spans: readonly Span[],
     from: number,
     endOffset: number,
   ): Promise<{ readonly keys: KeyMap; readonly upTo: number }> {
-    const { dedupeBufferBytes, dedupeLoadFactor } = this.#parts.cleaner();
+    const { dedupeBufferBytes, dedupeLoadFactor } = this.#deps.cleaner();
     let upTo = endOffset;
     let maxBytes = dedupeBufferBytes;
     for (;;) {
       this.#passes += 1;
       const keys = new KeyMap(maxBytes, dedupeLoadFactor, upTo - from);
-      const mappedTo = await this.#fill(keys, from, upTo);
+      const mappedTo = await this.#fillKeyMap(keys, from, upTo);
       if (mappedTo >= upTo) return { keys, upTo };
       const fitting = spans.findLast(({ nextOffset }) => nextOffset > from && nextOffset <= mappedTo);
       if (fitting === undefined) maxBytes *= 2;
@@ -235,11 +235,11 @@ class RowCompaction {
   /**
    * Adds the keys from `from` on to the map. Returns the offset at which the map filled up, or `endOffset`.
    */
-  async #fill(keys: KeyMap, from: number, endOffset: number): Promise<number> {
-    const fates = new TransactionFates(await this.#log.aborted.find(from, endOffset));
+  async #fillKeyMap(keys: KeyMap, from: number, endOffset: number): Promise<number> {
+    const outcomes = new TransactionOutcomes(await this.#log.aborted.find(from, endOffset));
     let fullAt: number | undefined;
     await this.#read(from, endOffset, async (bytes, at, size) => {
-      fullAt = await this.#cleaner.note(bytes, at, size, from, keys, fates);
+      fullAt = await this.#cleaner.mapKeys(bytes, at, size, from, keys, outcomes);
       return fullAt === undefined;
     });
     return fullAt ?? endOffset;
@@ -247,10 +247,10 @@ class RowCompaction {
 
   /** Rewrites all rows below `upTo`. Returns false if they were replaced concurrently. */
   async #rewrite(spans: readonly Span[], upTo: number, rules: FilterRules): Promise<boolean> {
-    const { mergedMaxBytes } = this.#parts.settings;
+    const { mergedMaxBytes } = this.#deps.config;
     const [first] = spans;
     assert(first !== undefined, 'expected at least one row to compact');
-    const fates = new TransactionFates(await this.#log.aborted.find(first.baseOffset, upTo));
+    const outcomes = new TransactionOutcomes(await this.#log.aborted.find(first.baseOffset, upTo));
     let row = new CompactedRow(first.baseOffset);
     for (const span of spans) {
       if (span.baseOffset >= upTo) break;
@@ -259,14 +259,14 @@ class RowCompaction {
         row = new CompactedRow(span.baseOffset);
       }
       await this.#read(span.baseOffset, span.nextOffset, async (bytes, at, size) => {
-        const { left, aborted } = await this.#cleaner.filter(bytes, at, size, rules, fates);
+        const { filtered, aborted } = await this.#cleaner.filter(bytes, at, size, rules, outcomes);
         if (aborted !== undefined) row.abortMarkers.push(aborted.lastOffset);
-        if (left === 'keep') row.add(bytes.subarray(at, at + size));
+        if (filtered === 'keep') row.add(bytes.subarray(at, at + size));
         else row.changed = true;
-        if (typeof left !== 'string') row.add(left);
+        if (typeof filtered !== 'string') row.add(filtered);
         return true;
       });
-      row.covers(span);
+      row.finishSpan(span);
     }
     return this.#replace(row);
   }
@@ -274,14 +274,14 @@ class RowCompaction {
   async #replace(row: CompactedRow): Promise<boolean> {
     this.#bytesBefore += row.lengthBefore;
     this.#bytesAfter += row.length;
-    if (!row.isNews) return true;
-    const { objects, ids, settings } = this.#parts;
-    const id = row.length > settings.mergedInlineMaxBytes ? await ids.take() : undefined;
+    if (!row.needsWrite) return true;
+    const { objects, ids, config } = this.#deps;
+    const id = row.length > config.mergedInlineMaxBytes ? await ids.allocate() : undefined;
     if (id !== undefined)
-      await writeObject(objects, ids, id, [{ partition: this.#log.number, buffers: row.buffers }]);
-    this.#goOn();
+      await writeObject(objects, ids, id, [{ partition: this.#log.logId, buffers: row.buffers }]);
+    this.#throwIfAborted();
     if (!(await this.#replaceInTables(row, id?.id))) return false;
-    this.#log.compacted(row.baseOffset, row.nextOffset, row.abortMarkers, row.length - row.lengthBefore);
+    this.#log.onCompacted(row.baseOffset, row.nextOffset, row.abortMarkers, row.length - row.lengthBefore);
     return true;
   }
 
@@ -289,20 +289,20 @@ class RowCompaction {
    * Retries until the outcome is known, because it determines which aborted transactions consumers are sent.
    */
   async #replaceInTables(row: CompactedRow, object: string | undefined): Promise<boolean> {
-    const { upkeep, sequencer, database } = this.#parts;
+    const { maintenance, sequencer, database } = this.#deps;
     const replacement = row.replacement(this.#log, object);
     for (let attempt = 1; !this.#log.closed; attempt++) {
       try {
-        if ((await upkeep.replace(replacement)) === 'done') return true;
+        if ((await maintenance.replace(replacement)) === 'done') return true;
         // An earlier attempt may have succeeded without its response arriving.
-        const [found] = await sequencer.spans(this.#log.number, row.baseOffset, 1);
+        const [found] = await sequencer.spans(this.#log.logId, row.baseOffset, 1);
         return attempt > 1 && found?.level === 2 && found.nextOffset === row.nextOffset;
       } catch (error) {
         if (!(error instanceof DatabaseError)) throw error;
-        await database.pause(attempt, error);
+        await database.backOff(attempt, error);
       }
     }
-    throw new Abandoned();
+    throw new CompactionAbortedError();
   }
 
   /** Visits the batches in [from, to) until the visitor returns false. */
@@ -311,22 +311,22 @@ class RowCompaction {
     to: number,
     visit: (bytes: Uint8Array, at: number, size: number) => Promise<boolean>,
   ): Promise<void> {
-    let before: StoredPiece | undefined;
+    let previous: StoredChunk | undefined;
     for (let offset = from; offset < to;) {
-      const piece = await this.#parts.stored.read(this.#log.number, offset, before);
-      this.#goOn();
-      if (piece === undefined) return;
-      for (const [i, at] of piece.starts.entries()) {
-        if (piece.baseOffsets[i]! >= to) return;
-        if (!(await visit(piece.bytes, at, batchSizeInBytes(piece.bytes, at)))) return;
+      const chunk = await this.#deps.stored.read(this.#log.logId, offset, previous);
+      this.#throwIfAborted();
+      if (chunk === undefined) return;
+      for (const [i, at] of chunk.starts.entries()) {
+        if (chunk.baseOffsets[i]! >= to) return;
+        if (!(await visit(chunk.bytes, at, batchSizeInBytes(chunk.bytes, at)))) return;
       }
-      offset = piece.toOffset;
-      before = piece;
+      offset = chunk.toOffset;
+      previous = chunk;
     }
   }
 
-  #goOn(): void {
-    if (this.#log.closed || !this.#log.config.compacts || !this.#parts.cleaner().enabled)
-      throw new Abandoned();
+  #throwIfAborted(): void {
+    if (this.#log.closed || !this.#log.config.compacts || !this.#deps.cleaner().enabled)
+      throw new CompactionAbortedError();
   }
 }

@@ -1,6 +1,6 @@
 // Builds the compacted row that replaces one or more rows.
-import { RowParts } from './row-parts.ts';
-import type { Owned, Span } from './sequencer.ts';
+import { RowPartsBuilder } from './row-parts.ts';
+import type { OwnedPartition, Span } from './sequencer.ts';
 import type { Replacement } from './upkeep.ts';
 
 export class CompactedRow {
@@ -15,7 +15,7 @@ export class CompactedRow {
   /** Offsets of the abort markers that consumers still need. */
   readonly abortMarkers: number[] = [];
   readonly buffers: Uint8Array[] = [];
-  readonly #parts = new RowParts();
+  readonly #parts = new RowPartsBuilder();
   #wasCompacted = true;
 
   constructor(baseOffset: number) {
@@ -31,7 +31,7 @@ export class CompactedRow {
   }
 
   /** Records that all surviving batches of the span have been added. */
-  covers({ nextOffset, length, level }: Span): void {
+  finishSpan({ nextOffset, length, level }: Span): void {
     this.nextOffset = nextOffset;
     this.lengthBefore += length;
     this.replaces += 1;
@@ -39,14 +39,14 @@ export class CompactedRow {
   }
 
   /** False if this row is identical to the single, already compacted row that it would replace. */
-  get isNews(): boolean {
+  get needsWrite(): boolean {
     return this.changed || this.replaces > 1 || !this.#wasCompacted;
   }
 
-  replacement({ number, leaderEpoch }: Owned, object: string | undefined): Replacement {
+  replacement({ logId, leaderEpoch }: OwnedPartition, object: string | undefined): Replacement {
     const { baseOffset, nextOffset, length, replaces, abortMarkers } = this;
     const row = {
-      number,
+      logId,
       leaderEpoch,
       baseOffset,
       nextOffset,

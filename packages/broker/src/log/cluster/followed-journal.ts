@@ -8,26 +8,26 @@
 // Invariants:
 // - Each poll reads the rows and the journal from the same snapshot, so there is no gap between them.
 // - An end offset is reported only once it is as durable as an acknowledged write.
-import { storedRow, type JournalPiece, type JournalPlace } from './journal.ts';
+import { toStoredRow, type JournalRange, type JournalPosition } from './journal.ts';
 import type { SequencerTables } from './sequencer-tables.ts';
-import type { CommitRow, Ends, RowLimits, StoredRow } from './sequencer.ts';
+import type { CommitRow, OffsetRange, RowLimits, StoredRow } from './sequencer.ts';
 
 /** The number of bytes to prefetch per poll, across all partitions. The rest is fetched on demand. */
-const FETCHED_BYTES = 4 * 1024 * 1024;
+const PREFETCH_BYTES = 4 * 1024 * 1024;
 
-interface NotedRow extends CommitRow, JournalPlace {
+interface PendingRow extends CommitRow, JournalPosition {
   bytes: Uint8Array | undefined;
 }
 
-type Tables = Pick<SequencerTables, 'follow' | 'noted' | 'confirm'>;
+type Tables = Pick<SequencerTables, 'follow' | 'readJournalBytes' | 'awaitReplication'>;
 
 export class FollowedJournal {
   readonly #tables: Tables;
   /** By log ID: the rows that were still in the journal at the last poll, in offset order. */
-  #rows: ReadonlyMap<number, readonly NotedRow[]> = new Map();
+  #rows: ReadonlyMap<number, readonly PendingRow[]> = new Map();
   /** By writer: the last fencing token seen. */
-  #turns: ReadonlyMap<string, number> = new Map();
-  #ends: ReadonlyMap<number, Ends> = new Map();
+  #fencingTokens: ReadonlyMap<string, number> = new Map();
+  #ends: ReadonlyMap<number, OffsetRange> = new Map();
 
   constructor(tables: Tables) {
     this.#tables = tables;
@@ -38,76 +38,76 @@ export class FollowedJournal {
    * partitions are omitted from the result.
    * @throws DatabaseError
    */
-  async look(numbers: readonly number[]): Promise<ReadonlyMap<number, Ends>> {
+  async poll(logIds: readonly number[]): Promise<ReadonlyMap<number, OffsetRange>> {
     // Commits seen earlier may contain rows of a partition that was not followed at the time.
-    const isNew = numbers.some((number) => !this.#rows.has(number));
-    const turns = new Map(isNew ? [] : this.#turns);
-    const { settled, commits } = await this.#tables.follow(numbers, turns);
-    const fresh: NotedRow[] = [];
-    for (const { writer, turn, rows } of commits) {
-      turns.set(writer, turn);
-      for (const row of rows) fresh.push({ ...row, writer, turn, bytes: undefined });
+    const isNew = logIds.some((logId) => !this.#rows.has(logId));
+    const fencingTokens = new Map(isNew ? [] : this.#fencingTokens);
+    const { materialized, commits } = await this.#tables.follow(logIds, fencingTokens);
+    const newRows: PendingRow[] = [];
+    for (const { writer, fencingToken, rows } of commits) {
+      fencingTokens.set(writer, fencingToken);
+      for (const row of rows) newRows.push({ ...row, writer, fencingToken, bytes: undefined });
     }
-    const rows = new Map<number, readonly NotedRow[]>();
-    const ends = new Map<number, Ends>();
-    for (const [number, { startOffset, nextOffset }] of settled) {
-      const known = isNew ? [] : this.#rows.get(number)!;
-      const noted = [...known, ...fresh.filter((row) => row.number === number)];
-      const left = noted.filter(({ baseOffset }) => baseOffset >= nextOffset);
-      rows.set(number, left);
-      ends.set(number, { startOffset, nextOffset: left.at(-1)?.nextOffset ?? nextOffset });
+    const rows = new Map<number, readonly PendingRow[]>();
+    const ends = new Map<number, OffsetRange>();
+    for (const [logId, { startOffset, nextOffset }] of materialized) {
+      const known = isNew ? [] : this.#rows.get(logId)!;
+      const candidates = [...known, ...newRows.filter((row) => row.logId === logId)];
+      const remaining = candidates.filter(({ baseOffset }) => baseOffset >= nextOffset);
+      rows.set(logId, remaining);
+      ends.set(logId, { startOffset, nextOffset: remaining.at(-1)?.nextOffset ?? nextOffset });
     }
-    if ([...ends].some(([number, { nextOffset }]) => nextOffset !== this.#ends.get(number)?.nextOffset))
-      await Promise.all([this.#tables.confirm(), this.#fetch(fresh)]);
+    if ([...ends].some(([logId, { nextOffset }]) => nextOffset !== this.#ends.get(logId)?.nextOffset))
+      await Promise.all([this.#tables.awaitReplication(), this.#prefetch(newRows)]);
     this.#rows = rows;
-    this.#turns = turns;
+    this.#fencingTokens = fencingTokens;
     this.#ends = ends;
     return ends;
   }
 
-  async #fetch(rows: readonly NotedRow[]): Promise<void> {
+  async #prefetch(rows: readonly PendingRow[]): Promise<void> {
     let length = 0;
-    const wanted = rows.filter((row) => row.object === undefined && (length += row.length) <= FETCHED_BYTES);
-    const pieces = await this.#noted(wanted);
-    for (const [i, bytes] of (pieces ?? []).entries()) wanted[i]!.bytes = bytes;
+    const wanted = rows.filter((row) => row.object === undefined && (length += row.length) <= PREFETCH_BYTES);
+    const ranges = await this.#readJournalBytes(wanted);
+    for (const [i, bytes] of (ranges ?? []).entries()) wanted[i]!.bytes = bytes;
   }
 
-  async #noted(pieces: readonly JournalPiece[]): Promise<readonly Uint8Array[] | undefined> {
-    return pieces.length === 0 ? [] : this.#tables.noted(pieces);
+  async #readJournalBytes(ranges: readonly JournalRange[]): Promise<readonly Uint8Array[] | undefined> {
+    return ranges.length === 0 ? [] : this.#tables.readJournalBytes(ranges);
   }
 
   /**
    * Returns the journal rows of a partition, starting with the row that contains `offset`. Returns undefined
    * if that row has been materialized or is unknown.
    */
-  async rows(number: number, offset: number, limits: RowLimits): Promise<readonly StoredRow[] | undefined> {
-    const noted = this.#rows.get(number) ?? [];
-    const first = noted.findIndex(({ nextOffset }) => nextOffset > offset);
-    if (first === -1 || noted[first]!.baseOffset > offset) return undefined;
+  async rows(logId: number, offset: number, limits: RowLimits): Promise<readonly StoredRow[] | undefined> {
+    const pending = this.#rows.get(logId) ?? [];
+    const first = pending.findIndex(({ nextOffset }) => nextOffset > offset);
+    if (first === -1 || pending[first]!.baseOffset > offset) return undefined;
     let length = 0;
-    const taken = noted.slice(first, first + limits.maxRows).filter((row) => {
+    const selected = pending.slice(first, first + limits.maxRows).filter((row) => {
       const isWanted = length < limits.maxBytes;
       length += row.length;
       return isWanted;
     });
     // The read cache keeps the bytes from now on. Detach them before the await, so that no other reader gets
     // them.
-    const known = taken.map((row) => {
+    const known = selected.map((row) => {
       const { bytes } = row;
       row.bytes = undefined;
       return bytes;
     });
-    const unread = taken.filter((_, i) => known[i] === undefined);
+    const unread = selected.filter((_, i) => known[i] === undefined);
     // For rows in objects, only check that the journal entry still exists. If not, the object may have been
     // replaced.
-    const pieces = await this.#noted(
+    const ranges = await this.#readJournalBytes(
       unread.map((row) => (row.object === undefined ? row : { ...row, length: 0 })),
     );
-    if (pieces === undefined) return undefined;
-    const fetched = pieces.values();
-    return taken.map((row, i) => {
+    if (ranges === undefined) return undefined;
+    const fetched = ranges.values();
+    return selected.map((row, i) => {
       const bytes = known[i] ?? fetched.next().value;
-      return storedRow(row, row.object === undefined ? bytes : undefined);
+      return toStoredRow(row, row.object === undefined ? bytes : undefined);
     });
   }
 }

@@ -8,7 +8,7 @@
 import { batchBaseOffset, batchLeaderEpoch } from '@moldau/protocol/records/batch-header.ts';
 import { DatabaseError } from '../../database/database.ts';
 import type { AbortedTransaction } from '../aborted-transaction.ts';
-import { LeaderEpochs } from '../leader-epochs.ts';
+import { LeaderEpochCache } from '../leader-epochs.ts';
 import {
   LogError,
   type FoundBatch,
@@ -18,51 +18,51 @@ import {
   type PartitionLog,
   type ReadLimits,
 } from '../partition-log.ts';
-import { NOTHING } from '../piece.ts';
+import { EMPTY_SLICE } from '../piece.ts';
 import { AbortedTransactions } from './aborted-transactions.ts';
 import type { ReadCache } from './read-cache.ts';
-import { expectStored, readStored, type StoredLog } from './read-stored.ts';
-import type { Ends, FollowedPartition, Sequencer } from './sequencer.ts';
+import { prefetchStored, readStored, type StoredLog } from './read-stored.ts';
+import type { OffsetRange, FollowedPartition, Sequencer } from './sequencer.ts';
 
 /**
  * Reopen the log once it holds this many aborted transactions in memory. The leader has saved the older ones
  * in PostgreSQL.
  */
-const MANY_ABORTED = 10_000;
+const MAX_ABORTED_IN_MEMORY = 10_000;
 
-export interface FollowedLogParts {
+export interface FollowedLogDeps {
   readonly sequencer: Sequencer;
   readonly cache: ReadCache;
 }
 
 export class FollowedPartitionLog implements PartitionLog, StoredLog {
   readonly id: PartitionId;
-  readonly number: number;
-  readonly damage = undefined;
-  readonly epochs: LeaderEpochs;
+  readonly logId: number;
+  readonly offlineError = undefined;
+  readonly epochs: LeaderEpochCache;
   readonly aborted: AbortedTransactions;
   readonly sizeInBytes: number;
   startOffset: number;
   endOffset: number;
-  readonly #parts: FollowedLogParts;
+  readonly #deps: FollowedLogDeps;
   readonly #observer: LogObserver;
 
   /** The caller must replay the batches between the snapshot and `found.nextOffset`. */
-  constructor(parts: FollowedLogParts, id: PartitionId, found: FollowedPartition, observer: LogObserver) {
-    this.#parts = parts;
+  constructor(deps: FollowedLogDeps, id: PartitionId, found: FollowedPartition, observer: LogObserver) {
+    this.#deps = deps;
     this.#observer = observer;
     this.id = id;
-    this.number = found.number;
+    this.logId = found.logId;
     this.startOffset = found.startOffset;
     this.endOffset = found.nextOffset;
     this.sizeInBytes = found.sizeInBytes;
-    this.epochs = new LeaderEpochs(found.snapshot?.epochs);
-    this.aborted = new AbortedTransactions(parts.sequencer, found);
+    this.epochs = new LeaderEpochCache(found.snapshot?.epochs);
+    this.aborted = new AbortedTransactions(deps.sequencer, found);
   }
 
   /** True if the log should be reopened to free memory. */
-  get worn(): boolean {
-    return this.aborted.recent > MANY_ABORTED;
+  get needsReopen(): boolean {
+    return this.aborted.recent > MAX_ABORTED_IN_MEMORY;
   }
 
   get durableEndOffset(): number {
@@ -85,20 +85,20 @@ export class FollowedPartitionLog implements PartitionLog, StoredLog {
    * Replays the committed batches up to `nextOffset`.
    * @throws LogError. Batches replayed before the error remain applied.
    */
-  async follow({ startOffset, nextOffset }: Ends): Promise<void> {
-    const { cache } = this.#parts;
+  async follow({ startOffset, nextOffset }: OffsetRange): Promise<void> {
+    const { cache } = this.#deps;
     while (this.endOffset < nextOffset) {
-      const known = cache.find(this, this.endOffset);
-      const piece = known ?? (await cache.load(this, this.endOffset));
-      if (piece === undefined) break;
-      for (const [i, at] of piece.starts.entries()) {
+      const cached = cache.find(this, this.endOffset);
+      const chunk = cached ?? (await cache.load(this, this.endOffset));
+      if (chunk === undefined) break;
+      for (const [i, at] of chunk.starts.entries()) {
         // Batches at or after `nextOffset` may not be confirmed as durable yet.
-        if (piece.baseOffsets[i]! < this.endOffset || piece.baseOffsets[i]! >= nextOffset) continue;
-        this.epochs.assign(batchLeaderEpoch(piece.bytes, at), batchBaseOffset(piece.bytes, at));
-        this.#observer.replay(piece.bytes, at);
+        if (chunk.baseOffsets[i]! < this.endOffset || chunk.baseOffsets[i]! >= nextOffset) continue;
+        this.epochs.assign(batchLeaderEpoch(chunk.bytes, at), batchBaseOffset(chunk.bytes, at));
+        this.#observer.replay(chunk.bytes, at);
       }
-      if (known === undefined) piece.memory?.release();
-      this.endOffset = Math.min(piece.toOffset, nextOffset);
+      if (cached === undefined) chunk.memory?.release();
+      this.endOffset = Math.min(chunk.toOffset, nextOffset);
       this.#observer.durable(this.endOffset);
     }
     if (startOffset <= this.startOffset) return;
@@ -109,20 +109,20 @@ export class FollowedPartitionLog implements PartitionLog, StoredLog {
 
   read(offset: number, limits: ReadLimits): LogSlice | Promise<LogSlice> {
     const upToOffset = Math.min(limits.upToOffset, this.endOffset);
-    if (offset >= upToOffset || offset < this.startOffset) return NOTHING;
-    return readStored(this.#parts.cache, this, offset, { ...limits, upToOffset });
+    if (offset >= upToOffset || offset < this.startOffset) return EMPTY_SLICE;
+    return readStored(this.#deps.cache, this, offset, { ...limits, upToOffset });
   }
 
-  expectRead(offset: number): boolean {
-    return expectStored(this.#parts.cache, this, offset);
+  prefetch(offset: number): boolean {
+    return prefetchStored(this.#deps.cache, this, offset);
   }
 
-  endOffsetOfEpoch(epoch: number): { readonly epoch: number; readonly endOffset: number } | undefined {
-    return this.epochs.endOffsetOf(epoch, this.endOffset);
+  endOffsetForEpoch(epoch: number): { readonly epoch: number; readonly endOffset: number } | undefined {
+    return this.epochs.endOffsetFor(epoch, this.endOffset);
   }
 
-  noteAborted(transaction: AbortedTransaction): void {
-    this.aborted.note(transaction);
+  recordAborted(transaction: AbortedTransaction): void {
+    this.aborted.add(transaction);
   }
 
   abortedTransactions(
@@ -130,45 +130,45 @@ export class FollowedPartitionLog implements PartitionLog, StoredLog {
     upToOffset: number,
   ): readonly AbortedTransaction[] | Promise<readonly AbortedTransaction[]> {
     const found = this.aborted.find(fromOffset, upToOffset);
-    return found instanceof Promise ? asLogErrors(() => found) : found;
+    return found instanceof Promise ? wrapDatabaseErrors(() => found) : found;
   }
 
   append(): void {
-    throw this.#notLed();
+    throw this.#notLeaderError();
   }
 
-  bring(): void {
-    throw this.#notLed();
+  importBatches(): void {
+    throw this.#notLeaderError();
   }
 
   findByTimestamp(): Promise<FoundBatch | undefined> {
-    return Promise.reject(this.#notLed());
+    return Promise.reject(this.#notLeaderError());
   }
 
   findMaxTimestamp(): Promise<FoundBatch | undefined> {
-    return Promise.reject(this.#notLed());
+    return Promise.reject(this.#notLeaderError());
   }
 
   deleteBefore(): Promise<void> {
-    return Promise.reject(this.#notLed());
+    return Promise.reject(this.#notLeaderError());
   }
 
   applyRetention(): Promise<number> {
-    return Promise.reject(this.#notLed());
+    return Promise.reject(this.#notLeaderError());
   }
 
   compact(): Promise<never> {
-    return Promise.reject(this.#notLed());
+    return Promise.reject(this.#notLeaderError());
   }
 
   configure(): void {}
 
-  #notLed(): LogError {
+  #notLeaderError(): LogError {
     return new LogError('FENCED', `${this.id.topic}-${this.id.partition} is read-only on this broker, which is not its leader.`);
   }
 }
 
-export async function asLogErrors<Result>(work: () => Promise<Result>): Promise<Result> {
+export async function wrapDatabaseErrors<Result>(work: () => Promise<Result>): Promise<Result> {
   try {
     return await work();
   } catch (error) {

@@ -25,68 +25,68 @@ import { DatabaseError } from '../../database/database.ts';
 import type { Clock, Timer } from '@moldau/runtime';
 import { LogError } from '../partition-log.ts';
 import { InlineBudget } from './inline-budget.ts';
-import type { Outage } from './outage.ts';
+import type { OutageTracker } from './outage.ts';
 import { takeSection, type CommitMember, type Section } from './section.ts';
 import type { CommitGroup, CommitRow, Sequencer } from './sequencer.ts';
-import type { SharedLogSettings } from './settings.ts';
-import { UploadPace } from './upload-pace.ts';
-import type { Upload, Uploads } from './uploads.ts';
+import type { ClusterLogConfig } from './settings.ts';
+import { UploadPacer } from './upload-pace.ts';
+import type { Upload, UploadQueue } from './uploads.ts';
 
 /**
  * Under load, writes up to this size (offset commits, markers, single records) are still committed inline.
  */
-const CROWDED_INLINE_BYTES = 4 * 1024;
+const CONGESTED_INLINE_BYTES = 4 * 1024;
 
-export interface GroupCommitParts {
+export interface GroupCommitDeps {
   readonly clock: Clock;
   readonly sequencer: Sequencer;
-  readonly uploads: Uploads;
-  readonly database: Outage;
-  readonly settings: SharedLogSettings;
+  readonly uploads: UploadQueue;
+  readonly database: OutageTracker;
+  readonly config: ClusterLogConfig;
   /** Called if PostgreSQL has lost data that it had confirmed. The process must stop. */
   readonly onFatal: (reason: LogError) => void;
 }
 
 export class GroupCommit {
-  readonly #parts: GroupCommitParts;
+  readonly #deps: GroupCommitDeps;
   readonly #budget: InlineBudget;
-  readonly #pace: UploadPace;
-  #waiting: CommitMember[] = [];
+  readonly #pacer: UploadPacer;
+  #pending: CommitMember[] = [];
   #scheduled = false;
   #running = false;
   /** True if more work arrived during the current run. */
-  #again = false;
+  #rerun = false;
   #stopped = false;
   #uploadTimer: Timer | undefined;
-  #settled: (() => void)[] = [];
+  #waiters: (() => void)[] = [];
   /** The number of commits since startup. */
   count = 0;
 
-  constructor(parts: GroupCommitParts) {
-    this.#parts = parts;
-    this.#budget = new InlineBudget(parts.clock, parts.settings);
-    this.#pace = new UploadPace(parts.clock, parts.settings);
+  constructor(deps: GroupCommitDeps) {
+    this.#deps = deps;
+    this.#budget = new InlineBudget(deps.clock, deps.config);
+    this.#pacer = new UploadPacer(deps.clock, deps.config);
   }
 
   /** True if every appended batch has been committed or discarded. */
   get idle(): boolean {
-    return !this.#running && this.#waiting.length === 0 && this.#parts.uploads.count === 0;
+    return !this.#running && this.#pending.length === 0 && this.#deps.uploads.count === 0;
   }
 
   add(member: CommitMember): void {
     if (!member.waiting) {
       member.waiting = true;
-      this.#waiting.push(member);
+      this.#pending.push(member);
     }
     this.schedule();
   }
 
   /** Schedules a commit for after the currently ready I/O has been handled. */
   schedule(): void {
-    if (this.#running) this.#again = true;
+    if (this.#running) this.#rerun = true;
     if (this.#scheduled || this.#running || this.#stopped) return;
     this.#scheduled = true;
-    this.#parts.clock.defer(() => {
+    this.#deps.clock.defer(() => {
       this.#scheduled = false;
       void this.#run();
     });
@@ -94,7 +94,7 @@ export class GroupCommit {
 
   /** Resolves when the in-flight commit finishes, or the next one if none is in flight. */
   next(): Promise<void> {
-    return new Promise((resolve) => this.#settled.push(resolve));
+    return new Promise((resolve) => this.#waiters.push(resolve));
   }
 
   stop(): void {
@@ -107,48 +107,48 @@ export class GroupCommit {
     if (this.#stopped) return;
     this.#running = true;
     try {
-      const mostOfOne = this.#inlineLimit();
-      const inline = this.#takeInline(mostOfOne);
-      this.#lookAgain(this.#upload(mostOfOne));
-      const finished = this.#parts.uploads.takeFinished();
-      if (this.#pace.stalledInMs === 0) inline.push(...this.#takeStuck(mostOfOne));
+      const maxPartitionBytes = this.#inlineLimit();
+      const inline = this.#takeInline(maxPartitionBytes);
+      this.#scheduleRecheck(this.#upload(maxPartitionBytes));
+      const finished = this.#deps.uploads.takeFinished();
+      if (this.#pacer.stalledInMs === 0) inline.push(...this.#takeStuck(maxPartitionBytes));
       if (inline.length > 0 || finished.length > 0) {
         await this.#commit(inline, finished);
         this.count += 1;
-        this.#again = true;
+        this.#rerun = true;
       }
     } catch (error) {
       if (!(error instanceof LogError)) throw error;
       this.stop();
-      this.#parts.onFatal(error);
+      this.#deps.onFatal(error);
     } finally {
       this.#running = false;
       this.#wake();
     }
     // Batches that wait for an upload are reconsidered when an upload finishes or the upload timer fires.
-    if (this.#again) this.schedule();
-    this.#again = false;
+    if (this.#rerun) this.schedule();
+    this.#rerun = false;
   }
 
   /** Takes the pending batches of the partitions that fit inline. Other partitions stay pending. */
-  #takeInline(mostOfOne: number): Section[] {
-    const { room } = this.#budget;
+  #takeInline(maxPartitionBytes: number): Section[] {
+    const { availableBytes } = this.#budget;
     const sections: Section[] = [];
-    const left: CommitMember[] = [];
+    const remaining: CommitMember[] = [];
     let bytes = 0;
-    for (const member of this.#waiting) {
+    for (const member of this.#pending) {
       const { untakenBytes } = member;
-      if (member.gone || untakenBytes === 0) {
+      if (member.inactive || untakenBytes === 0) {
         member.waiting = false;
-      } else if (member.uploads === 0 && untakenBytes <= mostOfOne && bytes + untakenBytes <= room) {
+      } else if (member.uploads === 0 && untakenBytes <= maxPartitionBytes && bytes + untakenBytes <= availableBytes) {
         member.waiting = false;
         bytes += untakenBytes;
         sections.push(takeSection(member, Infinity));
       } else {
-        left.push(member);
+        remaining.push(member);
       }
     }
-    this.#waiting = left;
+    this.#pending = remaining;
     this.#budget.spend(bytes);
     return sections;
   }
@@ -159,27 +159,27 @@ export class GroupCommit {
    * batches would load PostgreSQL for no benefit. The limit is not lowered while object storage is stalled.
    */
   #inlineLimit(): number {
-    const { inlinePartitionMaxBytes } = this.#parts.settings;
+    const { inlinePartitionMaxBytes } = this.#deps.config;
     let bytes = 0;
-    for (const { untakenBytes } of this.#waiting)
+    for (const { untakenBytes } of this.#pending)
       if (untakenBytes <= inlinePartitionMaxBytes) bytes += untakenBytes;
-    const isCrowded = bytes > this.#budget.room && this.#pace.stalledInMs > 0;
-    return isCrowded ? Math.min(inlinePartitionMaxBytes, CROWDED_INLINE_BYTES) : inlinePartitionMaxBytes;
+    const isCongested = bytes > this.#budget.availableBytes && this.#pacer.stalledInMs > 0;
+    return isCongested ? Math.min(inlinePartitionMaxBytes, CONGESTED_INLINE_BYTES) : inlinePartitionMaxBytes;
   }
 
   /**
    * Starts uploading the batches that do not fit inline, unless it is better to linger. Returns the linger
    * time in ms.
    */
-  #upload(mostOfOne: number): number {
-    const { settings, uploads } = this.#parts;
+  #upload(maxPartitionBytes: number): number {
+    const { config, uploads } = this.#deps;
     // A small write that follows an upload is committed inline once that upload finishes.
-    const bulk = this.#waiting.filter((member) => member.uploads === 0 || member.untakenBytes > mostOfOne);
-    if (bulk.length === 0 || uploads.count >= settings.maxUploads) return Infinity;
-    const waitMs = this.#pace.waitFor(bulk.reduce((sum, member) => sum + member.untakenBytes, 0));
+    const bulk = this.#pending.filter((member) => member.uploads === 0 || member.untakenBytes > maxPartitionBytes);
+    if (bulk.length === 0 || uploads.count >= config.maxUploads) return Infinity;
+    const waitMs = this.#pacer.lingerMs(bulk.reduce((sum, member) => sum + member.untakenBytes, 0));
     if (waitMs > 0) return waitMs;
-    this.#pace.begun();
-    uploads.begin(takeSections(bulk, settings.objectMaxBytes));
+    this.#pacer.onUploadStarted();
+    uploads.begin(takeSections(bulk, config.objectMaxBytes));
     return Infinity;
   }
 
@@ -187,52 +187,52 @@ export class GroupCommit {
    * Schedules a run after `waitMs`, or when object storage would be considered stalled. During a stall, it
    * polls for inline budget.
    */
-  #lookAgain(waitMs: number): void {
-    const { clock, settings } = this.#parts;
-    const ms = Math.min(waitMs, Math.max(this.#pace.stalledInMs, settings.uploadWaitMs));
+  #scheduleRecheck(waitMs: number): void {
+    const { clock, config } = this.#deps;
+    const ms = Math.min(waitMs, Math.max(this.#pacer.stalledInMs, config.uploadWaitMs));
     this.#uploadTimer?.cancel();
     this.#uploadTimer = ms === Infinity ? undefined : clock.setTimer(ms, () => this.schedule());
   }
 
-  #takeStuck(mostOfOne: number): Section[] {
-    const sections = this.#parts.uploads.takeStuck(this.#budget.room, mostOfOne);
+  #takeStuck(maxPartitionBytes: number): Section[] {
+    const sections = this.#deps.uploads.takeStuck(this.#budget.availableBytes, maxPartitionBytes);
     for (const { length } of sections) this.#budget.spend(length);
     return sections;
   }
 
   /** Retries until each section is committed, fenced or requeued for another upload. */
   async #commit(inline: readonly Section[], uploads: readonly Upload[]): Promise<void> {
-    const { sequencer, database } = this.#parts;
+    const { sequencer, database } = this.#deps;
     let finished = uploads;
-    let mayBeDone = false;
+    let mayBeCommitted = false;
     let failures = 0;
     while (!this.#stopped) {
-      const left = unsettled([...inline, ...finished.flatMap(({ sections }) => sections)]);
-      if (left.size === 0) {
-        this.#parts.uploads.done(finished);
-        this.#pace.ended(finished.length);
+      const remaining = unresolvedSections([...inline, ...finished.flatMap(({ sections }) => sections)]);
+      if (remaining.size === 0) {
+        this.#deps.uploads.done(finished);
+        this.#pacer.onUploadsFinished(finished.length);
         return;
       }
       try {
-        if (mayBeDone) {
-          await this.#ask(left);
-          mayBeDone = false;
+        if (mayBeCommitted) {
+          await this.#resolveOutcome(remaining);
+          mayBeCommitted = false;
           continue;
         }
-        const { lostObjects, refused } = await sequencer.commit(groupOf(left, finished));
-        database.worked();
+        const { lostObjects, rejected } = await sequencer.commit(buildCommitGroup(remaining, finished));
+        database.recordSuccess();
         if (lostObjects.length > 0) {
-          this.#parts.uploads.putBack(finished, new Set(lostObjects));
+          this.#deps.uploads.requeue(finished, new Set(lostObjects));
           finished = [];
           continue;
         }
-        tell(left, new Set(refused));
-        mayBeDone = refused.length > 0;
+        notifyCommitted(remaining, new Set(rejected));
+        mayBeCommitted = rejected.length > 0;
       } catch (error) {
         if (!(error instanceof DatabaseError)) throw error;
-        mayBeDone ||= error.code === 'UNKNOWN';
+        mayBeCommitted ||= error.code === 'UNKNOWN';
         failures += 1;
-        await database.pause(failures, error);
+        await database.backOff(failures, error);
       }
     }
   }
@@ -241,12 +241,12 @@ export class GroupCommit {
    * Determines definitively whether these sections were committed.
    * @throws DatabaseError, after which the caller retries
    */
-  async #ask(sections: ReadonlySet<Section>): Promise<void> {
+  async #resolveOutcome(sections: ReadonlySet<Section>): Promise<void> {
     const members = new Map(Array.from(sections, (section) => [section.member, section]));
-    const claims = await this.#parts.sequencer.claim([...members.keys()]);
-    this.#parts.database.worked();
+    const claims = await this.#deps.sequencer.claim([...members.keys()]);
+    this.#deps.database.recordSuccess();
     for (const [member, last] of members) {
-      const found = claims.get(member.number);
+      const found = claims.get(member.logId);
       if (found === undefined) {
         member.fenced();
         continue;
@@ -258,19 +258,19 @@ export class GroupCommit {
   }
 
   /** Checks that the end offset is unchanged, as no other process may write in this epoch. */
-  #expectEnd({ tail, number, leaderEpoch }: CommitMember, nextOffset: number): void {
+  #expectEnd({ tail, logId, leaderEpoch }: CommitMember, nextOffset: number): void {
     const expected = tail.at(tail.durable).baseOffset;
     if (nextOffset === expected) return;
     throw new LogError(
       'FAILED',
-      `PostgreSQL reports end offset ${nextOffset} for log ${number}, but this process is the only writer in epoch ${leaderEpoch} and expected ` + `${expected}. The database was restored from an older backup, or failed over to a standby that lacked the latest commits.`,
+      `PostgreSQL reports end offset ${nextOffset} for log ${logId}, but this process is the only writer in epoch ${leaderEpoch} and expected ` + `${expected}. The database was restored from an older backup, or failed over to a standby that lacked the latest commits.`,
     );
   }
 
   #wake(): void {
-    const settled = this.#settled;
-    this.#settled = [];
-    for (const wake of settled) wake();
+    const waiters = this.#waiters;
+    this.#waiters = [];
+    for (const wake of waiters) wake();
   }
 }
 
@@ -287,44 +287,44 @@ function takeSections(members: readonly CommitMember[], maxBytes: number): Secti
     sections.push(section);
     bytes += section.length;
   }
-  return sections.sort((left, right) => left.member.number - right.member.number);
+  return sections.sort((a, b) => a.member.logId - b.member.logId);
 }
 
 /** Returns the sections that are neither committed nor discarded. */
-function unsettled(sections: readonly Section[]): Set<Section> {
-  return new Set(sections.filter(({ member, upTo }) => !member.gone && member.tail.durable < upTo));
+function unresolvedSections(sections: readonly Section[]): Set<Section> {
+  return new Set(sections.filter(({ member, upTo }) => !member.inactive && member.tail.durable < upTo));
 }
 
 /** Notifies every partition of the commit, except the rejected ones. */
-function tell(sections: ReadonlySet<Section>, refused: ReadonlySet<number>): void {
+function notifyCommitted(sections: ReadonlySet<Section>, rejected: ReadonlySet<number>): void {
   for (const { member, upTo } of sections) {
-    if (!member.gone && !refused.has(member.number)) member.committed(upTo);
+    if (!member.inactive && !rejected.has(member.logId)) member.committed(upTo);
   }
 }
 
-function groupOf(sections: ReadonlySet<Section>, uploads: readonly Upload[]): CommitGroup {
+function buildCommitGroup(sections: ReadonlySet<Section>, uploads: readonly Upload[]): CommitGroup {
   const needed = uploads.filter((upload) => upload.sections.some((section) => sections.has(section)));
-  const places = placesIn(needed);
+  const locations = locateSections(needed);
   const heads = new Map<number, CommitGroup['heads'][number]>();
   const rows: CommitRow[] = [];
   const inline: Uint8Array[] = [];
   let inlineBytes = 0;
   for (const section of sections) {
     const { member, baseOffset, nextOffset, maxTimestamp, length } = section;
-    const { number, leaderEpoch, claim } = member;
-    const place = places.get(section) ?? { object: undefined, position: inlineBytes };
-    if (place.object === undefined) {
+    const { logId, leaderEpoch, claim } = member;
+    const location = locations.get(section) ?? { object: undefined, position: inlineBytes };
+    if (location.object === undefined) {
       inline.push(...section.buffers);
       inlineBytes += length;
     }
-    rows.push({ number, baseOffset, nextOffset, maxTimestamp, length, ...place });
-    const head = heads.get(number);
+    rows.push({ logId, baseOffset, nextOffset, maxTimestamp, length, ...location });
+    const head = heads.get(logId);
     assert(
       head === undefined || head.nextOffset === baseOffset,
       'the sections of a partition must be contiguous',
     );
-    heads.set(number, {
-      number,
+    heads.set(logId, {
+      logId,
       leaderEpoch,
       claim,
       baseOffset: head?.baseOffset ?? baseOffset,
@@ -333,17 +333,17 @@ function groupOf(sections: ReadonlySet<Section>, uploads: readonly Upload[]): Co
     });
   }
   const objects = needed.map(({ id }) => id!.id);
-  return { heads: [...heads.values()].sort((a, b) => a.number - b.number), rows, inline, objects };
+  return { heads: [...heads.values()].sort((a, b) => a.logId - b.logId), rows, inline, objects };
 }
 
-function placesIn(uploads: readonly Upload[]): Map<Section, { object: string; position: number }> {
-  const places = new Map<Section, { object: string; position: number }>();
+function locateSections(uploads: readonly Upload[]): Map<Section, { object: string; position: number }> {
+  const locations = new Map<Section, { object: string; position: number }>();
   for (const { id, sections } of uploads) {
     let position = 0;
     for (const section of sections) {
-      places.set(section, { object: id!.id, position });
+      locations.set(section, { object: id!.id, position });
       position += section.length;
     }
   }
-  return places;
+  return locations;
 }

@@ -5,35 +5,35 @@
 // because of large ones.
 import type { Clock } from '@moldau/runtime';
 
-import type { SharedLogSettings } from './settings.ts';
+import type { ClusterLogConfig } from './settings.ts';
 
-const ALWAYS_BYTES = 64 * 1024;
+const GUARANTEED_BYTES = 64 * 1024;
 /** The capacity of the bucket, in seconds of the configured rate. */
-const SAVED_SECONDS = 0.5;
+const BURST_SECONDS = 0.5;
 
-type Settings = Pick<SharedLogSettings, 'inlineMaxBytes' | 'inlineBytesPerSecond'>;
+type InlineBudgetConfig = Pick<ClusterLogConfig, 'inlineMaxBytes' | 'inlineBytesPerSecond'>;
 
 export class InlineBudget {
   readonly #clock: Clock;
-  readonly #settings: Settings;
+  readonly #config: InlineBudgetConfig;
   #bytes: number;
-  #sinceMs: number;
+  #lastRefillMs: number;
 
-  constructor(clock: Clock, settings: Settings) {
+  constructor(clock: Clock, config: InlineBudgetConfig) {
     this.#clock = clock;
-    this.#settings = settings;
-    this.#bytes = settings.inlineBytesPerSecond * SAVED_SECONDS;
-    this.#sinceMs = clock.monotonic();
+    this.#config = config;
+    this.#bytes = config.inlineBytesPerSecond * BURST_SECONDS;
+    this.#lastRefillMs = clock.monotonic();
   }
 
   /** The number of bytes that the next commit may carry inline. */
-  get room(): number {
-    const { inlineMaxBytes, inlineBytesPerSecond } = this.#settings;
+  get availableBytes(): number {
+    const { inlineMaxBytes, inlineBytesPerSecond } = this.#config;
     const now = this.#clock.monotonic();
-    const saved = this.#bytes + ((now - this.#sinceMs) / 1000) * inlineBytesPerSecond;
-    this.#bytes = Math.min(saved, inlineBytesPerSecond * SAVED_SECONDS);
-    this.#sinceMs = now;
-    return Math.min(inlineMaxBytes, Math.max(this.#bytes, ALWAYS_BYTES));
+    const refilled = this.#bytes + ((now - this.#lastRefillMs) / 1000) * inlineBytesPerSecond;
+    this.#bytes = Math.min(refilled, inlineBytesPerSecond * BURST_SECONDS);
+    this.#lastRefillMs = now;
+    return Math.min(inlineMaxBytes, Math.max(this.#bytes, GUARANTEED_BYTES));
   }
 
   spend(bytes: number): void {

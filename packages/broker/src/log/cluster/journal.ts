@@ -11,38 +11,38 @@ import type { CommitRow, StoredRow } from './sequencer.ts';
 
 const ENTRY_BYTES = 36;
 
-export interface JournalPlace {
+export interface JournalPosition {
   readonly writer: string;
-  readonly turn: number;
+  readonly fencingToken: number;
 }
 
 /** A range of the inline bytes of a commit. */
-export interface JournalPiece extends JournalPlace {
+export interface JournalRange extends JournalPosition {
   readonly position: number;
   readonly length: number;
 }
 
 /** The rows of one commit, possibly filtered by partition. */
-export interface NotedCommit extends JournalPlace {
+export interface JournalCommit extends JournalPosition {
   readonly rows: readonly CommitRow[];
 }
 
 /** One complete commit. */
-export interface JournalEntry extends NotedCommit {
+export interface JournalEntry extends JournalCommit {
   /** The concatenated bytes of the inline rows. */
   readonly bytes: Uint8Array;
 }
 
 export function encodeEntries(rows: readonly CommitRow[], objects: readonly string[]): Buffer {
-  const numbers = new Map(objects.map((object, i) => [object, i + 1]));
+  const objectIndexes = new Map(objects.map((object, i) => [object, i + 1]));
   const bytes = Buffer.allocUnsafe(rows.length * ENTRY_BYTES);
   let at = 0;
-  for (const { number, baseOffset, nextOffset, maxTimestamp, object, position, length } of rows) {
-    at = bytes.writeUInt32BE(number, at);
+  for (const { logId, baseOffset, nextOffset, maxTimestamp, object, position, length } of rows) {
+    at = bytes.writeUInt32BE(logId, at);
     at = bytes.writeDoubleBE(baseOffset, at);
     at = bytes.writeUInt32BE(nextOffset - baseOffset, at);
     at = bytes.writeDoubleBE(maxTimestamp, at);
-    at = bytes.writeUInt32BE(object === undefined ? 0 : numbers.get(object)!, at);
+    at = bytes.writeUInt32BE(object === undefined ? 0 : objectIndexes.get(object)!, at);
     at = bytes.writeUInt32BE(position, at);
     at = bytes.writeUInt32BE(length, at);
   }
@@ -58,11 +58,11 @@ export function decodeEntries(
   const view = Buffer.from(entries.buffer, entries.byteOffset, entries.length);
   const rows: CommitRow[] = [];
   for (let at = 0; at < view.length; at += ENTRY_BYTES) {
-    const number = view.readUInt32BE(at);
-    if (wanted?.has(number) === false) continue;
+    const logId = view.readUInt32BE(at);
+    if (wanted?.has(logId) === false) continue;
     const baseOffset = view.readDoubleBE(at + 4);
     rows.push({
-      number,
+      logId,
       baseOffset,
       nextOffset: baseOffset + view.readUInt32BE(at + 12),
       maxTimestamp: view.readDoubleBE(at + 16),
@@ -75,7 +75,7 @@ export function decodeEntries(
 }
 
 /** Converts a journal row to a StoredRow. `bytes` is undefined if the row is in an object. */
-export function storedRow(row: CommitRow, bytes: Uint8Array | undefined): StoredRow {
+export function toStoredRow(row: CommitRow, bytes: Uint8Array | undefined): StoredRow {
   const { baseOffset, nextOffset, maxTimestamp, length, object } = row;
   const position = object === undefined ? 0 : row.position;
   return {

@@ -6,7 +6,7 @@
 //                               ^------ merged into one ----^
 import type { UnmergedRow } from './upkeep.ts';
 
-const RESTING_MIN_ROWS = 4;
+const IDLE_MIN_ROWS = 4;
 /** Rows above this size are already efficient to read. */
 const SMALL_ROW_BYTES = 1024 * 1024;
 
@@ -26,16 +26,16 @@ type Rows = readonly UnmergedRow[];
  * @param rows in offset order, so merged rows come first
  * @param isIdle true if the partition is no longer being written, so waiting for more rows is pointless
  */
-export function rowsToMerge(rows: Rows, limits: MergeLimits, isResting = false): Rows | undefined {
+export function rowsToMerge(rows: Rows, limits: MergeLimits, isIdle = false): Rows | undefined {
   const firstUnmerged = rows.findLastIndex(({ level }) => level > 0) + 1;
   for (let from = firstUnmerged; from < rows.length; from++) {
     const fitting = fittingFrom(rows, from, limits);
-    const isMany = fitting.length >= limits.mergeMinRows;
-    const mayGrow = !isResting && from + fitting.length === rows.length;
-    if (!isMany && mayGrow) return undefined;
-    const chosen = isMany ? fitting : worthOfFew(fitting, limits, isResting);
+    const hasEnoughRows = fitting.length >= limits.mergeMinRows;
+    const mayGrow = !isIdle && from + fitting.length === rows.length;
+    if (!hasEnoughRows && mayGrow) return undefined;
+    const chosen = hasEnoughRows ? fitting : chooseFromShortRun(fitting, limits, isIdle);
     if (chosen === undefined) continue;
-    return from === firstUnmerged ? withEarlier(rows.slice(0, from), chosen, limits) : chosen;
+    return from === firstUnmerged ? includeEarlierRows(rows.slice(0, from), chosen, limits) : chosen;
   }
   return undefined;
 }
@@ -51,17 +51,17 @@ function fittingFrom(rows: Rows, from: number, { mergedMaxBytes }: MergeLimits):
  * Chooses from a run that will never reach `mergeMinRows`. Large rows stay, but inline rows between them must
  * be moved out of PostgreSQL.
  */
-function worthOfFew(rows: Rows, { mergedInlineMaxBytes }: MergeLimits, isResting: boolean): Rows | undefined {
+function chooseFromShortRun(rows: Rows, { mergedInlineMaxBytes }: MergeLimits, isIdle: boolean): Rows | undefined {
   const firstLarge = rows.findIndex(({ length }) => length > SMALL_ROW_BYTES);
   const small = firstLarge === -1 ? rows : rows.slice(0, firstLarge);
-  const inlineBytes = bytesOf(small.filter(({ object }) => object === undefined));
-  return inlineBytes > mergedInlineMaxBytes || (isResting && small.length >= RESTING_MIN_ROWS)
+  const inlineBytes = totalRowBytes(small.filter(({ object }) => object === undefined));
+  return inlineBytes > mergedInlineMaxBytes || (isIdle && small.length >= IDLE_MIN_ROWS)
     ? small
     : undefined;
 }
 
-function withEarlier(earlier: Rows, chosen: Rows, { mergedMaxBytes }: MergeLimits): Rows {
-  let bytes = bytesOf(chosen);
+function includeEarlierRows(earlier: Rows, chosen: Rows, { mergedMaxBytes }: MergeLimits): Rows {
+  let bytes = totalRowBytes(chosen);
   let first = earlier.length;
   for (; first > 0; first--) {
     const { length, level } = earlier[first - 1]!;
@@ -72,14 +72,14 @@ function withEarlier(earlier: Rows, chosen: Rows, { mergedMaxBytes }: MergeLimit
   return [...earlier.slice(first), ...chosen];
 }
 
-export const bytesOf = (rows: Rows): number => rows.reduce((sum, { length }) => sum + length, 0);
+export const totalRowBytes = (rows: Rows): number => rows.reduce((sum, { length }) => sum + length, 0);
 
 /** Splits `runs` into consecutive groups of at most `maxBytes`. A larger run forms its own group. */
-export function packed<Run extends { readonly length: number }>(
-  runs: readonly Run[],
+export function packBySize<Item extends { readonly length: number }>(
+  runs: readonly Item[],
   maxBytes: number,
-): Run[][] {
-  const packs: Run[][] = [];
+): Item[][] {
+  const packs: Item[][] = [];
   let bytes = Infinity;
   for (const run of runs) {
     if (bytes + run.length > maxBytes) {

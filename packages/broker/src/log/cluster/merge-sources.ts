@@ -2,16 +2,16 @@
 // request.
 import type { ObjectStore } from '@moldau/runtime';
 
-import { sideBySide } from '../side-by-side.ts';
-import { packed } from './merge-plan.ts';
+import { forEachConcurrent } from '../side-by-side.ts';
+import { packBySize } from './merge-plan.ts';
 import { objectKey } from './object-ids.ts';
-import type { UnmergedRow, Upkeep } from './upkeep.ts';
+import type { UnmergedRow, Maintenance } from './upkeep.ts';
 
 /** Reading through a gap of up to this size is cheaper than another request. */
 const GAP_BYTES = 128 * 1024;
-const AT_ONCE = 4;
+const READ_CONCURRENCY = 4;
 /** A PostgreSQL response is parsed without yielding. Keeping it small lets commits run between responses. */
-const INLINE_BYTES_AT_ONCE = 512 * 1024;
+const INLINE_BYTES_PER_QUERY = 512 * 1024;
 
 interface Range {
   readonly object: string;
@@ -26,28 +26,28 @@ interface Range {
  */
 export async function readSources(
   rows: readonly UnmergedRow[],
-  { upkeep, objects }: { readonly upkeep: Upkeep; readonly objects: ObjectStore },
+  { maintenance, objects }: { readonly maintenance: Maintenance; readonly objects: ObjectStore },
 ): Promise<ReadonlyMap<UnmergedRow, Uint8Array> | undefined> {
   const found = new Map<UnmergedRow, Uint8Array>();
   const inline = rows.filter(({ object }) => object === undefined);
-  for (const some of packed(inline, INLINE_BYTES_AT_ONCE)) {
-    const bytes = await upkeep.inlineBytes(some);
-    if (some.some(({ length }, i) => bytes[i]?.length !== length)) return undefined;
-    for (const [i, row] of some.entries()) found.set(row, bytes[i]!);
+  for (const group of packBySize(inline, INLINE_BYTES_PER_QUERY)) {
+    const bytes = await maintenance.inlineBytes(group);
+    if (group.some(({ length }, i) => bytes[i]?.length !== length)) return undefined;
+    for (const [i, row] of group.entries()) found.set(row, bytes[i]!);
   }
-  await sideBySide(rangesOf(rows), AT_ONCE, async ({ object, start, end, rows: own }) => {
+  await forEachConcurrent(coalesceRanges(rows), READ_CONCURRENCY, async ({ object, start, end, rows: rangeRows }) => {
     const range = await objects.get(objectKey(object), { start, length: end - start });
-    for (const row of own)
+    for (const row of rangeRows)
       found.set(row, range.subarray(row.position - start, row.position - start + row.length));
   });
   return found;
 }
 
-function rangesOf(rows: readonly UnmergedRow[]): Range[] {
+function coalesceRanges(rows: readonly UnmergedRow[]): Range[] {
   const ranges: Range[] = [];
   const inObjects = rows.flatMap((row) => (row.object === undefined ? [] : [{ row, object: row.object }]));
-  inObjects.sort((one, other) =>
-    one.object === other.object ? one.row.position - other.row.position : one.object < other.object ? -1 : 1,
+  inObjects.sort((a, b) =>
+    a.object === b.object ? a.row.position - b.row.position : a.object < b.object ? -1 : 1,
   );
   for (const { row, object } of inObjects) {
     const last = ranges.at(-1);

@@ -15,90 +15,90 @@
 import { ObjectStoreError, type Clock, type ObjectStore, type Timer } from '@moldau/runtime';
 import { batchSizeInBytes } from '@moldau/protocol/records/batch-header.ts';
 
-import { Slices } from '../compaction/slices.ts';
-import type { LogLogger } from '../log-logger.ts';
+import { TimeSlicer } from '../compaction/slices.ts';
+import type { StorageLogger } from '../log-logger.ts';
 import { LogError } from '../partition-log.ts';
 import type { PartitionBatches } from './bound-checksum.ts';
-import { bytesOf, packed, rowsToMerge, type MergeLimits } from './merge-plan.ts';
-import { writeObject, type ObjectIds } from './object-ids.ts';
-import { RowParts } from './row-parts.ts';
-import { verifiedRow } from './stored-batches.ts';
+import { totalRowBytes, packBySize, rowsToMerge, type MergeLimits } from './merge-plan.ts';
+import { writeObject, type ObjectIdAllocator } from './object-ids.ts';
+import { RowPartsBuilder } from './row-parts.ts';
+import { fetchVerifiedRow } from './stored-batches.ts';
 import { readSources } from './merge-sources.ts';
-import { MAX_UNMERGED, type ReplacingRow, type UnmergedRow, type Upkeep } from './upkeep.ts';
+import { MAX_UNMERGED, type ReplacingRow, type UnmergedRow, type Maintenance } from './upkeep.ts';
 
 export interface MergeMember {
-  readonly number: number;
+  readonly logId: number;
   readonly leaderEpoch: number;
   readonly name: string;
   readonly firstOffset: number;
-  readonly gone: boolean;
+  readonly inactive: boolean;
   /** An estimate of the rows committed since the last merge. */
   unmergedRows: number;
   /** Bytes committed since the last idle merge. */
-  bytesSinceRest: number;
+  bytesSinceIdleMerge: number;
 }
 
-export interface MergerParts {
+export interface MergerDeps {
   readonly clock: Clock;
   /** The journal is materialized before each merge run. */
-  readonly settler: { unhurried(): Promise<void>; stop(): void };
-  readonly upkeep: Upkeep;
+  readonly materializer: { materializeInBackground(): Promise<void>; stop(): void };
+  readonly maintenance: Maintenance;
   readonly objects: ObjectStore;
-  readonly ids: ObjectIds;
-  readonly logger: LogLogger | undefined;
-  readonly settings: MergeLimits & { readonly mergeIntervalMs: number };
+  readonly ids: ObjectIdAllocator;
+  readonly logger: StorageLogger | undefined;
+  readonly config: MergeLimits & { readonly mergeIntervalMs: number };
   members(): Iterable<MergeMember>;
 }
 
-const MEMBERS_AT_ONCE = 100;
+const PARTITIONS_PER_QUERY = 100;
 /** Limits the rounds per group of partitions, so that busy partitions cannot starve the others. */
 const MAX_ROUNDS = 100;
 /** A partition with fewer new bytes is treated as low-traffic rather than idle. */
-const LEAST_RESTING_BYTES = 128 * 1024;
+const IDLE_MIN_BYTES = 128 * 1024;
 
 /** The rows of one partition that are merged into one row. */
-interface Run {
+interface MergeRun {
   readonly member: MergeMember;
   readonly rows: readonly UnmergedRow[];
   readonly length: number;
 }
 
 export class Merger {
-  readonly #parts: MergerParts;
+  readonly #deps: MergerDeps;
   #timer: Timer | undefined;
   #running: Promise<void> | undefined;
   /** Each partition's `bytesSinceIdleMerge` at the previous run. */
-  readonly #seen = new WeakMap<MergeMember, number>();
+  readonly #lastSeenBytes = new WeakMap<MergeMember, number>();
   /** Rows before this offset are no longer considered for merging. */
-  readonly #passed = new WeakMap<MergeMember, number>();
+  readonly #skipBefore = new WeakMap<MergeMember, number>();
   #stopped = false;
   /** The number of rows eliminated, for tests and metrics. */
   mergedRows = 0;
 
-  constructor(parts: MergerParts) {
-    this.#parts = parts;
-    this.#later();
+  constructor(deps: MergerDeps) {
+    this.#deps = deps;
+    this.#schedule();
   }
 
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#timer?.cancel();
-    this.#parts.settler.stop();
+    this.#deps.materializer.stop();
     await this.#running;
   }
 
-  #later(): void {
-    this.#timer = this.#parts.clock.setTimer(this.#parts.settings.mergeIntervalMs, () => {
+  #schedule(): void {
+    this.#timer = this.#deps.clock.setTimer(this.#deps.config.mergeIntervalMs, () => {
       this.#running = this.run()
         .catch((error: unknown) => {
-          this.#parts.logger?.warn(
+          this.#deps.logger?.warn(
             { event: 'storage.merge_failed', err: error },
             'row merge failed, will retry',
           );
         })
         .finally(() => {
           this.#running = undefined;
-          if (!this.#stopped) this.#later();
+          if (!this.#stopped) this.#schedule();
         });
     });
   }
@@ -108,38 +108,38 @@ export class Merger {
    * @throws DatabaseError, ObjectStoreError or LogError. No data is lost.
    */
   async run(): Promise<void> {
-    const { settler, settings } = this.#parts;
-    await settler.unhurried();
+    const { materializer, config } = this.#deps;
+    await materializer.materializeInBackground();
     // Sort by log ID, which is the order within objects.
-    const all = [...this.#parts.members()].sort((one, other) => one.number - other.number);
-    const resting = all.filter((member) => this.#hasComeToRest(member));
-    await this.#mergeAll(resting, true);
-    for (const member of resting) member.bytesSinceRest -= this.#seen.get(member)!;
-    const due = all.filter(({ unmergedRows }) => unmergedRows >= settings.mergeMinRows);
+    const all = [...this.#deps.members()].sort((a, b) => a.logId - b.logId);
+    const idle = all.filter((member) => this.#hasBecomeIdle(member));
+    await this.#mergeAll(idle, true);
+    for (const member of idle) member.bytesSinceIdleMerge -= this.#lastSeenBytes.get(member)!;
+    const due = all.filter(({ unmergedRows }) => unmergedRows >= config.mergeMinRows);
     await this.#mergeAll(due, false);
   }
 
-  #hasComeToRest(member: MergeMember): boolean {
-    const before = this.#seen.get(member);
-    this.#seen.set(member, member.bytesSinceRest);
-    return before === member.bytesSinceRest && before >= LEAST_RESTING_BYTES;
+  #hasBecomeIdle(member: MergeMember): boolean {
+    const before = this.#lastSeenBytes.get(member);
+    this.#lastSeenBytes.set(member, member.bytesSinceIdleMerge);
+    return before === member.bytesSinceIdleMerge && before >= IDLE_MIN_BYTES;
   }
 
-  async #mergeAll(due: readonly MergeMember[], areResting: boolean): Promise<void> {
-    for (let from = 0; from < due.length; from += MEMBERS_AT_ONCE) {
-      let members = due.slice(from, from + MEMBERS_AT_ONCE);
-      const tried = new Map<MergeMember, number>();
+  async #mergeAll(due: readonly MergeMember[], areIdle: boolean): Promise<void> {
+    for (let from = 0; from < due.length; from += PARTITIONS_PER_QUERY) {
+      let members = due.slice(from, from + PARTITIONS_PER_QUERY);
+      const attempted = new Map<MergeMember, number>();
       for (let round = 0; round < MAX_ROUNDS && members.length > 0 && !this.#stopped; round++) {
-        const { runs, again } = await this.#plan(members, areResting);
+        const { runs, revisit } = await this.#plan(members, areIdle);
         // Getting the same rows again means that the merge had no effect. The leader may have changed.
         const stuck = new Set(
-          runs.filter((run) => tried.get(run.member) === endOf(run)).map(({ member }) => member),
+          runs.filter((run) => attempted.get(run.member) === runEndOffset(run)).map(({ member }) => member),
         );
-        for (const run of runs) tried.set(run.member, endOf(run));
-        members = again.filter((member) => !stuck.has(member));
+        for (const run of runs) attempted.set(run.member, runEndOffset(run));
+        members = revisit.filter((member) => !stuck.has(member));
         const fresh = runs.filter(({ member }) => !stuck.has(member));
-        for (const together of packed(fresh, this.#parts.settings.mergedMaxBytes))
-          await this.#mergeWhatIsWhole(together);
+        for (const group of packBySize(fresh, this.#deps.config.mergedMaxBytes))
+          await this.#mergeIntactRuns(group);
       }
     }
   }
@@ -147,103 +147,103 @@ export class Merger {
   /** `revisit` lists the partitions that may have more rows to merge. */
   async #plan(
     members: readonly MergeMember[],
-    areResting: boolean,
-  ): Promise<{ runs: Run[]; again: MergeMember[] }> {
-    const { upkeep, settings } = this.#parts;
-    const asked = members.map((member) => ({
-      number: member.number,
-      fromOffset: this.#passed.get(member) ?? 0,
+    areIdle: boolean,
+  ): Promise<{ runs: MergeRun[]; revisit: MergeMember[] }> {
+    const { maintenance, config } = this.#deps;
+    const requested = members.map((member) => ({
+      logId: member.logId,
+      fromOffset: this.#skipBefore.get(member) ?? 0,
     }));
-    const found = Map.groupBy(await upkeep.unmerged(asked), ({ number }) => number);
-    const runs: Run[] = [];
-    const again: MergeMember[] = [];
-    for (const member of members.filter(({ gone }) => !gone)) {
-      const own = found.get(member.number) ?? [];
-      const rows = rowsToMerge(own, settings, areResting);
-      const seesAll = own.length < MAX_UNMERGED;
-      if (rows !== undefined) runs.push({ member, rows, length: bytesOf(rows) });
-      else if (seesAll) member.unmergedRows = 0;
-      else this.#passed.set(member, own.at(-settings.mergeMinRows)!.baseOffset);
-      if (rows !== undefined || !seesAll) again.push(member);
+    const found = Map.groupBy(await maintenance.listUnmerged(requested), ({ logId }) => logId);
+    const runs: MergeRun[] = [];
+    const revisit: MergeMember[] = [];
+    for (const member of members.filter(({ inactive }) => !inactive)) {
+      const partitionRows = found.get(member.logId) ?? [];
+      const rows = rowsToMerge(partitionRows, config, areIdle);
+      const isComplete = partitionRows.length < MAX_UNMERGED;
+      if (rows !== undefined) runs.push({ member, rows, length: totalRowBytes(rows) });
+      else if (isComplete) member.unmergedRows = 0;
+      else this.#skipBefore.set(member, partitionRows.at(-config.mergeMinRows)!.baseOffset);
+      if (rows !== undefined || !isComplete) revisit.push(member);
     }
-    return { runs, again };
+    return { runs, revisit };
   }
 
   /**
    * Skips runs that contain a missing or corrupt row. Otherwise all later inline rows would pile up in
    * PostgreSQL.
    */
-  async #mergeWhatIsWhole(runs: readonly Run[]): Promise<void> {
+  async #mergeIntactRuns(runs: readonly MergeRun[]): Promise<void> {
     if (this.#stopped) return;
     try {
       await this.#merge(runs);
     } catch (error) {
-      if (!isDamage(error)) throw error;
+      if (!isCorruptOrMissing(error)) throw error;
       if (runs.length > 1) {
-        for (const run of runs) await this.#mergeWhatIsWhole([run]);
+        for (const run of runs) await this.#mergeIntactRuns([run]);
         return;
       }
       const { member, rows } = runs[0]!;
       // Retention may have just deleted the rows.
       if (rows[0]!.nextOffset <= member.firstOffset) return;
-      this.#passed.set(member, rows.at(-1)!.nextOffset);
-      this.#parts.logger?.warn(
+      this.#skipBefore.set(member, rows.at(-1)!.nextOffset);
+      this.#deps.logger?.warn(
         { event: 'storage.merge_skipped', partition: member.name, err: error },
         'skipped merging rows because one of them is unreadable',
       );
     }
   }
 
-  async #merge(runs: readonly Run[]): Promise<void> {
-    const { upkeep, objects, ids, settings } = this.#parts;
+  async #merge(runs: readonly MergeRun[]): Promise<void> {
+    const { maintenance, objects, ids, config } = this.#deps;
     const sources = await readSources(
       runs.flatMap(({ rows }) => rows),
-      { upkeep, objects },
+      { maintenance, objects },
     );
     if (sources === undefined) return;
     const inline: Uint8Array[] = [];
     const body: PartitionBatches[] = [];
     const [inlineEnd, bodyEnd] = [{ bytes: 0 }, { bytes: 0 }];
-    const isBulk = ({ length }: Run): boolean => length > settings.mergedInlineMaxBytes;
-    const id = runs.some(isBulk) ? await ids.take() : undefined;
+    const isBulk = ({ length }: MergeRun): boolean => length > config.mergedInlineMaxBytes;
+    const id = runs.some(isBulk) ? await ids.allocate() : undefined;
     const object = id?.id;
     const replacing: ReplacingRow[] = [];
-    const slices = new Slices(this.#parts.clock, () => Infinity);
+    const slicer = new TimeSlicer(this.#deps.clock, () => Infinity);
     for (const run of runs) {
-      const partition = run.member.number;
+      const partition = run.member.logId;
       const [target, end] = isBulk(run) ? [[], bodyEnd] : [inline, inlineEnd];
       if (isBulk(run)) body.push({ partition, buffers: target });
-      const parts = new RowParts();
+      const rowParts = new RowPartsBuilder();
       for (const row of run.rows) {
         // Verifying checksums is CPU-heavy, so yield to produce and fetch requests.
-        if (slices.over) await slices.rest();
-        const { bytes, starts } = await verifiedRow(this.#parts, partition, row, sources.get(row));
-        for (const at of starts) parts.add(bytes, at, batchSizeInBytes(bytes, at));
+        if (slicer.expired) await slicer.yield();
+        const { bytes, starts } = await fetchVerifiedRow(this.#deps, partition, row, sources.get(row));
+        for (const at of starts) rowParts.add(bytes, at, batchSizeInBytes(bytes, at));
         target.push(bytes);
       }
       replacing.push({
-        number: run.member.number,
+        logId: run.member.logId,
         leaderEpoch: run.member.leaderEpoch,
         baseOffset: run.rows[0]!.baseOffset,
         nextOffset: run.rows.at(-1)!.nextOffset,
-        maxTimestamp: parts.maxTimestamp,
+        maxTimestamp: rowParts.maxTimestamp,
         object: isBulk(run) ? object : undefined,
         position: end.bytes,
         length: run.length,
         replaces: run.rows.length,
         level: 1,
-        parts: parts.encode(),
+        parts: rowParts.encode(),
       });
       end.bytes += run.length;
     }
     if (id !== undefined) await writeObject(objects, ids, id, body);
-    if ((await upkeep.replace({ rows: replacing, inline, object })) === 'done')
+    if ((await maintenance.replace({ rows: replacing, inline, object })) === 'done')
       this.mergedRows += replacing.reduce((sum, { replaces }) => sum + replaces - 1, 0);
   }
 }
 
-const endOf = ({ rows }: Run): number => rows.at(-1)!.nextOffset;
+const runEndOffset = ({ rows }: MergeRun): number => rows.at(-1)!.nextOffset;
 
-const isDamage = (error: unknown): boolean =>
+const isCorruptOrMissing = (error: unknown): boolean =>
   (error instanceof ObjectStoreError && error.code === 'NOT_FOUND') ||
   (error instanceof LogError && error.code === 'CORRUPT');

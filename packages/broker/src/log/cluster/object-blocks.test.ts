@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 
 import type { ObjectRange } from '@moldau/runtime';
-import { ObjectBlocks } from './object-blocks.ts';
+import { ObjectBlockCache } from './object-blocks.ts';
 
 const MB = 1024 * 1024;
 const object = Buffer.from(Array.from({ length: 3 * MB + 100 }, (_, i) => (i * 7 + (i >> 12)) & 0xff));
 
-function world(objectBlockBytes = 2 * MB): { blocks: ObjectBlocks; gets: number[]; fail: { next: boolean } } {
+function setUp(objectBlockBytes = 2 * MB): { blocks: ObjectBlockCache; gets: number[]; fail: { next: boolean } } {
   const gets: number[] = [];
   const fail = { next: false };
   const get = async (_key: string, range?: ObjectRange): Promise<Uint8Array> => {
@@ -21,11 +21,11 @@ function world(objectBlockBytes = 2 * MB): { blocks: ObjectBlocks; gets: number[
     into.set(found);
     return into.subarray(0, found.length);
   };
-  return { blocks: new ObjectBlocks({ get }, { objectBlockBytes }), gets, fail };
+  return { blocks: new ObjectBlockCache({ get }, { objectBlockBytes }), gets, fail };
 }
 
 it('serves small ranges from cached blocks and reads large ranges concurrently', async () => {
-  const { blocks, gets } = world();
+  const { blocks, gets } = setUp();
   for (const [start, length] of [
     [10, 20],
     [MB - 5, 10],
@@ -41,7 +41,7 @@ it('serves small ranges from cached blocks and reads large ranges concurrently',
 });
 
 it('evicts the least recently used block and does not cache failures', async () => {
-  const { blocks, gets, fail } = world();
+  const { blocks, gets, fail } = setUp();
   for (const block of [0, 1, 0, 2, 0, 1]) await blocks.read('a', block * MB, new Uint8Array(10));
   assert.deepEqual(gets, [0, 1, 2, 1]);
   fail.next = true;

@@ -11,22 +11,22 @@
 //   every read and evicts the block at the first failure.
 import type { ObjectStore } from '@moldau/runtime';
 
-import type { SharedLogSettings } from './settings.ts';
+import type { ClusterLogConfig } from './settings.ts';
 
 const BLOCK_BYTES = 1024 * 1024;
 /** Ranges of at least this size are cheaper to read directly. */
 const LARGE_BYTES = BLOCK_BYTES / 4;
 
-export class ObjectBlocks {
+export class ObjectBlockCache {
   readonly #objects: Pick<ObjectStore, 'get'>;
   /** The maximum number of cached blocks. */
-  readonly count: number;
+  readonly capacity: number;
   /** Keyed by block index and object key, least recently used first. */
   readonly #blocks = new Map<string, Promise<Uint8Array>>();
 
-  constructor(objects: Pick<ObjectStore, 'get'>, settings: Pick<SharedLogSettings, 'objectBlockBytes'>) {
+  constructor(objects: Pick<ObjectStore, 'get'>, config: Pick<ClusterLogConfig, 'objectBlockBytes'>) {
     this.#objects = objects;
-    this.count = Math.floor(settings.objectBlockBytes / BLOCK_BYTES);
+    this.capacity = Math.floor(config.objectBlockBytes / BLOCK_BYTES);
   }
 
   /**
@@ -35,7 +35,7 @@ export class ObjectBlocks {
    */
   async read(key: string, start: number, into: Uint8Array): Promise<number> {
     const { length } = into;
-    if (length >= LARGE_BYTES || this.count < 2) return this.#readLarge(key, start, into);
+    if (length >= LARGE_BYTES || this.capacity < 2) return this.#readLarge(key, start, into);
     const first = Math.floor(start / BLOCK_BYTES);
     const last = Math.floor((start + length - 1) / BLOCK_BYTES);
     const block = await this.#block(key, first);
@@ -51,8 +51,8 @@ export class ObjectBlocks {
   /** Drops the blocks that hold this range, because something in it failed verification. */
   evict(key: string, start: number, length: number): void {
     const last = Math.floor((start + length - 1) / BLOCK_BYTES);
-    for (let number = Math.floor(start / BLOCK_BYTES); number <= last; number++)
-      this.#blocks.delete(`${number} ${key}`);
+    for (let index = Math.floor(start / BLOCK_BYTES); index <= last; index++)
+      this.#blocks.delete(`${index} ${key}`);
   }
 
   /** Uses concurrent requests, because a single request cannot saturate the network. */
@@ -65,19 +65,19 @@ export class ObjectBlocks {
     return (await Promise.all(reads)).reduce((sum, { length }) => sum + length, 0);
   }
 
-  #block(key: string, number: number): Promise<Uint8Array> {
-    const name = `${number} ${key}`;
-    const known = this.#blocks.get(name);
+  #block(key: string, index: number): Promise<Uint8Array> {
+    const name = `${index} ${key}`;
+    const cached = this.#blocks.get(name);
     this.#blocks.delete(name);
-    const block = known ?? this.#objects.get(key, { start: number * BLOCK_BYTES, length: BLOCK_BYTES });
+    const block = cached ?? this.#objects.get(key, { start: index * BLOCK_BYTES, length: BLOCK_BYTES });
     this.#blocks.set(name, block);
-    if (known === undefined) {
+    if (cached === undefined) {
       // Do not cache failures.
       block.catch(() => {
         if (this.#blocks.get(name) === block) this.#blocks.delete(name);
       });
       for (const [oldest] of this.#blocks) {
-        if (this.#blocks.size <= this.count) break;
+        if (this.#blocks.size <= this.capacity) break;
         this.#blocks.delete(oldest);
       }
     }

@@ -12,58 +12,58 @@ import type { Clock, ObjectStore, Random } from '@moldau/runtime';
 
 import { BOUND_SUFFIX, bindToObject, type PartitionBatches } from './bound-checksum.ts';
 import type { Sequencer } from './sequencer.ts';
-import type { SharedLogSettings } from './settings.ts';
+import type { ClusterLogConfig } from './settings.ts';
 
 const ID_BYTES = 16;
 
-export interface ObjectIdParts {
+export interface ObjectIdAllocatorDeps {
   readonly sequencer: Sequencer;
   readonly clock: Clock;
   readonly random: Random;
   /** Whether every process can read bound checksums. It stays true once it is. Default: true. */
   readonly mayBind?: (() => Promise<boolean>) | undefined;
-  readonly settings: Pick<SharedLogSettings, 'reservedObjects' | 'reservationMs'>;
+  readonly config: Pick<ClusterLogConfig, 'reservedObjects' | 'reservationMs'>;
 }
 
 export interface ObjectId {
   readonly id: string;
   /** Monotonic time just before the ID was reserved. */
-  readonly sinceMs: number;
+  readonly reservedAtMs: number;
 }
 
-export class ObjectIds {
-  readonly #parts: ObjectIdParts;
+export class ObjectIdAllocator {
+  readonly #deps: ObjectIdAllocatorDeps;
   #ids: ObjectId[] = [];
   #binds: boolean;
   #reserving: Promise<void> | undefined;
 
-  constructor(parts: ObjectIdParts) {
-    this.#parts = parts;
-    this.#binds = parts.mayBind === undefined;
+  constructor(deps: ObjectIdAllocatorDeps) {
+    this.#deps = deps;
+    this.#binds = deps.mayBind === undefined;
   }
 
   /** @throws DatabaseError */
-  async take(): Promise<ObjectId> {
-    const { settings } = this.#parts;
-    this.#ids = this.#ids.filter((id) => !this.isOld(id));
+  async allocate(): Promise<ObjectId> {
+    const { config } = this.#deps;
+    this.#ids = this.#ids.filter((id) => !this.isExpired(id));
     while (this.#ids.length === 0) await this.#reserve();
     const id = this.#ids.pop()!;
     // Refill in the background.
-    if (this.#ids.length < settings.reservedObjects / 2) this.#reserve().catch(() => {});
+    if (this.#ids.length < config.reservedObjects / 2) this.#reserve().catch(() => {});
     return id;
   }
 
-  isOld({ sinceMs }: ObjectId): boolean {
-    const { clock, settings } = this.#parts;
-    return clock.monotonic() - sinceMs > settings.reservationMs;
+  isExpired({ reservedAtMs }: ObjectId): boolean {
+    const { clock, config } = this.#deps;
+    return clock.monotonic() - reservedAtMs > config.reservationMs;
   }
 
   /**
    * Call after the object has been written.
    * @throws DatabaseError
    */
-  async written(id: ObjectId): Promise<void> {
-    if (this.isOld(id)) await this.#parts.sequencer.reserve([id.id]);
+  async confirmWritten(id: ObjectId): Promise<void> {
+    if (this.isExpired(id)) await this.#deps.sequencer.reserve([id.id]);
   }
 
   #reserve(): Promise<void> {
@@ -74,17 +74,17 @@ export class ObjectIds {
   }
 
   async #reserveNow(): Promise<void> {
-    const { sequencer, clock, random, settings, mayBind } = this.#parts;
+    const { sequencer, clock, random, config, mayBind } = this.#deps;
 
     if (!this.#binds) this.#binds = await mayBind!();
     const suffix = this.#binds ? BOUND_SUFFIX : '';
-    const ids = Array.from({ length: settings.reservedObjects }, () => {
+    const ids = Array.from({ length: config.reservedObjects }, () => {
       const id = newObjectId(random);
       return id.slice(0, id.length - suffix.length) + suffix;
     });
-    const sinceMs = clock.monotonic();
+    const reservedAtMs = clock.monotonic();
     await sequencer.reserve(ids);
-    this.#ids = [...ids.map((id) => ({ id, sinceMs })), ...this.#ids];
+    this.#ids = [...ids.map((id) => ({ id, reservedAtMs })), ...this.#ids];
   }
 }
 
@@ -105,10 +105,10 @@ export function objectKey(id: string): string {
  */
 export async function writeObject(
   objects: ObjectStore,
-  ids: ObjectIds,
+  ids: ObjectIdAllocator,
   id: ObjectId,
   contents: readonly PartitionBatches[],
 ): Promise<void> {
   await objects.put(objectKey(id.id), bindToObject(id.id, contents));
-  await ids.written(id);
+  await ids.confirmWritten(id);
 }

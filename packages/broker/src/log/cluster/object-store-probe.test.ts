@@ -20,7 +20,7 @@ const notFound = (): never => {
 };
 
 /** Each case: a description, the expected error message, and the faulty methods. */
-const UNFIT: readonly [string, RegExp, (store: SimulatedObjectStore) => Partial<ObjectStore>][] = [
+const FAULTY_STORES: readonly [string, RegExp, (store: SimulatedObjectStore) => Partial<ObjectStore>][] = [
   [
     'caches 404 responses',
     /did not find an object that had just been written/,
@@ -70,7 +70,7 @@ const UNFIT: readonly [string, RegExp, (store: SimulatedObjectStore) => Partial<
     /rejected every attempt to create a new object/,
     (store) => ({
       put: async (key, body, options) => {
-        if (options?.onlyNew === true) throw new ObjectStoreError('EXISTS', 'object exists');
+        if (options?.ifAbsent === true) throw new ObjectStoreError('EXISTS', 'object exists');
         await store.put(key, body);
       },
     }),
@@ -86,10 +86,10 @@ describe('probeObjectStore', () => {
     assert.ok(scheduler.clock.monotonic() < 300, `it took ${scheduler.clock.monotonic()} ms`);
   });
 
-  for (const [what, message, faults] of UNFIT)
-    it(`rejects a store that ${what}`, async () => {
+  for (const [description, message, faults] of FAULTY_STORES)
+    it(`rejects a store that ${description}`, async () => {
       const store = new SimulatedObjectStore();
-      const unfit: ObjectStore = {
+      const faulty: ObjectStore = {
         name: 's3://bucket at http://localhost',
         put: (key, body, options) => store.put(key, body, options),
         get: (key, range) => store.get(key, range),
@@ -98,7 +98,7 @@ describe('probeObjectStore', () => {
         close: () => {},
         ...faults(store),
       };
-      await assert.rejects(probeObjectStore(unfit, simulated()), (error) => {
+      await assert.rejects(probeObjectStore(faulty, simulated()), (error) => {
         assert(error instanceof ObjectStoreError);
         assert.equal(error.code, 'REFUSED');
         assert.match(error.message, message);
@@ -129,7 +129,7 @@ describe('probeObjectStore', () => {
   });
 
   it('accepts a real object store', { skip: real.missing }, async () => {
-    const runtime = { clock: new NodeClock({ holdsProcess: true }), random: new NodeRandom() };
+    const runtime = { clock: new NodeClock({ keepAlive: true }), random: new NodeRandom() };
     const store = await openBucket({ ...real.options, ...runtime });
     await probeObjectStore(store, runtime);
     assert.deepEqual(await store.list(''), []);

@@ -4,43 +4,43 @@ import type { Clock } from '@moldau/runtime';
 
 import { DatabaseError } from '../../database/database.ts';
 import { LogError } from '../partition-log.ts';
-import type { Outage } from './outage.ts';
+import type { OutageTracker } from './outage.ts';
 import type { OpenedPartition, PartitionToOpen, Sequencer } from './sequencer.ts';
 
-interface Request {
-  readonly asked: PartitionToOpen;
+interface OpenRequest {
+  readonly requested: PartitionToOpen;
   readonly resolve: (opened: OpenedPartition | undefined) => void;
   readonly reject: (reason: unknown) => void;
 }
 
-export interface OpenRequestParts {
+export interface OpenBatcherDeps {
   readonly clock: Clock;
   readonly sequencer: Sequencer;
-  readonly database: Outage;
+  readonly database: OutageTracker;
 }
 
-const MAX_AT_ONCE = 1000;
+const MAX_PARTITIONS_PER_STATEMENT = 1000;
 
-export class OpenRequests {
-  readonly #parts: OpenRequestParts;
-  #requests: Request[] = [];
+export class OpenBatcher {
+  readonly #deps: OpenBatcherDeps;
+  #requests: OpenRequest[] = [];
   #running = false;
   #stopped = false;
 
-  constructor(parts: OpenRequestParts) {
-    this.#parts = parts;
+  constructor(deps: OpenBatcherDeps) {
+    this.#deps = deps;
   }
 
   /**
    * Retries for as long as PostgreSQL is unavailable.
    * @throws LogError `CLOSED`
    */
-  ask(asked: PartitionToOpen): Promise<OpenedPartition | undefined> {
+  enqueue(requested: PartitionToOpen): Promise<OpenedPartition | undefined> {
     return new Promise((resolve, reject) => {
-      this.#requests.push({ asked, resolve, reject });
+      this.#requests.push({ requested, resolve, reject });
       if (this.#running) return;
       this.#running = true;
-      this.#parts.clock.defer(() => void this.#run());
+      this.#deps.clock.defer(() => void this.#run());
     });
   }
 
@@ -50,9 +50,9 @@ export class OpenRequests {
 
   async #run(): Promise<void> {
     while (this.#requests.length > 0) {
-      const requests = this.#requests.splice(0, MAX_AT_ONCE);
+      const requests = this.#requests.splice(0, MAX_PARTITIONS_PER_STATEMENT);
       try {
-        const opened = await this.#open(requests.map(({ asked }) => asked));
+        const opened = await this.#open(requests.map(({ requested }) => requested));
         for (const [i, { resolve }] of requests.entries()) resolve(opened[i]);
       } catch (error) {
         for (const { reject } of requests) reject(error);
@@ -61,16 +61,16 @@ export class OpenRequests {
     this.#running = false;
   }
 
-  async #open(asked: readonly PartitionToOpen[]): Promise<readonly (OpenedPartition | undefined)[]> {
-    const { sequencer, database } = this.#parts;
+  async #open(requested: readonly PartitionToOpen[]): Promise<readonly (OpenedPartition | undefined)[]> {
+    const { sequencer, database } = this.#deps;
     for (let attempt = 1; !this.#stopped; attempt++) {
       try {
-        const opened = await sequencer.open(asked);
-        database.worked();
+        const opened = await sequencer.open(requested);
+        database.recordSuccess();
         return opened;
       } catch (error) {
         if (!(error instanceof DatabaseError)) throw error;
-        await database.pause(attempt, error);
+        await database.backOff(attempt, error);
       }
     }
     throw new LogError('CLOSED', 'The log store is closed.');

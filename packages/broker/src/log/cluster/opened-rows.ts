@@ -16,20 +16,20 @@ export interface OpenedRow {
 }
 
 /** Returns one result per requested partition, in request order. */
-export function inOrder(
-  asked: readonly PartitionToFollow[],
+export function inRequestOrder(
+  requested: readonly PartitionToFollow[],
   rows: readonly OpenedRow[],
 ): readonly (OpenedPartition | undefined)[] {
   const found = new Map(rows.map((row) => [`${row.partition} ${row.topic_id}`, row]));
-  return asked.map(({ topicId, partition }) => {
+  return requested.map(({ topicId, partition }) => {
     const row = found.get(`${partition} ${topicId}`);
-    return row === undefined ? undefined : openedPartition(row);
+    return row === undefined ? undefined : toOpenedPartition(row);
   });
 }
 
-function openedPartition(row: OpenedRow): OpenedPartition {
+function toOpenedPartition(row: OpenedRow): OpenedPartition {
   return {
-    number: row.id,
+    logId: row.id,
     claim: row.claim,
     startOffset: row.start_offset,
     nextOffset: row.next_offset,
@@ -39,18 +39,18 @@ function openedPartition(row: OpenedRow): OpenedPartition {
         ? undefined
         : {
             offset: row.snapshot_offset,
-            epochs: epochsFrom(row.epochs ?? ''),
+            epochs: parseEpochs(row.epochs ?? ''),
             content: row.content ?? undefined,
           },
   };
 }
 
 /** Formats `epoch:startOffset` pairs, such as `3:0 7:1500`. */
-export function epochsText(epochs: readonly EpochEntry[]): string {
+export function formatEpochs(epochs: readonly EpochEntry[]): string {
   return epochs.map(({ epoch, startOffset }) => `${epoch}:${startOffset}`).join(' ');
 }
 
-function epochsFrom(text: string): EpochEntry[] {
+function parseEpochs(text: string): EpochEntry[] {
   return text
     .split(' ')
     .filter((entry) => entry !== '')

@@ -5,58 +5,58 @@
 // elsewhere.
 import type { Clock } from '@moldau/runtime';
 
-import type { LogLogger } from '../log-logger.ts';
-import type { SharedLogSettings } from './settings.ts';
+import type { StorageLogger } from '../log-logger.ts';
+import type { ClusterLogConfig } from './settings.ts';
 
 const MESSAGES = {
   postgres: { began: 'PostgreSQL is unavailable', ended: 'PostgreSQL is available again' },
   object_store: { began: 'object storage is unavailable', ended: 'object storage is available again' },
 };
 
-export interface OutageParts {
+export interface OutageTrackerDeps {
   readonly clock: Clock;
-  readonly logger: LogLogger | undefined;
-  readonly settings: Pick<SharedLogSettings, 'retryMs' | 'longestRetryMs'>;
+  readonly logger: StorageLogger | undefined;
+  readonly config: Pick<ClusterLogConfig, 'retryMs' | 'maxRetryMs'>;
 }
 
-export class Outage {
+export class OutageTracker {
   readonly #service: keyof typeof MESSAGES;
-  readonly #parts: OutageParts;
+  readonly #deps: OutageTrackerDeps;
   /** Monotonic time of the first failure. */
   #since: number | undefined;
   #logged = false;
 
-  constructor(service: keyof typeof MESSAGES, parts: OutageParts) {
+  constructor(service: keyof typeof MESSAGES, deps: OutageTrackerDeps) {
     this.#service = service;
-    this.#parts = parts;
+    this.#deps = deps;
   }
 
   /** Records a failure and resolves when the caller should retry. `attempt` counts from 1. */
-  async pause(attempt: number, error: unknown): Promise<void> {
-    const { clock, settings } = this.#parts;
+  async backOff(attempt: number, error: unknown): Promise<void> {
+    const { clock, config } = this.#deps;
     this.#since ??= clock.monotonic();
     // One failure is not an outage: a connection may have been closed, or the server may be busy.
-    if (attempt > 1) this.failed(error);
-    const ms = Math.min(settings.longestRetryMs, settings.retryMs * 2 ** Math.min(attempt - 1, 16));
+    if (attempt > 1) this.recordFailure(error);
+    const ms = Math.min(config.maxRetryMs, config.retryMs * 2 ** Math.min(attempt - 1, 16));
     await new Promise<void>((resolve) => clock.setTimer(ms, resolve));
   }
 
   /** Records a failure that persisted despite retries. */
-  failed(err: unknown): void {
-    this.#since ??= this.#parts.clock.monotonic();
+  recordFailure(err: unknown): void {
+    this.#since ??= this.#deps.clock.monotonic();
     if (this.#logged) return;
     this.#logged = true;
-    this.#parts.logger?.error?.(
+    this.#deps.logger?.error?.(
       { event: `${this.#service}.unavailable`, err },
       MESSAGES[this.#service].began,
     );
   }
 
-  worked(): void {
+  recordSuccess(): void {
     if (this.#since === undefined) return;
     if (this.#logged) {
-      const ms = Math.round(this.#parts.clock.monotonic() - this.#since);
-      this.#parts.logger?.info?.({ event: `${this.#service}.available`, ms }, MESSAGES[this.#service].ended);
+      const ms = Math.round(this.#deps.clock.monotonic() - this.#since);
+      this.#deps.logger?.info?.({ event: `${this.#service}.available`, ms }, MESSAGES[this.#service].ended);
     }
     this.#since = undefined;
     this.#logged = false;

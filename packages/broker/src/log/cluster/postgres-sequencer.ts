@@ -8,65 +8,65 @@
 //   started.
 // - A statement whose result decides a partition's state also writes to that partition. The response to a
 //   write waits for the standby. A plain read could return data that is lost in a failover.
-import type { Database, Queries, Value } from '../../database/database.ts';
+import type { Database, Queries, SqlValue } from '../../database/database.ts';
 import type { AbortedTransaction } from '../aborted-transaction.ts';
 import type {
-  Ends,
+  OffsetRange,
   FollowedPartition,
-  Owned,
+  OwnedPartition,
   PartitionToFollow,
   PartitionToOpen,
   RowLevel,
   RowLimits,
   SnapshotToSave,
   Span,
-  Start,
+  MoveStartResult,
   StoredRow,
 } from './sequencer.ts';
 import {
   decodeEntries,
   encodeEntries,
   type JournalEntry,
-  type JournalPiece,
-  type JournalPlace,
-  type NotedCommit,
+  type JournalRange,
+  type JournalPosition,
+  type JournalCommit,
 } from './journal.ts';
-import type { Settlement } from './settlement.ts';
-import { epochsText, inOrder, type OpenedRow } from './opened-rows.ts';
+import type { Materialization } from './settlement.ts';
+import { formatEpochs, inRequestOrder, type OpenedRow } from './opened-rows.ts';
 import type {
-  Followed,
-  Noted,
-  NotedRows,
-  Opened,
+  FollowResult,
+  JournalWriteResult,
+  JournalWrite,
+  OpenResult,
   SequencerTables,
-  SettleOutcome,
-  Turn,
+  MaterializeOutcome,
+  WriterState,
 } from './sequencer-tables.ts';
 import {
   ABORTED,
   CLAIM,
   COMMIT,
-  CONFIRM,
-  END_TURN,
-  FIND_LARGEST_TIME,
-  FIND_TIME,
+  AWAIT_REPLICATION,
+  ADVANCE_FENCING_TOKEN,
+  FIND_MAX_TIMESTAMP,
+  FIND_BY_TIMESTAMP,
   FOLLOW,
-  IS_LED,
+  IS_LEADER,
   JOURNAL,
   JOURNAL_ENDS,
   MOVE_START,
-  LOOK,
-  NOTED,
+  DESCRIBE,
+  READ_JOURNAL_BYTES,
   OPEN,
   RESERVE,
   ROWS,
   SAVE_SNAPSHOTS,
-  SETTLE,
+  MATERIALIZE,
   SPANS,
-  TAKE,
+  ASSIGN,
 } from './statements.ts';
 
-interface TurnRow {
+interface ClaimRow {
   readonly turn: number;
   /** Null if the writer holds no partitions. */
   readonly id: number | null;
@@ -142,100 +142,100 @@ export class PostgresSequencer implements SequencerTables {
     this.#commits.close();
   }
 
-  async take(writer: string, asked: readonly PartitionToOpen[]): Promise<boolean> {
-    const [answer] = await this.#database.query<{ owned: boolean }>(TAKE, [writer, ...namesOf(asked)]);
-    return answer!.owned;
+  async assign(writer: string, requested: readonly PartitionToOpen[]): Promise<boolean> {
+    const [result] = await this.#database.query<{ owned: boolean }>(ASSIGN, [writer, ...toPartitionParams(requested)]);
+    return result!.owned;
   }
 
-  async open(writer: string, asked: readonly PartitionToOpen[]): Promise<Opened> {
+  async open(writer: string, requested: readonly PartitionToOpen[]): Promise<OpenResult> {
     const rows = await this.#database.query<OpenedRow & { readonly turn: number }>(OPEN, [
       writer,
-      ...namesOf(asked),
+      ...toPartitionParams(requested),
     ]);
-    return { turn: rows[0]?.turn ?? 0, partitions: inOrder(asked, rows) };
+    return { fencingToken: rows[0]?.turn ?? 0, partitions: inRequestOrder(requested, rows) };
   }
 
-  async look(asked: readonly PartitionToFollow[]): Promise<readonly (FollowedPartition | undefined)[]> {
-    const topicIds = asked.map(({ topicId }) => topicId);
-    const partitions = asked.map(({ partition }) => partition);
-    return inOrder(asked, await this.#database.query<OpenedRow>(LOOK, [topicIds, partitions]));
+  async describe(requested: readonly PartitionToFollow[]): Promise<readonly (FollowedPartition | undefined)[]> {
+    const topicIds = requested.map(({ topicId }) => topicId);
+    const partitions = requested.map(({ partition }) => partition);
+    return inRequestOrder(requested, await this.#database.query<OpenedRow>(DESCRIBE, [topicIds, partitions]));
   }
 
-  async follow(numbers: readonly number[], turns: ReadonlyMap<string, number>): Promise<Followed> {
-    const values = [numbers, [...turns.keys()], [...turns.values()]];
+  async follow(logIds: readonly number[], fencingTokens: ReadonlyMap<string, number>): Promise<FollowResult> {
+    const values = [logIds, [...fencingTokens.keys()], [...fencingTokens.values()]];
     const rows = await this.#database.query<FollowedRow>(FOLLOW, values);
-    const wanted = new Set(numbers);
-    const settled = new Map<number, Ends>();
-    const commits: NotedCommit[] = [];
+    const wanted = new Set(logIds);
+    const materialized = new Map<number, OffsetRange>();
+    const commits: JournalCommit[] = [];
     for (const row of rows) {
       if (row.writer === null)
-        settled.set(row.id, { startOffset: row.start_offset, nextOffset: row.next_offset });
+        materialized.set(row.id, { startOffset: row.start_offset, nextOffset: row.next_offset });
       else {
         const entries = decodeEntries(Buffer.from(row.entries, 'base64'), row.objects.split(' '), wanted);
-        commits.push({ writer: row.writer, turn: row.turn, rows: entries });
+        commits.push({ writer: row.writer, fencingToken: row.turn, rows: entries });
       }
     }
-    return { settled, commits };
+    return { materialized, commits };
   }
 
-  async noted(pieces: readonly JournalPiece[]): Promise<readonly Uint8Array[] | undefined> {
-    const rows = await this.#database.query<{ bytes: string }>(NOTED, [
-      pieces.map(({ writer }) => writer),
-      pieces.map(({ turn }) => turn),
-      pieces.map(({ position }) => position),
-      pieces.map(({ length }) => length),
+  async readJournalBytes(ranges: readonly JournalRange[]): Promise<readonly Uint8Array[] | undefined> {
+    const rows = await this.#database.query<{ bytes: string }>(READ_JOURNAL_BYTES, [
+      ranges.map(({ writer }) => writer),
+      ranges.map(({ fencingToken }) => fencingToken),
+      ranges.map(({ position }) => position),
+      ranges.map(({ length }) => length),
     ]);
-    if (rows.length < pieces.length) return undefined;
+    if (rows.length < ranges.length) return undefined;
     return rows.map(({ bytes }) => Buffer.from(bytes, 'base64'));
   }
 
-  async confirm(): Promise<void> {
-    await this.#database.query(CONFIRM);
+  async awaitReplication(): Promise<void> {
+    await this.#database.query(AWAIT_REPLICATION);
   }
 
-  async isLed({ number, leaderEpoch }: Owned): Promise<boolean> {
-    const [answer] = await this.#database.query<{ led: boolean }>(IS_LED, [number, leaderEpoch]);
-    return answer!.led;
+  async isLeader({ logId, leaderEpoch }: OwnedPartition): Promise<boolean> {
+    const [result] = await this.#database.query<{ led: boolean }>(IS_LEADER, [logId, leaderEpoch]);
+    return result!.led;
   }
 
-  async endTurn(writer: string): Promise<void> {
-    await this.#database.query(END_TURN, [writer]);
+  async advanceFencingToken(writer: string): Promise<void> {
+    await this.#database.query(ADVANCE_FENCING_TOKEN, [writer]);
   }
 
-  async claim(writer: string, asked: readonly Owned[]): Promise<Turn> {
-    const rows = await this.#database.query<TurnRow>(CLAIM, [
+  async claim(writer: string, requested: readonly OwnedPartition[]): Promise<WriterState> {
+    const rows = await this.#database.query<ClaimRow>(CLAIM, [
       writer,
-      asked.map(({ number }) => number),
-      asked.map(({ leaderEpoch }) => leaderEpoch),
+      requested.map(({ logId }) => logId),
+      requested.map(({ leaderEpoch }) => leaderEpoch),
     ]);
     const held = rows.flatMap(({ id, leader_epoch, claim, next_offset }) =>
-      id === null ? [] : [{ number: id, leaderEpoch: leader_epoch, claim, nextOffset: next_offset }],
+      id === null ? [] : [{ logId: id, leaderEpoch: leader_epoch, claim, nextOffset: next_offset }],
     );
-    return { turn: rows[0]!.turn, held };
+    return { fencingToken: rows[0]!.turn, held };
   }
 
-  async journalEnds(): Promise<readonly JournalPlace[]> { const rows = await this.#database.query<{ writer: string; turn: number }>(JOURNAL_ENDS); return rows.map((row) => ({ writer: row.writer, turn: row.turn })); }
+  async journalEnds(): Promise<readonly JournalPosition[]> { const rows = await this.#database.query<{ writer: string; turn: number }>(JOURNAL_ENDS); return rows.map((row) => ({ writer: row.writer, fencingToken: row.turn })); }
 
-  async journal(upTo: JournalPlace): Promise<readonly JournalEntry[]> {
-    const rows = await this.#database.query<JournalRow>(JOURNAL, [upTo.writer, upTo.turn, JOURNAL_BYTES]);
-    return rows.map(({ writer, turn, objects, entries, bytes }) => ({
+  async journal(upTo: JournalPosition): Promise<readonly JournalEntry[]> {
+    const rows = await this.#database.query<JournalRow>(JOURNAL, [upTo.writer, upTo.fencingToken, JOURNAL_BYTES]);
+    return rows.map(({ writer, turn: fencingToken, objects, entries, bytes }) => ({
       writer,
-      turn,
+      fencingToken,
       rows: decodeEntries(entries, objects.split(' ')),
       bytes: Buffer.from(bytes, 'base64'),
     }));
   }
 
-  async settle({ places, heads, rows, inline, object: written }: Settlement): Promise<SettleOutcome> {
-    const [answer] = await this.#database.query<{ outcome: SettleOutcome }>(SETTLE, [
-      places[0]!.writer,
-      places.map(({ turn }) => turn),
-      heads.map(({ number }) => number),
+  async materialize({ positions, heads, rows, inline, object: written }: Materialization): Promise<MaterializeOutcome> {
+    const [result] = await this.#database.query<{ outcome: MaterializeOutcome }>(MATERIALIZE, [
+      positions[0]!.writer,
+      positions.map(({ fencingToken }) => fencingToken),
+      heads.map(({ logId }) => logId),
       heads.map(({ baseOffset }) => baseOffset),
       heads.map(({ nextOffset }) => nextOffset),
       heads.map(({ offsets }) => offsets),
       heads.map(({ length }) => length),
-      rows.map(({ number }) => number),
+      rows.map(({ logId }) => logId),
       rows.map(({ baseOffset }) => baseOffset),
       rows.map(({ nextOffset }) => nextOffset),
       rows.map(({ maxTimestamp }) => maxTimestamp),
@@ -246,29 +246,29 @@ export class PostgresSequencer implements SequencerTables {
       rows.map(({ parts }) => (parts === undefined ? null : Buffer.from(parts).toString('hex'))),
       written === undefined ? [] : [written],
     ]);
-    return answer!.outcome;
+    return result!.outcome;
   }
 
   async reserve(objects: readonly string[]): Promise<void> {
     await this.#database.query(RESERVE, [objects]);
   }
 
-  async commit(writer: string, turn: number, { rows, objects, bytes }: NotedRows): Promise<Noted> {
-    const [answer] = await this.#commits.query<{ done: boolean; lost: string | null }>(COMMIT, [
+  async commit(writer: string, fencingToken: number, { rows, objects, bytes }: JournalWrite): Promise<JournalWriteResult> {
+    const [result] = await this.#commits.query<{ done: boolean; lost: string | null }>(COMMIT, [
       writer,
-      turn,
+      fencingToken,
       objects,
       encodeEntries(rows, objects),
       bytes,
     ]);
-    return { done: answer!.done, lostObjects: answer!.lost?.split(' ') ?? [] };
+    return { done: result!.done, lostObjects: result!.lost?.split(' ') ?? [] };
   }
 
   async rows(partition: number, offset: number, limits: RowLimits): Promise<readonly StoredRow[]> {
     const { maxRows, maxBytes } = limits;
     const rows = await this.#database.query<BatchesRow>(ROWS, [partition, offset, maxRows, maxBytes]);
     return rows.map((row) => ({
-      ...spanOf(row),
+      ...toSpan(row),
       object: row.object_id ?? undefined,
       position: row.position,
       bytes: row.bytes === null ? undefined : Buffer.from(row.bytes, 'base64'),
@@ -281,13 +281,13 @@ export class PostgresSequencer implements SequencerTables {
     let end = 0;
     const positions = contents.map(({ length }) => (end += length) - length);
     await this.#database.query(SAVE_SNAPSHOTS, [
-      snapshots.map(({ number }) => number),
+      snapshots.map(({ logId }) => logId),
       snapshots.map(({ offset }) => offset),
-      snapshots.map(({ epochs }) => epochsText(epochs)),
+      snapshots.map(({ epochs }) => formatEpochs(epochs)),
       positions,
       snapshots.map(({ content }) => content?.length ?? null),
       Buffer.concat(contents),
-      ...abortedValues(snapshots),
+      ...toAbortedParams(snapshots),
     ]);
   }
 
@@ -312,22 +312,22 @@ export class PostgresSequencer implements SequencerTables {
   }
 
   async spans(partition: number, offset: number, maxRows: number): Promise<readonly Span[]> {
-    return (await this.#database.query<SpanRow>(SPANS, [partition, offset, maxRows])).map(spanOf);
+    return (await this.#database.query<SpanRow>(SPANS, [partition, offset, maxRows])).map(toSpan);
   }
 
-  async findTime(partition: number, offset: number, timestamp: number): Promise<Span | undefined> {
-    const [row] = await this.#database.query<SpanRow>(FIND_TIME, [partition, offset, timestamp]);
-    return row && spanOf(row);
+  async findByTimestamp(partition: number, offset: number, timestamp: number): Promise<Span | undefined> {
+    const [row] = await this.#database.query<SpanRow>(FIND_BY_TIMESTAMP, [partition, offset, timestamp]);
+    return row && toSpan(row);
   }
 
-  async findLargestTime(partition: number, offset: number): Promise<Span | undefined> {
-    const [row] = await this.#database.query<SpanRow>(FIND_LARGEST_TIME, [partition, offset]);
-    return row && spanOf(row);
+  async findMaxTimestamp(partition: number, offset: number): Promise<Span | undefined> {
+    const [row] = await this.#database.query<SpanRow>(FIND_MAX_TIMESTAMP, [partition, offset]);
+    return row && toSpan(row);
   }
 
-  async moveStart({ number, leaderEpoch }: Owned, offset: number): Promise<Start | undefined> {
+  async moveStart({ logId, leaderEpoch }: OwnedPartition, offset: number): Promise<MoveStartResult | undefined> {
     const [row] = await this.#database.query<{ start_offset: number; freed_bytes: number }>(MOVE_START, [
-      number,
+      logId,
       leaderEpoch,
       offset,
     ]);
@@ -335,15 +335,15 @@ export class PostgresSequencer implements SequencerTables {
   }
 }
 
-function namesOf(asked: readonly PartitionToOpen[]): Value[] {
+function toPartitionParams(requested: readonly PartitionToOpen[]): SqlValue[] {
   return [
-    asked.map(({ topicId }) => topicId),
-    asked.map(({ partition }) => partition),
-    asked.map(({ leaderEpoch }) => leaderEpoch),
+    requested.map(({ topicId }) => topicId),
+    requested.map(({ partition }) => partition),
+    requested.map(({ leaderEpoch }) => leaderEpoch),
   ];
 }
 
-function spanOf(row: SpanRow): Span {
+function toSpan(row: SpanRow): Span {
   return {
     baseOffset: row.base_offset,
     nextOffset: row.next_offset,
@@ -353,10 +353,10 @@ function spanOf(row: SpanRow): Span {
   };
 }
 
-function abortedValues(snapshots: readonly SnapshotToSave[]): number[][] {
-  const all = snapshots.flatMap(({ number, aborted }) => aborted.map((entry) => ({ number, ...entry })));
+function toAbortedParams(snapshots: readonly SnapshotToSave[]): number[][] {
+  const all = snapshots.flatMap(({ logId, aborted }) => aborted.map((entry) => ({ logId, ...entry })));
   return [
-    all.map(({ number }) => number),
+    all.map(({ logId }) => logId),
     all.map(({ lastOffset }) => lastOffset),
     all.map(({ firstOffset }) => firstOffset),
     all.map(({ producerId }) => producerId),

@@ -4,13 +4,13 @@ import { DatabaseError, type Database, type Statement } from '../../database/dat
 import type { RowLevel } from './sequencer.ts';
 import {
   MAX_UNMERGED,
-  MERGED_BEFORE,
-  type DoomLimits,
+  MERGED_LOOKBACK,
+  type GcLimits,
   type ReplaceOutcome,
   type Replacement,
-  type RowsFrom,
+  type RowQuery,
   type UnmergedRow,
-  type Upkeep,
+  type Maintenance,
 } from './upkeep.ts';
 
 const MAX_OBJECTS = 1000;
@@ -25,7 +25,7 @@ const UNMERGED: Statement = {
       from batches
       where partition_id = asked.id and base_offset >= coalesce((
         select base_offset from batches where partition_id = asked.id and base_offset >= asked.from_offset and level > 0
-        order by base_offset desc offset ${MERGED_BEFORE - 1} limit 1), asked.from_offset)
+        order by base_offset desc offset ${MERGED_LOOKBACK - 1} limit 1), asked.from_offset)
       order by base_offset
       limit ${MAX_UNMERGED}
     ) b
@@ -51,7 +51,7 @@ const INLINE_BYTES: Statement = {
  * timestamp, $7 object, $8 position, $9 length, $10 and $11 position and length of its part index in $14
  * (null length if none), $15 level. Shared: $12 all objects, $13 the inline bytes.
  */
-function replaceText(lock: string, besides: string): string {
+function buildReplaceSql(lock: string, extraClauses: string): string {
   return `
     with wanted as materialized (
       select * from unnest($1::int[], $2::int[], $3::bigint[], $4::bigint[], $5::int[], $6::bigint[], $7::uuid[], $8::int[], $9::int[],
@@ -76,7 +76,7 @@ function replaceText(lock: string, besides: string): string {
     ), used as (
       update objects set state = 'used', since = now()
       where id in (select id from intents) and exists (select from held)
-    )${besides}, stored as (
+    )${extraClauses}, stored as (
       insert into batches (partition_id, base_offset, next_offset, max_timestamp, object_id, position, length, bytes, level, parts)
       select id, base_offset, next_offset, max_timestamp, object_id, case when object_id is null then 0 else position end,
              length / (coalesce(found, 0) = replaces)::int,
@@ -92,7 +92,7 @@ function replaceText(lock: string, besides: string): string {
  * A merge does not change the batches, so it is safe under any leader if the old rows still exist. Its weak
  * lock does not block commits.
  */
-const MERGE: Statement = { name: 'log_merge', text: replaceText('key share', '') };
+const MERGE: Statement = { name: 'log_merge', text: buildReplaceSql('key share', '') };
 
 /**
  * Compaction changes the batches and the aborted transactions that consumers need, so it must run on the
@@ -100,7 +100,7 @@ const MERGE: Statement = { name: 'log_merge', text: replaceText('key share', '')
  */
 const COMPACT: Statement = {
   name: 'log_compact',
-  text: replaceText(
+  text: buildReplaceSql(
     'no key update',
     `, resized as (
       update partitions p set bytes = p.bytes - counted.bytes + wanted.length
@@ -118,7 +118,7 @@ const COMPACT: Statement = {
  * Marks objects for deletion. $1 and $2: minimum ages in ms of intents and used objects. References to an
  * object are created by the commit that marks it as used, so none can appear later.
  */
-const DOOM: Statement = {
+const MARK_FOR_DELETION: Statement = {
   name: 'log_doom',
   text: `
     with doomed as (
@@ -138,7 +138,7 @@ const DOOM: Statement = {
 };
 
 /** $1 and $2: minimum ages, in ms. $3: the caller's time, in ms since the Unix epoch. */
-const DOOMED: Statement = {
+const LIST_DELETABLE: Statement = {
   name: 'log_doomed',
   text: `
     select id from objects
@@ -152,7 +152,7 @@ const DOOMED: Statement = {
  * $1 object IDs, $2 minimum time since the first removal, in ms. The age check keeps a late or repeated
  * statement safe.
  */
-const REMOVED: Statement = {
+const MARK_REMOVED: Statement = {
   name: 'log_removed',
   text: `
     with twice as (
@@ -175,13 +175,13 @@ const PURGE: Statement = {
     select count(*) as count from rows`,
 };
 
-const EMPTIED: Statement = {
+const LIST_PURGED: Statement = {
   name: 'log_emptied',
   text: `select id from partitions p where deleted and not exists (select from batches where partition_id = p.id)`,
 };
 
 /** $1 log IDs. */
-const FORGET: Statement = {
+const DROP_PARTITIONS: Statement = {
   name: 'log_forget',
   text: `
     with gone as (
@@ -193,7 +193,7 @@ const FORGET: Statement = {
 };
 
 /** SQLSTATE for division by zero, which the replace statements raise if the rows have changed. */
-const CHANGED = '22012';
+const ROWS_CHANGED = '22012';
 
 interface UnmergedDatabaseRow {
   readonly partition_id: number;
@@ -206,20 +206,20 @@ interface UnmergedDatabaseRow {
   readonly level: RowLevel;
 }
 
-export class PostgresUpkeep implements Upkeep {
+export class PostgresMaintenance implements Maintenance {
   readonly #database: Database;
 
   constructor(database: Database) {
     this.#database = database;
   }
 
-  async unmerged(partitions: readonly RowsFrom[]): Promise<readonly UnmergedRow[]> {
+  async listUnmerged(partitions: readonly RowQuery[]): Promise<readonly UnmergedRow[]> {
     const rows = await this.#database.query<UnmergedDatabaseRow>(UNMERGED, [
-      partitions.map(({ number }) => number),
+      partitions.map(({ logId }) => logId),
       partitions.map(({ fromOffset }) => fromOffset),
     ]);
     return rows.map((row) => ({
-      number: row.partition_id,
+      logId: row.partition_id,
       baseOffset: row.base_offset,
       nextOffset: row.next_offset,
       maxTimestamp: row.max_timestamp,
@@ -231,10 +231,10 @@ export class PostgresUpkeep implements Upkeep {
   }
 
   async inlineBytes(
-    rows: readonly { readonly number: number; readonly baseOffset: number }[],
+    rows: readonly { readonly logId: number; readonly baseOffset: number }[],
   ): Promise<readonly Uint8Array[]> {
     const found = await this.#database.query<{ bytes: string }>(INLINE_BYTES, [
-      rows.map(({ number }) => number),
+      rows.map(({ logId }) => logId),
       rows.map(({ baseOffset }) => baseOffset),
     ]);
     return found.map(({ bytes }) => Buffer.from(bytes, 'base64'));
@@ -244,10 +244,10 @@ export class PostgresUpkeep implements Upkeep {
     let end = 0;
     const partsAt = rows.map(({ parts }) => (end += parts?.length ?? 0) - (parts?.length ?? 0));
     try {
-      const [answer] = await this.#database.query<{ intents: number }>(
+      const [result] = await this.#database.query<{ intents: number }>(
         abortMarkers === undefined ? MERGE : COMPACT,
         [
-          rows.map(({ number }) => number),
+          rows.map(({ logId }) => logId),
           rows.map(({ leaderEpoch }) => leaderEpoch),
           rows.map(({ baseOffset }) => baseOffset),
           rows.map(({ nextOffset }) => nextOffset),
@@ -265,37 +265,37 @@ export class PostgresUpkeep implements Upkeep {
           ...(abortMarkers === undefined ? [] : [abortMarkers]),
         ],
       );
-      return object !== undefined && answer?.intents === 0 ? 'lost' : 'done';
+      return object !== undefined && result?.intents === 0 ? 'lost' : 'done';
     } catch (error) {
-      if (error instanceof DatabaseError && error.sqlState === CHANGED) return 'lost';
+      if (error instanceof DatabaseError && error.sqlState === ROWS_CHANGED) return 'lost';
       throw error;
     }
   }
 
-  async doom({ intentMs, graceMs }: DoomLimits): Promise<number> {
-    const [answer] = await this.#database.query<{ count: number }>(DOOM, [intentMs, graceMs]);
-    return answer?.count ?? 0;
+  async markForDeletion({ intentMs, graceMs }: GcLimits): Promise<number> {
+    const [result] = await this.#database.query<{ count: number }>(MARK_FOR_DELETION, [intentMs, graceMs]);
+    return result?.count ?? 0;
   }
 
-  async doomed({ graceMs, againMs }: DoomLimits, nowMs: number): Promise<readonly string[]> {
-    const rows = await this.#database.query<{ id: string }>(DOOMED, [graceMs, againMs, nowMs]);
+  async listDeletable({ graceMs, redeleteMs }: GcLimits, nowMs: number): Promise<readonly string[]> {
+    const rows = await this.#database.query<{ id: string }>(LIST_DELETABLE, [graceMs, redeleteMs, nowMs]);
     return rows.map(({ id }) => id);
   }
 
-  async removed(objects: readonly string[], { againMs }: DoomLimits): Promise<void> {
-    await this.#database.query(REMOVED, [objects, againMs]);
+  async markRemoved(objects: readonly string[], { redeleteMs }: GcLimits): Promise<void> {
+    await this.#database.query(MARK_REMOVED, [objects, redeleteMs]);
   }
 
   async purge(maxRows: number): Promise<boolean> {
-    const [answer] = await this.#database.query<{ count: number }>(PURGE, [maxRows]);
-    return (answer?.count ?? 0) > 0;
+    const [result] = await this.#database.query<{ count: number }>(PURGE, [maxRows]);
+    return (result?.count ?? 0) > 0;
   }
 
-  async emptied(): Promise<readonly number[]> {
-    return (await this.#database.query<{ id: number }>(EMPTIED)).map(({ id }) => id);
+  async listPurged(): Promise<readonly number[]> {
+    return (await this.#database.query<{ id: number }>(LIST_PURGED)).map(({ id }) => id);
   }
 
-  async forget(partitions: readonly number[]): Promise<void> {
-    await this.#database.query(FORGET, [partitions]);
+  async dropPartitions(partitions: readonly number[]): Promise<void> {
+    await this.#database.query(DROP_PARTITIONS, [partitions]);
   }
 }

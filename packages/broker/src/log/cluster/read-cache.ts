@@ -3,55 +3,55 @@
 //
 // Invariants: cached chunks total at most `readCacheBytes`, apart from the chunk just read. Read-ahead uses
 // at most half as much.
-import { PiecesAhead } from '../pieces-ahead.ts';
-import type { SharedLogSettings } from './settings.ts';
-import type { StoredBatches, StoredPiece } from './stored-batches.ts';
+import { ReadAhead } from '../pieces-ahead.ts';
+import type { ClusterLogConfig } from './settings.ts';
+import type { StoredBatches, StoredChunk } from './stored-batches.ts';
 
 /** The minimum size charged per chunk. Followed partitions add small chunks up to 50 times a second. */
-const LEAST_BYTES = 4 * 1024;
+const MIN_CHUNK_WEIGHT = 4 * 1024;
 
 /** The maximum number of concurrent `prefetch` reads. */
-export const MAX_EXPECTED = 16;
+export const MAX_PREFETCHES = 16;
 
-const weightOf = ({ bytes }: StoredPiece): number => Math.max(bytes.length, LEAST_BYTES);
+const chunkWeight = ({ bytes }: StoredChunk): number => Math.max(bytes.length, MIN_CHUNK_WEIGHT);
 
 /** The log that a chunk belongs to. */
-export interface PieceOwner {
-  readonly number: number;
+export interface ChunkOwner {
+  readonly logId: number;
 }
 
 export class ReadCache {
   readonly #stored: Pick<StoredBatches, 'read'>;
   readonly #maxBytes: number;
   /** Least recently used first. */
-  readonly #pieces = new Map<StoredPiece, PieceOwner>();
-  readonly #byOwner = new Map<PieceOwner, StoredPiece[]>();
-  readonly #ahead: PiecesAhead<PieceOwner, StoredPiece>;
+  readonly #chunks = new Map<StoredChunk, ChunkOwner>();
+  readonly #byOwner = new Map<ChunkOwner, StoredChunk[]>();
+  readonly #ahead: ReadAhead<ChunkOwner, StoredChunk>;
   /** Counts the invalidations per log. A read that overlaps an invalidation is stale and must be repeated. */
-  readonly #forgotten = new WeakMap<PieceOwner, number>();
-  readonly #expected = new Map<PieceOwner, { readonly offset: number; readonly arrived: Promise<void> }>();
+  readonly #invalidations = new WeakMap<ChunkOwner, number>();
+  readonly #prefetches = new Map<ChunkOwner, { readonly offset: number; readonly loaded: Promise<void> }>();
   #bytes = 0;
 
   constructor(
     stored: Pick<StoredBatches, 'read'>,
-    settings: Pick<SharedLogSettings, 'readCacheBytes' | 'readAheadBytes'>,
+    config: Pick<ClusterLogConfig, 'readCacheBytes' | 'readAheadBytes'>,
   ) {
     this.#stored = stored;
-    this.#maxBytes = settings.readCacheBytes;
-    this.#ahead = new PiecesAhead(settings);
+    this.#maxBytes = config.readCacheBytes;
+    this.#ahead = new ReadAhead(config);
   }
 
   /** Returns the cached chunk that contains `offset`, if any. */
-  find(owner: PieceOwner, offset: number): StoredPiece | undefined {
-    const piece = this.#byOwner
+  find(owner: ChunkOwner, offset: number): StoredChunk | undefined {
+    const chunk = this.#byOwner
       .get(owner)
       // Most consumers read near the end.
       ?.findLast(({ fromOffset, toOffset }) => offset >= fromOffset && offset < toOffset);
-    if (piece !== undefined) {
-      this.#pieces.delete(piece);
-      this.#pieces.set(piece, owner);
+    if (chunk !== undefined) {
+      this.#chunks.delete(chunk);
+      this.#chunks.set(chunk, owner);
     }
-    return piece;
+    return chunk;
   }
 
   /**
@@ -59,78 +59,78 @@ export class ReadCache {
    * release the chunk's buffer after use.
    * @throws LogError `CORRUPT` or `IO`
    */
-  async load(owner: PieceOwner, offset: number): Promise<StoredPiece | undefined> {
-    const expected = this.#expected.get(owner);
-    if (expected?.offset !== offset) return this.#load(owner, offset);
-    await expected.arrived;
-    const piece = this.find(owner, offset);
-    piece?.memory?.retain();
-    return piece ?? this.#load(owner, offset);
+  async load(owner: ChunkOwner, offset: number): Promise<StoredChunk | undefined> {
+    const pending = this.#prefetches.get(owner);
+    if (pending?.offset !== offset) return this.#load(owner, offset);
+    await pending.loaded;
+    const chunk = this.find(owner, offset);
+    chunk?.memory?.retain();
+    return chunk ?? this.#load(owner, offset);
   }
 
   /** Starts loading a chunk that is about to be requested. */
-  expect(owner: PieceOwner, offset: number): void {
-    if (this.#expected.size >= MAX_EXPECTED || this.#expected.has(owner)) return;
+  prefetch(owner: ChunkOwner, offset: number): void {
+    if (this.#prefetches.size >= MAX_PREFETCHES || this.#prefetches.has(owner)) return;
     if (this.find(owner, offset) !== undefined) return;
-    const arrived = this.#load(owner, offset)
-      .then((piece) => piece?.memory?.release())
-      .finally(() => this.#expected.delete(owner));
+    const loaded = this.#load(owner, offset)
+      .then((chunk) => chunk?.memory?.release())
+      .finally(() => this.#prefetches.delete(owner));
     // A `load` that waits for this promise reports the error. A later `load` repeats the read.
-    arrived.catch(() => {});
-    this.#expected.set(owner, { offset, arrived });
+    loaded.catch(() => {});
+    this.#prefetches.set(owner, { offset, loaded });
   }
 
-  async #load(owner: PieceOwner, offset: number): Promise<StoredPiece | undefined> {
+  async #load(owner: ChunkOwner, offset: number): Promise<StoredChunk | undefined> {
     for (;;) {
-      const forgotten = this.#forgotten.get(owner);
-      const piece = await this.#read(owner, offset);
-      if (forgotten === this.#forgotten.get(owner)) return piece && this.#keepForCaller(owner, piece);
-      piece?.memory?.release();
+      const invalidations = this.#invalidations.get(owner);
+      const chunk = await this.#read(owner, offset);
+      if (invalidations === this.#invalidations.get(owner)) return chunk && this.#insertAndRetain(owner, chunk);
+      chunk?.memory?.release();
     }
   }
 
-  async #read(owner: PieceOwner, offset: number): Promise<StoredPiece | undefined> {
+  async #read(owner: ChunkOwner, offset: number): Promise<StoredChunk | undefined> {
     const ahead = await this.#ahead.take(owner, offset);
-    const before = this.#byOwner.get(owner)?.findLast(({ toOffset }) => toOffset === offset);
-    return ahead ?? this.#stored.read(owner.number, offset, before);
+    const previous = this.#byOwner.get(owner)?.findLast(({ toOffset }) => toOffset === offset);
+    return ahead ?? this.#stored.read(owner.logId, offset, previous);
   }
 
   /** Prefetches the chunk after `chunk`, if it starts below `endOffset`. */
-  readAhead(owner: PieceOwner, piece: StoredPiece, endOffset: number): void {
-    const offset = piece.toOffset;
+  readAhead(owner: ChunkOwner, chunk: StoredChunk, endOffset: number): void {
+    const offset = chunk.toOffset;
     if (offset >= endOffset || this.find(owner, offset) !== undefined) return;
-    this.#ahead.begin(owner, offset, () => this.#stored.read(owner.number, offset, piece));
+    this.#ahead.prefetch(owner, offset, () => this.#stored.read(owner.logId, offset, chunk));
   }
 
-  forget(owner: PieceOwner): void {
-    this.#forgotten.set(owner, (this.#forgotten.get(owner) ?? 0) + 1);
+  invalidate(owner: ChunkOwner): void {
+    this.#invalidations.set(owner, (this.#invalidations.get(owner) ?? 0) + 1);
     // Iterate over a copy, because `#drop` modifies the list.
-    for (const piece of this.#byOwner.get(owner)?.slice() ?? []) this.#drop(piece);
+    for (const chunk of this.#byOwner.get(owner)?.slice() ?? []) this.#drop(chunk);
     this.#ahead.drop(owner);
   }
 
-  #keepForCaller(owner: PieceOwner, piece: StoredPiece): StoredPiece {
-    piece.memory?.retain();
-    this.#pieces.set(piece, owner);
-    const pieces = this.#byOwner.get(owner);
-    if (pieces === undefined) this.#byOwner.set(owner, [piece]);
-    else pieces.push(piece);
-    this.#bytes += weightOf(piece);
-    for (const [oldest] of this.#pieces) {
-      if (this.#bytes <= this.#maxBytes || oldest === piece) break;
+  #insertAndRetain(owner: ChunkOwner, chunk: StoredChunk): StoredChunk {
+    chunk.memory?.retain();
+    this.#chunks.set(chunk, owner);
+    const chunks = this.#byOwner.get(owner);
+    if (chunks === undefined) this.#byOwner.set(owner, [chunk]);
+    else chunks.push(chunk);
+    this.#bytes += chunkWeight(chunk);
+    for (const [oldest] of this.#chunks) {
+      if (this.#bytes <= this.#maxBytes || oldest === chunk) break;
       this.#drop(oldest);
     }
-    return piece;
+    return chunk;
   }
 
-  #drop(piece: StoredPiece): void {
-    const owner = this.#pieces.get(piece);
+  #drop(chunk: StoredChunk): void {
+    const owner = this.#chunks.get(chunk);
     if (owner === undefined) return;
-    this.#pieces.delete(piece);
-    piece.memory?.release();
-    this.#bytes -= weightOf(piece);
-    const pieces = this.#byOwner.get(owner)!;
-    if (pieces.length === 1) this.#byOwner.delete(owner);
-    else pieces.splice(pieces.indexOf(piece), 1);
+    this.#chunks.delete(chunk);
+    chunk.memory?.release();
+    this.#bytes -= chunkWeight(chunk);
+    const chunks = this.#byOwner.get(owner)!;
+    if (chunks.length === 1) this.#byOwner.delete(owner);
+    else chunks.splice(chunks.indexOf(chunk), 1);
   }
 }

@@ -5,11 +5,11 @@
 import { batchLastOffset } from '@moldau/protocol/records/batch-header.ts';
 
 import { LogError, type LogSlice, type ReadLimits } from '../partition-log.ts';
-import { NOTHING, sliceOf } from '../piece.ts';
-import type { PieceOwner, ReadCache } from './read-cache.ts';
-import type { StoredPiece } from './stored-batches.ts';
+import { EMPTY_SLICE, sliceChunk } from '../piece.ts';
+import type { ChunkOwner, ReadCache } from './read-cache.ts';
+import type { StoredChunk } from './stored-batches.ts';
 
-export interface StoredLog extends PieceOwner {
+export interface StoredLog extends ChunkOwner {
   /** Offsets below this are no longer read and may have been deleted. */
   readonly firstOffset: number;
   /** Offsets from here on are in the in-memory tail or do not exist yet. */
@@ -26,17 +26,17 @@ export function readStored(
   offset: number,
   limits: ReadLimits,
 ): LogSlice | Promise<LogSlice> {
-  const piece = cache.find(log, offset);
-  if (piece === undefined) return loadSlice(cache, log, offset, limits);
-  const { slice, complete } = sliceOf(piece, offset, limits);
-  if (complete) cache.readAhead(log, piece, log.storedEnd);
-  return hasBatchFrom(piece, offset) ? slice : loadSlice(cache, log, piece.toOffset, limits);
+  const chunk = cache.find(log, offset);
+  if (chunk === undefined) return loadSlice(cache, log, offset, limits);
+  const { slice, complete } = sliceChunk(chunk, offset, limits);
+  if (complete) cache.readAhead(log, chunk, log.storedEnd);
+  return hasBatchFrom(chunk, offset) ? slice : loadSlice(cache, log, chunk.toOffset, limits);
 }
 
 /** Starts prefetching at `offset`. Returns false if the offset is outside the stored range. */
-export function expectStored(cache: ReadCache, log: StoredLog, offset: number): boolean {
+export function prefetchStored(cache: ReadCache, log: StoredLog, offset: number): boolean {
   const isStored = offset >= log.firstOffset && offset < log.storedEnd;
-  if (isStored) cache.expect(log, offset);
+  if (isStored) cache.prefetch(log, offset);
   return isStored;
 }
 
@@ -48,26 +48,26 @@ async function loadSlice(
 ): Promise<LogSlice> {
   let offset = from;
   while (offset < limits.upToOffset) {
-    const known = cache.find(log, offset);
-    const piece = known ?? (await load(cache, log, offset));
-    if (piece === undefined) return NOTHING;
-    const { slice, complete } = sliceOf(piece, offset, limits);
-    if (complete) cache.readAhead(log, piece, log.storedEnd);
-    const isFound = hasBatchFrom(piece, offset);
-    if (known === undefined) piece.memory?.release();
+    const cached = cache.find(log, offset);
+    const chunk = cached ?? (await loadChunk(cache, log, offset));
+    if (chunk === undefined) return EMPTY_SLICE;
+    const { slice, complete } = sliceChunk(chunk, offset, limits);
+    if (complete) cache.readAhead(log, chunk, log.storedEnd);
+    const isFound = hasBatchFrom(chunk, offset);
+    if (cached === undefined) chunk.memory?.release();
     if (isFound) return slice;
-    offset = piece.toOffset;
+    offset = chunk.toOffset;
   }
-  return NOTHING;
+  return EMPTY_SLICE;
 }
 
 /** Compaction may have removed the last offsets of a chunk. */
-function hasBatchFrom({ bytes, starts }: StoredPiece, offset: number): boolean {
+function hasBatchFrom({ bytes, starts }: StoredChunk, offset: number): boolean {
   const last = starts.at(-1);
   return last !== undefined && batchLastOffset(bytes, last) >= offset;
 }
 
-async function load(cache: ReadCache, log: StoredLog, offset: number): Promise<StoredPiece | undefined> {
+async function loadChunk(cache: ReadCache, log: StoredLog, offset: number): Promise<StoredChunk | undefined> {
   try {
     return await cache.load(log, offset);
   } catch (error) {

@@ -1,10 +1,10 @@
 // Rebuilds a partition's state on open: restores the latest snapshot and replays the batches after it.
 import { batchBaseOffset, batchLeaderEpoch } from '@moldau/protocol/records/batch-header.ts';
 
-import type { LeaderEpochs } from '../leader-epochs.ts';
+import type { LeaderEpochCache } from '../leader-epochs.ts';
 import { LogError, type LogObserver } from '../partition-log.ts';
 import type { OpenedPartition } from './sequencer.ts';
-import type { StoredBatches, StoredPiece } from './stored-batches.ts';
+import type { StoredBatches, StoredChunk } from './stored-batches.ts';
 
 /**
  * Returns the number of bytes read.
@@ -12,11 +12,11 @@ import type { StoredBatches, StoredPiece } from './stored-batches.ts';
  */
 export async function replay(
   stored: StoredBatches,
-  log: { readonly epochs: LeaderEpochs },
+  log: { readonly epochs: LeaderEpochCache },
   opened: OpenedPartition,
   observer: LogObserver,
 ): Promise<number> {
-  const { number, startOffset, nextOffset, snapshot } = opened;
+  const { logId, startOffset, nextOffset, snapshot } = opened;
   let offset = startOffset;
   if (snapshot !== undefined && observer.restore(snapshot.content, snapshot.offset)) {
     offset = Math.max(offset, snapshot.offset);
@@ -25,23 +25,23 @@ export async function replay(
     log.epochs.truncateFromEnd(startOffset);
   }
   let bytes = 0;
-  let before: StoredPiece | undefined;
+  let previous: StoredChunk | undefined;
   while (offset < nextOffset) {
-    const piece = await stored.read(number, offset, before);
-    if (piece === undefined)
+    const chunk = await stored.read(logId, offset, previous);
+    if (chunk === undefined)
       throw new LogError(
         'CORRUPT',
-        `Log ${number} has no data from offset ${offset} on, but its end offset is ${nextOffset}.`,
+        `Log ${logId} has no data from offset ${offset} on, but its end offset is ${nextOffset}.`,
       );
-    for (const at of piece.starts) {
+    for (const at of chunk.starts) {
       // A follower can see batches committed after it opened the log. It replays those when it catches up.
-      if (batchBaseOffset(piece.bytes, at) >= nextOffset) break;
-      log.epochs.assign(batchLeaderEpoch(piece.bytes, at), batchBaseOffset(piece.bytes, at));
-      observer.replay(piece.bytes, at);
+      if (batchBaseOffset(chunk.bytes, at) >= nextOffset) break;
+      log.epochs.assign(batchLeaderEpoch(chunk.bytes, at), batchBaseOffset(chunk.bytes, at));
+      observer.replay(chunk.bytes, at);
     }
-    bytes += piece.byteLength;
-    offset = piece.toOffset;
-    before = piece;
+    bytes += chunk.byteLength;
+    offset = chunk.toOffset;
+    previous = chunk;
   }
   return bytes;
 }

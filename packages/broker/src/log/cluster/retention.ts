@@ -4,10 +4,10 @@ import type { LogConfig } from '../partition-log.ts';
 import type { Sequencer, Span } from './sequencer.ts';
 
 /** The maximum number of rows examined per retention check. */
-const MAX_ROWS = 10_000;
+const MAX_RETENTION_ROWS = 10_000;
 
 export interface RetainedLog {
-  readonly number: number;
+  readonly logId: number;
   readonly startOffset: number;
   readonly durableEndOffset: number;
   readonly sizeInBytes: number;
@@ -19,29 +19,29 @@ export interface RetainedLog {
  * Returns the new log start offset and the number of rows before it.
  * @throws DatabaseError
  */
-export async function startByRetention(
+export async function findRetentionStart(
   sequencer: Pick<Sequencer, 'spans'>,
   log: RetainedLog,
   { retentionBytes, retentionMs }: Pick<LogConfig, 'retentionBytes' | 'retentionMs'>,
   nowMs: number,
 ): Promise<{ readonly startOffset: number; readonly rows: number }> {
   let excess = retentionBytes < 0 ? -1 : log.sizeInBytes - retentionBytes;
-  const isOld = ({ maxTimestamp }: Span): boolean =>
+  const isExpired = ({ maxTimestamp }: Span): boolean =>
     retentionMs >= 0 && nowMs - (maxTimestamp >= 0 ? maxTimestamp : log.openedMs) > retentionMs;
   let startOffset = log.startOffset;
   let rows = 0;
   if (excess < 0 && retentionMs < 0) return { startOffset, rows };
-  for (let wanted = 1; rows < MAX_ROWS; wanted = MAX_ROWS) {
+  for (let limit = 1; rows < MAX_RETENTION_ROWS; limit = MAX_RETENTION_ROWS) {
     // Query a single row first, because most logs have nothing to delete.
-    const spans = await sequencer.spans(log.number, startOffset, wanted);
+    const spans = await sequencer.spans(log.logId, startOffset, limit);
     for (const span of spans) {
       excess -= span.length;
-      if ((excess < 0 && !isOld(span)) || span.nextOffset > log.durableEndOffset)
+      if ((excess < 0 && !isExpired(span)) || span.nextOffset > log.durableEndOffset)
         return { startOffset, rows };
       startOffset = span.nextOffset;
       rows += 1;
     }
-    if (spans.length < wanted) break;
+    if (spans.length < limit) break;
   }
   return { startOffset, rows };
 }

@@ -21,7 +21,7 @@ export interface RowPart {
 }
 
 /** Builds the index while batches are added to a row. */
-export class RowParts {
+export class RowPartsBuilder {
   readonly #parts: { offset: number; position: number; maxTimestamp: number }[] = [];
   #end = 0;
 
@@ -67,6 +67,6 @@ export function decodeParts(parts: Uint8Array | undefined): readonly RowPart[] {
 }
 
 /** Returns the last part that starts at or before `offset`. */
-export function partOf(parts: Uint8Array | undefined, offset: number): RowPart | undefined {
+export function findPart(parts: Uint8Array | undefined, offset: number): RowPart | undefined {
   return decodeParts(parts).findLast((part) => part.offset <= offset);
 }

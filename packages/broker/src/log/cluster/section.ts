@@ -3,7 +3,7 @@ import type { Tail } from '../tail.ts';
 
 /** The view of a partition that the group commit needs. */
 export interface CommitMember {
-  readonly number: number;
+  readonly logId: number;
   readonly leaderEpoch: number;
   claim: number;
   readonly tail: Tail;
@@ -14,7 +14,7 @@ export interface CommitMember {
   /** The number of in-flight uploads that contain its batches. Later batches must not overtake them. */
   uploads: number;
   /** True once the log is fenced or closed. Its pending batches are not committed. */
-  readonly gone: boolean;
+  readonly inactive: boolean;
   /** Called when all batches below tail index `upTo` are committed. */
   committed(upTo: number): void;
   /** Called when the partition has another leader. */

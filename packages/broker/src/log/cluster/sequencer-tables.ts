@@ -7,48 +7,48 @@
 // Invariants:
 // - A commit has no effect unless it presents the writer's current fencing token.
 // - A partition has one writer at a time.
-import type { JournalEntry, JournalPiece, JournalPlace, NotedCommit } from './journal.ts';
-import type { Settlement } from './settlement.ts';
-import type { CommitRow, Ends, OpenedPartition, Owned, PartitionToOpen, Sequencer } from './sequencer.ts';
+import type { JournalEntry, JournalRange, JournalPosition, JournalCommit } from './journal.ts';
+import type { Materialization } from './settlement.ts';
+import type { CommitRow, OffsetRange, OpenedPartition, OwnedPartition, PartitionToOpen, Sequencer } from './sequencer.ts';
 
 export interface SequencerTables extends Omit<Sequencer, 'open' | 'claim' | 'commit' | 'follow'> {
   /**
    * Assigns the partitions to this writer and fences their previous writers. Returns false if there were no
    * previous writers, which means that nothing was ever committed.
    */
-  take(writer: string, asked: readonly PartitionToOpen[]): Promise<boolean>;
+  assign(writer: string, requested: readonly PartitionToOpen[]): Promise<boolean>;
   /** Claims partitions that are assigned to this writer and returns their state. */
-  open(writer: string, asked: readonly PartitionToOpen[]): Promise<Opened>;
+  open(writer: string, requested: readonly PartitionToOpen[]): Promise<OpenResult>;
   /** Advances the writer's fencing token, so that no commit sent earlier can still succeed. */
-  endTurn(writer: string): Promise<void>;
+  advanceFencingToken(writer: string): Promise<void>;
   /**
    * Renews the claims of the given partitions, and returns the state of all partitions that the writer holds.
    */
-  claim(writer: string, asked: readonly Owned[]): Promise<Turn>;
+  claim(writer: string, requested: readonly OwnedPartition[]): Promise<WriterState>;
   /** Commits rows by writing them to the journal. */
-  commit(writer: string, turn: number, noted: NotedRows): Promise<Noted>;
+  commit(writer: string, fencingToken: number, rows: JournalWrite): Promise<JournalWriteResult>;
   /** Returns the position of each writer's last commit in the journal. */
-  journalEnds(): Promise<readonly JournalPlace[]>;
+  journalEnds(): Promise<readonly JournalPosition[]>;
   /** Returns a page of the writer's oldest journal entries, in order, up to and including `upTo`. */
-  journal(upTo: JournalPlace): Promise<readonly JournalEntry[]>;
+  journal(upTo: JournalPosition): Promise<readonly JournalEntry[]>;
   /** Atomically replaces journal entries with rows. */
-  settle(settlement: Settlement): Promise<SettleOutcome>;
+  materialize(materialization: Materialization): Promise<MaterializeOutcome>;
   /**
    * Returns a consistent snapshot of the partitions' materialized ranges and of the journal commits after the
    * given fencing tokens.
    */
-  follow(numbers: readonly number[], turns: ReadonlyMap<string, number>): Promise<Followed>;
+  follow(logIds: readonly number[], fencingTokens: ReadonlyMap<string, number>): Promise<FollowResult>;
   /** Returns the bytes of each range, or undefined if any of them has been materialized. */
-  noted(pieces: readonly JournalPiece[]): Promise<readonly Uint8Array[] | undefined>;
+  readJournalBytes(ranges: readonly JournalRange[]): Promise<readonly Uint8Array[] | undefined>;
   /** Resolves once everything read so far would survive a PostgreSQL failover. */
-  confirm(): Promise<void>;
+  awaitReplication(): Promise<void>;
 }
 
-export interface Followed {
+export interface FollowResult {
   /** The offset range of each partition's materialized rows. Deleted partitions are omitted. */
-  readonly settled: ReadonlyMap<number, Ends>;
+  readonly materialized: ReadonlyMap<number, OffsetRange>;
   /** In fencing token order, with only the rows of the requested partitions. */
-  readonly commits: readonly NotedCommit[];
+  readonly commits: readonly JournalCommit[];
 }
 
 /**
@@ -57,32 +57,32 @@ export interface Followed {
  *   deletion.
  * - `broken`: the new rows do not start at a partition's end offset, which indicates an illegal write.
  */
-export type SettleOutcome = 'done' | 'changed' | 'broken';
+export type MaterializeOutcome = 'done' | 'changed' | 'broken';
 
-export interface Opened {
+export interface OpenResult {
   /** The writer's fencing token when the partitions were opened. */
-  readonly turn: number;
+  readonly fencingToken: number;
   readonly partitions: readonly (OpenedPartition | undefined)[];
 }
 
-export interface Turn {
-  readonly turn: number;
+export interface WriterState {
+  readonly fencingToken: number;
   readonly held: readonly HeldPartition[];
 }
 
-export interface HeldPartition extends Owned {
+export interface HeldPartition extends OwnedPartition {
   readonly claim: number;
   readonly nextOffset: number;
 }
 
-export interface NotedRows {
+export interface JournalWrite {
   readonly rows: readonly CommitRow[];
   readonly objects: readonly string[];
   /** The concatenated bytes of the inline rows. */
   readonly bytes: Uint8Array;
 }
 
-export interface Noted {
+export interface JournalWriteResult {
   /** False if nothing was committed, because the fencing token is stale or objects were lost. */
   readonly done: boolean;
   readonly lostObjects: readonly string[];

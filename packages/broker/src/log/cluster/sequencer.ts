@@ -26,23 +26,23 @@ export interface Sequencer {
    * Claims the partitions for their leader epochs and returns their state. An element is undefined if the
    * epoch does not match or the topic was deleted.
    */
-  open(asked: readonly PartitionToOpen[]): Promise<readonly (OpenedPartition | undefined)[]>;
+  open(requested: readonly PartitionToOpen[]): Promise<readonly (OpenedPartition | undefined)[]>;
   /**
    * Returns the state of the partitions without claiming them. An element is undefined if the partition does
    * not exist.
    */
-  look(asked: readonly PartitionToFollow[]): Promise<readonly (FollowedPartition | undefined)[]>;
+  describe(requested: readonly PartitionToFollow[]): Promise<readonly (FollowedPartition | undefined)[]>;
   /**
    * Returns the current offset range of each partition, by log ID. Deleted partitions are omitted. Always
    * pass all followed partitions. Calls must not overlap.
    */
-  follow(numbers: readonly number[]): Promise<ReadonlyMap<number, Ends>>;
+  follow(logIds: readonly number[]): Promise<ReadonlyMap<number, OffsetRange>>;
   /** Returns true if the partition is still in this leader epoch. */
-  isLed(partition: Owned): Promise<boolean>;
+  isLeader(partition: OwnedPartition): Promise<boolean>;
   /**
    * Renews the claims and returns them by log ID. Partitions that now belong to another writer are omitted.
    */
-  claim(asked: readonly Owned[]): Promise<ReadonlyMap<number, Claim>>;
+  claim(requested: readonly OwnedPartition[]): Promise<ReadonlyMap<number, Claim>>;
   /** Registers an intent for each object ID. IDs that are already registered are unchanged. */
   reserve(objects: readonly string[]): Promise<void>;
   /**
@@ -70,14 +70,14 @@ export interface Sequencer {
   /** Returns rows without their bytes, starting with the row that contains `offset`. */
   spans(partition: number, offset: number, maxRows: number): Promise<readonly Span[]>;
   /** Returns the first row from `offset` on whose max timestamp is at least `timestamp`. */
-  findTime(partition: number, offset: number, timestamp: number): Promise<Span | undefined>;
+  findByTimestamp(partition: number, offset: number, timestamp: number): Promise<Span | undefined>;
   /** Returns the first row from `offset` on that has the largest max timestamp. */
-  findLargestTime(partition: number, offset: number): Promise<Span | undefined>;
+  findMaxTimestamp(partition: number, offset: number): Promise<Span | undefined>;
   /**
    * Advances the log start offset and deletes the rows below it. The start offset never decreases. Returns
    * undefined if the leader has changed.
    */
-  moveStart(partition: Owned, offset: number): Promise<Start | undefined>;
+  moveStart(partition: OwnedPartition, offset: number): Promise<MoveStartResult | undefined>;
 }
 
 /** The offset range of a row. The rows of a partition are contiguous. */
@@ -96,7 +96,7 @@ export interface Span extends Extent {
 /** 0: as committed. 1: merged. 2: compacted, so offsets may be missing anywhere in the row. */
 export type RowLevel = 0 | 1 | 2;
 
-export interface Start {
+export interface MoveStartResult {
   readonly startOffset: number;
   /** Total size of the deleted rows. */
   readonly freedBytes: number;
@@ -112,9 +112,9 @@ export interface PartitionToOpen extends PartitionToFollow {
   readonly leaderEpoch: number;
 }
 
-export interface Owned {
+export interface OwnedPartition {
   /** The partition's numeric ID in PostgreSQL (`partitions.id`). This is not the partition index. */
-  readonly number: number;
+  readonly logId: number;
   readonly leaderEpoch: number;
 }
 
@@ -123,13 +123,13 @@ export interface Claim {
   readonly nextOffset: number;
 }
 
-export interface Ends {
+export interface OffsetRange {
   readonly startOffset: number;
   readonly nextOffset: number;
 }
 
-export interface FollowedPartition extends Ends {
-  readonly number: number;
+export interface FollowedPartition extends OffsetRange {
+  readonly logId: number;
   readonly sizeInBytes: number;
   readonly snapshot: Omit<Snapshot, 'logId'> | undefined;
 }
@@ -138,7 +138,7 @@ export interface OpenedPartition extends Claim, FollowedPartition {}
 
 /** The state derived from all batches below `offset`. */
 export interface Snapshot {
-  readonly number: number;
+  readonly logId: number;
   readonly offset: number;
   /** The observer's producer state, or undefined if it has none. */
   readonly content: Uint8Array | undefined;
@@ -161,7 +161,7 @@ export interface CommitGroup {
   readonly objects: readonly string[];
 }
 
-export interface CommitHead extends Owned {
+export interface CommitHead extends OwnedPartition {
   readonly claim: number;
   readonly baseOffset: number;
   readonly nextOffset: number;
@@ -169,11 +169,11 @@ export interface CommitHead extends Owned {
   readonly length: number;
 }
 
-export interface CommitRow extends Extent, RowPlace {
-  readonly number: number;
+export interface CommitRow extends Extent, RowLocation {
+  readonly logId: number;
 }
 
-export interface RowPlace {
+export interface RowLocation {
   /** The object that holds the bytes, or undefined if they are inline. */
   readonly object: string | undefined;
   /** The position of the bytes in the object or in the inline data. */
@@ -187,7 +187,7 @@ export interface CommitOutcome {
    * Log IDs of the partitions that were rejected because their epoch, claim or offset did not match. All
    * others were committed.
    */
-  readonly refused: readonly number[];
+  readonly rejected: readonly number[];
 }
 
 export interface RowLimits {
@@ -196,7 +196,7 @@ export interface RowLimits {
   readonly maxBytes: number;
 }
 
-export interface StoredRow extends Span, RowPlace {
+export interface StoredRow extends Span, RowLocation {
   /** The batches, or undefined if they are in an object. */
   readonly bytes: Uint8Array | undefined;
   /** The encoded part index of a large row. See `RowPartsBuilder`. */

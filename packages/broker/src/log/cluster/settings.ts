@@ -1,7 +1,7 @@
 // Tuning options of the cluster engine and their defaults. Sizes are in bytes and times in milliseconds.
 import type { TailLimits } from '../tail-memory.ts';
 
-export interface SharedLogSettings extends TailLimits {
+export interface ClusterLogConfig extends TailLimits {
   /**
    * The maximum inline bytes per commit, doubled while object storage is stalled. The rest is uploaded to an
    * object.
@@ -15,13 +15,13 @@ export interface SharedLogSettings extends TailLimits {
    * Journal entries are kept in memory and materialized once they reach this size. At three times this size,
    * commits wait.
    */
-  readonly settleBytes: number;
+  readonly materializeBytes: number;
   /** Materialization writes an object only if it has at least this many bytes. */
-  readonly settledObjectBytes: number;
+  readonly materializedObjectMinBytes: number;
   /** An upload starts once this many bytes are pending. */
   readonly objectBytes: number;
   /** An upload also starts if no new batch has arrived for this long. */
-  readonly uploadLookMs: number;
+  readonly uploadIdleMs: number;
   /** An upload also starts this long after the previous upload finished. */
   readonly uploadWaitMs: number;
   /**
@@ -39,7 +39,7 @@ export interface SharedLogSettings extends TailLimits {
   readonly reservationMs: number;
   /** The initial backoff after a PostgreSQL or object storage failure. It doubles up to `maxRetryMs`. */
   readonly retryMs: number;
-  readonly longestRetryMs: number;
+  readonly maxRetryMs: number;
   /** A producer snapshot is saved after this many new bytes. */
   readonly snapshotBytes: number;
   /** A producer snapshot is also saved after this interval, if the log has changed. */
@@ -65,33 +65,33 @@ export interface SharedLogSettings extends TailLimits {
   /** Background compaction skips logs with fewer dirty bytes. */
   readonly compactMinBytes: number;
   /** The average interval between garbage collection runs in each process. */
-  readonly sweepIntervalMs: number;
+  readonly gcIntervalMs: number;
   /** A reserved object that is still uncommitted after this time is marked for deletion. */
   readonly intentMs: number;
   /** How long an unreferenced object is kept for in-flight reads. */
   readonly graceMs: number;
   /** A deleted object is deleted again after this time, in case an upload was still in flight. */
-  readonly againMs: number;
+  readonly redeleteMs: number;
   /** `log.retention.check.interval.ms`. */
   readonly retentionCheckIntervalMs: number;
   /** The maximum time that shutdown waits for in-flight commits. */
-  readonly closeBudgetMs: number;
+  readonly closeTimeoutMs: number;
 }
 
 const KB = 1024;
 const MB = 1024 * KB;
 
-export const DEFAULT_SHARED_LOG_SETTINGS: SharedLogSettings = {
+export const DEFAULT_CLUSTER_LOG_CONFIG: ClusterLogConfig = {
   tailMaxBytes: 64 * MB,
   pressureBytes: 64 * MB,
   unwrittenMaxBytes: 256 * MB,
   inlineMaxBytes: 512 * KB,
   inlinePartitionMaxBytes: 512 * KB,
   inlineBytesPerSecond: 16 * MB,
-  settleBytes: 8 * MB,
-  settledObjectBytes: 1 * MB,
+  materializeBytes: 8 * MB,
+  materializedObjectMinBytes: 1 * MB,
   objectBytes: 4 * MB,
-  uploadLookMs: 10,
+  uploadIdleMs: 10,
   uploadWaitMs: 100,
   uploadStalledMs: 2_000,
   objectMaxBytes: 16 * MB,
@@ -99,7 +99,7 @@ export const DEFAULT_SHARED_LOG_SETTINGS: SharedLogSettings = {
   reservedObjects: 64,
   reservationMs: 600_000,
   retryMs: 20,
-  longestRetryMs: 1_000,
+  maxRetryMs: 1_000,
   snapshotBytes: 4 * MB,
   snapshotIntervalMs: 10_000,
   readCacheBytes: 64 * MB,
@@ -112,10 +112,10 @@ export const DEFAULT_SHARED_LOG_SETTINGS: SharedLogSettings = {
   mergedMaxBytes: 32 * MB,
   mergedInlineMaxBytes: 16 * KB,
   compactMinBytes: 1 * MB,
-  sweepIntervalMs: 60_000,
+  gcIntervalMs: 60_000,
   intentMs: 3_600_000,
   graceMs: 60_000,
-  againMs: 3_600_000,
+  redeleteMs: 3_600_000,
   retentionCheckIntervalMs: 300_000,
-  closeBudgetMs: 5_000,
+  closeTimeoutMs: 5_000,
 };

@@ -6,83 +6,83 @@
 //   commit 9           [p2: y]                          p3   [in o][in q]    rows in objects are unchanged
 //
 // The bytes of a run are stored inline in its row. Alternatively, all large runs share one new object.
-import type { JournalEntry, JournalPlace } from './journal.ts';
-import { RowParts } from './row-parts.ts';
+import type { JournalEntry, JournalPosition } from './journal.ts';
+import { RowPartsBuilder } from './row-parts.ts';
 import type { CommitHead, CommitRow } from './sequencer.ts';
 
 /** The size limit of an inline row, which is always read in full. */
 const INLINE_ROW_BYTES = 256 * 1024;
 
 /** `baseOffset` is the partition's expected end offset, and `nextOffset` is its new end offset. */
-export interface SettledHead extends Pick<CommitHead, 'number' | 'baseOffset' | 'nextOffset' | 'length'> {
+export interface MaterializedHead extends Pick<CommitHead, 'logId' | 'baseOffset' | 'nextOffset' | 'length'> {
   /** The total number of offsets in the rows. Equals `nextOffset - baseOffset` if there are no gaps. */
   readonly offsets: number;
 }
 
-export interface SettledRow extends CommitRow {
+export interface MaterializedRow extends CommitRow {
   /** The encoded part index. See `RowPartsBuilder`. */
   readonly parts: Uint8Array | undefined;
 }
 
-export interface Settlement {
+export interface Materialization {
   /** The journal entries to replace: at least one, all from the same writer, in fencing token order. */
-  readonly places: readonly JournalPlace[];
+  readonly positions: readonly JournalPosition[];
   /** Sorted by log ID. */
-  readonly heads: readonly SettledHead[];
-  readonly rows: readonly SettledRow[];
+  readonly heads: readonly MaterializedHead[];
+  readonly rows: readonly MaterializedRow[];
   readonly inline: readonly Uint8Array[];
   /** The object written for this materialization, if any. Its intent must still be valid. */
   readonly object: string | undefined;
 }
 
-export interface Run {
+export interface JournalRun {
   readonly first: CommitRow;
   nextOffset: number;
   length: number;
-  readonly parts: RowParts;
+  readonly parts: RowPartsBuilder;
   /** Empty if the bytes are in an object. */
-  readonly pieces: Uint8Array[];
+  readonly buffers: Uint8Array[];
 }
 
 /** Groups one writer's entries, given in fencing token order, into runs sorted by log ID and offset. */
-export function runsOf(entries: readonly JournalEntry[], maxBytes = INLINE_ROW_BYTES): Run[] {
-  const runs: Run[] = [];
-  const lastOf = new Map<number, Run>();
+export function groupIntoRuns(entries: readonly JournalEntry[], maxBytes = INLINE_ROW_BYTES): JournalRun[] {
+  const runs: JournalRun[] = [];
+  const lastRuns = new Map<number, JournalRun>();
   for (const { rows, bytes } of entries) {
     for (const row of rows) {
-      let run = lastOf.get(row.number);
-      if (run === undefined || !goesOn(run, row) || run.length + row.length > maxBytes) {
-        run = { first: row, nextOffset: row.baseOffset, length: 0, parts: new RowParts(), pieces: [] };
+      let run = lastRuns.get(row.logId);
+      if (run === undefined || !continuesRun(run, row) || run.length + row.length > maxBytes) {
+        run = { first: row, nextOffset: row.baseOffset, length: 0, parts: new RowPartsBuilder(), buffers: [] };
         runs.push(run);
-        lastOf.set(row.number, run);
+        lastRuns.set(row.logId, run);
       }
       run.nextOffset = row.nextOffset;
       run.length += row.length;
       run.parts.addBatches(row.baseOffset, row.maxTimestamp, row.length);
-      if (row.object === undefined) run.pieces.push(bytes.subarray(row.position, row.position + row.length));
+      if (row.object === undefined) run.buffers.push(bytes.subarray(row.position, row.position + row.length));
     }
   }
-  return runs.sort((one, other) => one.first.number - other.first.number);
+  return runs.sort((a, b) => a.first.logId - b.first.logId);
 }
 
-const goesOn = ({ first, nextOffset }: Run, row: CommitRow): boolean =>
+const continuesRun = ({ first, nextOffset }: JournalRun, row: CommitRow): boolean =>
   first.object === undefined && row.object === undefined && nextOffset === row.baseOffset;
 
 /** Returns the inline runs that are larger than `inlineMaxBytes`. */
-export function bulkOf(runs: readonly Run[], inlineMaxBytes: number): Run[] {
+export function selectLargeRuns(runs: readonly JournalRun[], inlineMaxBytes: number): JournalRun[] {
   return runs.filter(({ first, length }) => first.object === undefined && length > inlineMaxBytes);
 }
 
 /** @param uploaded an object that holds the bytes of the runs in `bulk`, in that order */
-export function settlementOf(
-  entries: readonly JournalPlace[],
-  runs: readonly Run[],
-  uploaded?: { readonly id: string; readonly bulk: readonly Run[] },
-): Settlement {
+export function planMaterialization(
+  entries: readonly JournalPosition[],
+  runs: readonly JournalRun[],
+  uploaded?: { readonly id: string; readonly bulk: readonly JournalRun[] },
+): Materialization {
   const bulk = new Set(uploaded?.bulk);
   const inline: Uint8Array[] = [];
   let [inlineEnd, objectEnd] = [0, 0];
-  const rows = runs.map((run): SettledRow => {
+  const rows = runs.map((run): MaterializedRow => {
     const { first, nextOffset, length, parts } = run;
     const row = { ...first, nextOffset, length, maxTimestamp: parts.maxTimestamp, parts: parts.encode() };
     if (bulk.has(run)) {
@@ -92,23 +92,23 @@ export function settlementOf(
     } else if (first.object === undefined) {
       row.position = inlineEnd;
       inlineEnd += length;
-      inline.push(...run.pieces);
+      inline.push(...run.buffers);
     }
     return row;
   });
-  const places = entries.map(({ writer, turn }) => ({ writer, turn }));
-  return { places, heads: headsOf(rows), rows, inline, object: uploaded?.id };
+  const positions = entries.map(({ writer, fencingToken }) => ({ writer, fencingToken }));
+  return { positions, heads: buildHeads(rows), rows, inline, object: uploaded?.id };
 }
 
-function headsOf(rows: readonly CommitRow[]): SettledHead[] {
+function buildHeads(rows: readonly CommitRow[]): MaterializedHead[] {
   return Array.from(
-    Map.groupBy(rows, ({ number }) => number),
-    ([number, own]) => ({
-      number,
-      baseOffset: own[0]!.baseOffset,
-      nextOffset: own.at(-1)!.nextOffset,
-      length: own.reduce((sum, { length }) => sum + length, 0),
-      offsets: own.reduce((sum, { baseOffset, nextOffset }) => sum + nextOffset - baseOffset, 0),
+    Map.groupBy(rows, ({ logId }) => logId),
+    ([logId, partitionRows]) => ({
+      logId,
+      baseOffset: partitionRows[0]!.baseOffset,
+      nextOffset: partitionRows.at(-1)!.nextOffset,
+      length: partitionRows.reduce((sum, { length }) => sum + length, 0),
+      offsets: partitionRows.reduce((sum, { baseOffset, nextOffset }) => sum + nextOffset - baseOffset, 0),
     }),
   );
 }

@@ -12,26 +12,26 @@
 import { ObjectStoreError } from '@moldau/runtime';
 
 import { LogError } from '../partition-log.ts';
-import { Serial } from '../serial.ts';
+import { Mutex } from '../serial.ts';
 import type { PartitionBatches } from './bound-checksum.ts';
-import type { JournalEntry, JournalPlace } from './journal.ts';
+import type { JournalEntry, JournalPosition } from './journal.ts';
 import type { SequencerTables } from './sequencer-tables.ts';
-import type { SharedLogSettings } from './settings.ts';
-import { bulkOf, runsOf, settlementOf, type Settlement } from './settlement.ts';
+import type { ClusterLogConfig } from './settings.ts';
+import { selectLargeRuns, groupIntoRuns, planMaterialization, type Materialization } from './settlement.ts';
 
 /** The overhead charged per row. Object rows cost more because they cannot be combined. */
-const BYTES_OF_ROW = 100;
-const BYTES_OF_OBJECT_ROW = 1000;
+const INLINE_ROW_OVERHEAD = 100;
+const OBJECT_ROW_OVERHEAD = 1000;
 /** Commits wait at this multiple of `materializeBytes`: one part being materialized and two parts queued. */
-const FULL_AT = 3;
+const FULL_FACTOR = 3;
 /**
  * After a wasted upload, this many materializations skip the upload. Either the store is slow or readers need
  * the rows constantly.
  */
-const RESTS_AFTER_LATE = 8;
+const UPLOADS_TO_SKIP = 8;
 
-export interface SettlerOptions {
-  readonly settings: Pick<SharedLogSettings, 'settleBytes' | 'settledObjectBytes' | 'mergedInlineMaxBytes'>;
+export interface MaterializerOptions {
+  readonly config: Pick<ClusterLogConfig, 'materializeBytes' | 'materializedObjectMinBytes' | 'mergedInlineMaxBytes'>;
   /**
    * Writes an object and resolves to its ID. If omitted, all data stays in PostgreSQL.
    * @throws ObjectStoreError or DatabaseError
@@ -39,163 +39,163 @@ export interface SettlerOptions {
   readonly upload?: (body: readonly PartitionBatches[]) => Promise<string>;
 }
 
-export class Settler {
+export class JournalMaterializer {
   readonly #tables: SequencerTables;
-  readonly #options: SettlerOptions;
-  readonly #statements = new Serial();
+  readonly #options: MaterializerOptions;
+  readonly #mutex = new Mutex();
   /** This process's unmaterialized commits, oldest first. */
   #entries: JournalEntry[] = [];
   /** By log ID: the first unmaterialized offset. */
-  readonly #from = new Map<number, number>();
+  readonly #firstOffsets = new Map<number, number>();
   #bytes = 0;
-  #unhurried: Promise<void> | undefined;
-  #rests = 0;
+  #materializeInBackground: Promise<void> | undefined;
+  #uploadsToSkip = 0;
   #stopped = false;
-  #giveUpUpload: (() => void) | undefined;
+  #abandonUpload: (() => void) | undefined;
   /** The journal ends at the last call of `materializeAbandoned`. */
-  #seenEnds: readonly JournalPlace[] = [];
+  #seenEnds: readonly JournalPosition[] = [];
   /** Set if the database contradicts this process's commits. The process must stop. */
   failure: LogError | undefined;
 
-  constructor(tables: SequencerTables, options: SettlerOptions) {
+  constructor(tables: SequencerTables, options: MaterializerOptions) {
     this.#tables = tables;
     this.#options = options;
   }
 
   /** True if commits must wait for `materializeOwn`. */
   get isFull(): boolean {
-    return this.#bytes >= FULL_AT * this.#options.settings.settleBytes;
+    return this.#bytes >= FULL_FACTOR * this.#options.config.materializeBytes;
   }
 
   /** Tracks a commit of this process. */
-  noted(entry: JournalEntry): void {
-    this.#keep(entry);
+  track(entry: JournalEntry): void {
+    this.#addEntry(entry);
     // A failure is retried later, at the latest by the next read.
-    if (this.#bytes >= this.#options.settings.settleBytes && this.#unhurried === undefined)
-      this.unhurried().catch(() => {});
+    if (this.#bytes >= this.#options.config.materializeBytes && this.#materializeInBackground === undefined)
+      this.materializeInBackground().catch(() => {});
   }
 
   /**
    * Materializes this process's commits so far.
    * @throws DatabaseError or LogError, like the other materialize methods
    */
-  own(): Promise<void> {
-    return this.#statements.run(async () => {
-      if (this.#entries.length > 0) await this.#settleOwn(inlineSettlement(this.#entries));
+  materializeOwn(): Promise<void> {
+    return this.#mutex.run(async () => {
+      if (this.#entries.length > 0) await this.#applyOwn(planInline(this.#entries));
     });
   }
 
   /** Calls `materializeOwn` if the partition has unmaterialized batches at or before `offset`. */
-  async ownAt(number: number, offset: number): Promise<void> {
-    const from = this.#from.get(number);
-    if (from !== undefined && offset >= from) await this.own();
+  async materializeOwnAt(logId: number, offset: number): Promise<void> {
+    const firstOffset = this.#firstOffsets.get(logId);
+    if (firstOffset !== undefined && offset >= firstOffset) await this.materializeOwn();
   }
 
   /**
    * Like `materializeOwn`, but uploads an object if there is enough data. Joins a run that is already in
    * progress.
    */
-  unhurried(): Promise<void> {
-    this.#unhurried ??= this.#byObject().finally(() => {
-      this.#unhurried = undefined;
+  materializeInBackground(): Promise<void> {
+    this.#materializeInBackground ??= this.#materializeViaObject().finally(() => {
+      this.#materializeInBackground = undefined;
     });
-    return this.#unhurried;
+    return this.#materializeInBackground;
   }
 
   /**
    * Materializes all entries that are in the journal now. Later entries are excluded, because the journal of
    * a busy cluster is never empty.
    */
-  async all(): Promise<void> {
-    for (const last of await this.#tables.journalEnds()) await this.upTo(last);
+  async materializeAll(): Promise<void> {
+    for (const last of await this.#tables.journalEnds()) await this.materializeUpTo(last);
   }
 
   /**
    * Materializes the entries that were already in the journal at the previous call. A live writer
    * materializes its own entries sooner and more cheaply.
    */
-  async leftOver(): Promise<void> {
-    for (const last of this.#seenEnds) await this.upTo(last);
+  async materializeAbandoned(): Promise<void> {
+    for (const last of this.#seenEnds) await this.materializeUpTo(last);
     this.#seenEnds = await this.#tables.journalEnds();
   }
 
   /** Materializes one writer's commits up to and including `last`. */
-  async upTo(last: JournalPlace): Promise<void> {
+  async materializeUpTo(last: JournalPosition): Promise<void> {
     for (;;) {
       const entries = await this.#tables.journal(last);
       if (entries.length === 0) return;
-      if ((await this.#settle(inlineSettlement(entries))) && entries.at(-1)!.turn === last.turn) return;
+      if ((await this.#apply(planInline(entries))) && entries.at(-1)!.fencingToken === last.fencingToken) return;
     }
   }
 
   /** Stops waiting for uploads. The entries stay in the journal for the next leader. */
   stop(): void {
     this.#stopped = true;
-    this.#giveUpUpload?.();
+    this.#abandonUpload?.();
   }
 
-  async #byObject(): Promise<void> {
-    if (this.#rests > 0) {
-      this.#rests -= 1;
-      return this.own();
+  async #materializeViaObject(): Promise<void> {
+    if (this.#uploadsToSkip > 0) {
+      this.#uploadsToSkip -= 1;
+      return this.materializeOwn();
     }
-    const { settings, upload } = this.#options;
-    const entries = await this.#statements.run(async () => [...this.#entries]);
+    const { config, upload } = this.#options;
+    const entries = await this.#mutex.run(async () => [...this.#entries]);
     if (this.#stopped) return;
-    const runs = runsOf(entries, Infinity);
-    const bulk = bulkOf(runs, settings.mergedInlineMaxBytes);
+    const runs = groupIntoRuns(entries, Infinity);
+    const bulk = selectLargeRuns(runs, config.mergedInlineMaxBytes);
     const bytes = bulk.reduce((sum, { length }) => sum + length, 0);
-    if (upload === undefined || bytes < settings.settledObjectBytes) return this.own();
+    if (upload === undefined || bytes < config.materializedObjectMinBytes) return this.materializeOwn();
     let id: string | undefined;
     try {
       id = await new Promise<string | undefined>((resolve, reject) => {
-        this.#giveUpUpload = () => resolve(undefined);
-        upload(bulk.map(({ first, pieces }) => ({ partition: first.number, buffers: pieces }))).then(
+        this.#abandonUpload = () => resolve(undefined);
+        upload(bulk.map(({ first, buffers }) => ({ partition: first.logId, buffers }))).then(
           resolve,
           reject,
         );
       });
     } catch (error) {
       if (!(error instanceof ObjectStoreError)) throw error;
-      return this.own();
+      return this.materializeOwn();
     } finally {
-      this.#giveUpUpload = undefined;
+      this.#abandonUpload = undefined;
     }
     if (id === undefined) return;
-    return this.#statements.run(async () => {
-      if (this.#entries[0] === entries[0]) await this.#settleOwn(settlementOf(entries, runs, { id, bulk }));
-      else this.#rests = RESTS_AFTER_LATE;
+    return this.#mutex.run(async () => {
+      if (this.#entries[0] === entries[0]) await this.#applyOwn(planMaterialization(entries, runs, { id, bulk }));
+      else this.#uploadsToSkip = UPLOADS_TO_SKIP;
     });
   }
 
   /** `materialization` must cover a prefix of `#entries`. */
-  async #settleOwn(settlement: Settlement): Promise<void> {
-    const { places } = settlement;
+  async #applyOwn(materialization: Materialization): Promise<void> {
+    const { positions } = materialization;
     try {
-      if (!(await this.#settle(settlement))) await this.upTo(places.at(-1)!);
+      if (!(await this.#apply(materialization))) await this.materializeUpTo(positions.at(-1)!);
     } catch (error) {
       if (error instanceof LogError) this.failure = error;
       throw error;
     }
-    const later = this.#entries.slice(places.length);
+    const later = this.#entries.slice(positions.length);
     this.#entries = [];
-    this.#from.clear();
+    this.#firstOffsets.clear();
     this.#bytes = 0;
-    for (const entry of later) this.#keep(entry);
+    for (const entry of later) this.#addEntry(entry);
   }
 
-  #keep(entry: JournalEntry): void {
+  #addEntry(entry: JournalEntry): void {
     this.#entries.push(entry);
     this.#bytes += entry.bytes.length;
-    for (const { number, baseOffset, object } of entry.rows) {
-      if (!this.#from.has(number)) this.#from.set(number, baseOffset);
-      this.#bytes += object === undefined ? BYTES_OF_ROW : BYTES_OF_OBJECT_ROW;
+    for (const { logId, baseOffset, object } of entry.rows) {
+      if (!this.#firstOffsets.has(logId)) this.#firstOffsets.set(logId, baseOffset);
+      this.#bytes += object === undefined ? INLINE_ROW_OVERHEAD : OBJECT_ROW_OVERHEAD;
     }
   }
 
   /** Returns false if nothing was changed. */
-  async #settle(settlement: Settlement): Promise<boolean> {
-    const outcome = await this.#tables.settle(settlement);
+  async #apply(materialization: Materialization): Promise<boolean> {
+    const outcome = await this.#tables.materialize(materialization);
     if (outcome !== 'broken') return outcome === 'done';
     throw new LogError(
       'FAILED',
@@ -204,5 +204,5 @@ export class Settler {
   }
 }
 
-const inlineSettlement = (entries: readonly JournalEntry[]): Settlement =>
-  settlementOf(entries, runsOf(entries));
+const planInline = (entries: readonly JournalEntry[]): Materialization =>
+  planMaterialization(entries, groupIntoRuns(entries));

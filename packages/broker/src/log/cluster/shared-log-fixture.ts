@@ -6,55 +6,55 @@ import {
 } from '@moldau/runtime/simulated/simulated-object-store.ts';
 import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
 
-import { TEST_CONFIG, TOPIC_ID, Witness } from '../log-fixture.ts';
-import type { CleanerSettings } from '../compaction/cleaner-settings.ts';
+import { TEST_CONFIG, TOPIC_ID, RecordingObserver } from '../log-fixture.ts';
+import type { CleanerConfig } from '../compaction/cleaner-settings.ts';
 import type { LogConfig, LogError, PartitionId, PartitionLog } from '../partition-log.ts';
-import type { SharedLogSettings } from './settings.ts';
+import type { ClusterLogConfig } from './settings.ts';
 import { ClusterLogStore } from './shared-log-store.ts';
-import { SimulatedSequencer, type LeftOut } from './simulated-sequencer.ts';
-import { SimulatedUpkeep } from './simulated-upkeep.ts';
+import { SimulatedSequencer, type DisabledChecks } from './simulated-sequencer.ts';
+import { SimulatedMaintenance } from './simulated-upkeep.ts';
 import { UNGUARDED_DELETION } from './sweeper.ts';
-import { TurnSequencer } from './turn-sequencer.ts';
-import { Unreliable, databaseFaults } from './unreliable.ts';
+import { FencedSequencer } from './turn-sequencer.ts';
+import { FaultyConnection, databaseFaults } from './unreliable.ts';
 
 export function partitionId(partition: number): PartitionId {
   return { topic: 'topic', topicId: TOPIC_ID, partition };
 }
 
-export class ClusterWorld {
+export class ClusterFixture {
   readonly scheduler: SimulatedScheduler;
   readonly sequencer: SimulatedSequencer;
-  readonly upkeep: SimulatedUpkeep;
+  readonly maintenance: SimulatedMaintenance;
   readonly faults = databaseFaults();
-  cleaner: Partial<CleanerSettings> = {};
+  cleaner: Partial<CleanerConfig> = {};
   /** See `ObjectIdAllocatorDeps.mayBind`. Applies to processes that start later. */
   mayBind: (() => Promise<boolean>) | undefined;
   readonly objects: SimulatedObjectStore;
-  readonly #settings: Partial<SharedLogSettings>;
+  readonly #config: Partial<ClusterLogConfig>;
 
-  constructor(settings: Partial<SharedLogSettings> = {}, seed = 1, leftOut: LeftOut = {}) {
-    this.#settings = settings;
+  constructor(config: Partial<ClusterLogConfig> = {}, seed = 1, disabledChecks: DisabledChecks = {}) {
+    this.#config = config;
     this.scheduler = SimulatedScheduler.fromSeed(seed);
-    this.sequencer = new SimulatedSequencer(leftOut, () => this.scheduler.clock.monotonic());
-    this.upkeep = new SimulatedUpkeep(this.sequencer);
+    this.sequencer = new SimulatedSequencer(disabledChecks, () => this.scheduler.clock.monotonic());
+    this.maintenance = new SimulatedMaintenance(this.sequencer);
     this.objects = new SimulatedObjectStore({ scheduler: this.scheduler });
   }
 
-  start(settings: Partial<SharedLogSettings> = {}, clock: Clock = this.scheduler.clock): ClusterProcess {
-    return new ClusterProcess(this, { ...this.#settings, ...settings }, clock);
+  start(config: Partial<ClusterLogConfig> = {}, clock: Clock = this.scheduler.clock): ClusterProcess {
+    return new ClusterProcess(this, { ...this.#config, ...config }, clock);
   }
 
   run<T>(work: Promise<T>): Promise<T> {
     return this.scheduler.run(work);
   }
 
-  settle(ms = 20): Promise<void> {
+  runFor(ms = 20): Promise<void> {
     return this.scheduler.runFor(ms);
   }
 
   /** Materializes the whole journal now instead of waiting for the background task. */
-  emptyJournal(): Promise<void> {
-    return new TurnSequencer(this.sequencer, 'test-writer').settler.all();
+  materializeJournal(): Promise<void> {
+    return new FencedSequencer(this.sequencer, 'test-writer').materializer.materializeAll();
   }
 }
 
@@ -64,46 +64,46 @@ export class ClusterProcess {
   /** Messages at warn and error level. */
   readonly warnings: string[] = [];
   readonly infos: string[] = [];
-  readonly witnesses: Witness[] = [];
-  readonly #world: ClusterWorld;
+  readonly observers: RecordingObserver[] = [];
+  readonly #fixture: ClusterFixture;
   /** This process's fault-injecting connection to the database. */
-  readonly database: Unreliable;
+  readonly database: FaultyConnection;
   readonly #objects: SimulatedProcessObjectStore;
 
-  constructor(world: ClusterWorld, settings: Partial<SharedLogSettings>, clock: Clock) {
-    const { scheduler, faults } = world;
-    this.#world = world;
-    this.database = new Unreliable({ faults, scheduler, random: scheduler.random.fork() });
-    this.#objects = world.objects.forProcess();
+  constructor(fixture: ClusterFixture, config: Partial<ClusterLogConfig>, clock: Clock) {
+    const { scheduler, faults } = fixture;
+    this.#fixture = fixture;
+    this.database = new FaultyConnection({ faults, scheduler, random: scheduler.random.fork() });
+    this.#objects = fixture.objects.forProcess();
     const record = (_details: unknown, message: string): void => void this.warnings.push(message);
     this.store = new ClusterLogStore(
       {
         objects: this.#objects,
         clock,
         random: scheduler.random.fork(),
-        settings,
+        config,
         deletion: UNGUARDED_DELETION,
-        cleaner: () => world.cleaner,
+        cleaner: () => fixture.cleaner,
         logger: { info: (_details, message) => this.infos.push(message), warn: record, error: record },
         onFatal: (reason) => this.fatal.push(reason),
       },
       {
-        sequencer: this.database.reach(world.sequencer),
-        upkeep: this.database.reach(world.upkeep),
-        mayBind: world.mayBind,
+        sequencer: this.database.wrap(fixture.sequencer),
+        maintenance: this.database.wrap(fixture.maintenance),
+        mayBind: fixture.mayBind,
       },
     );
   }
 
   /** Makes this process the leader and opens the partition. */
   lead(partition: number, leaderEpoch = 0, config: LogConfig = TEST_CONFIG): Promise<PartitionLog> {
-    this.#world.sequencer.lead(TOPIC_ID, partition, leaderEpoch);
+    this.#fixture.sequencer.lead(TOPIC_ID, partition, leaderEpoch);
     return this.open(partition, leaderEpoch, config);
   }
 
   open(partition: number, leaderEpoch: number, config: LogConfig = TEST_CONFIG): Promise<PartitionLog> {
-    const witness = new Witness();
-    this.witnesses[partition] = witness;
-    return this.#world.run(this.store.open(partitionId(partition), config, witness, leaderEpoch));
+    const observer = new RecordingObserver();
+    this.observers[partition] = observer;
+    return this.#fixture.run(this.store.open(partitionId(partition), config, observer, leaderEpoch));
   }
 }

@@ -14,9 +14,9 @@ import { expiryNow, type Clock, type ObjectStore, type Random, type Timer } from
 import type { Database } from '../../database/database.ts';
 import { lockOutOlder } from '../../database/migrate.ts';
 import { HEALTH_VERSION } from '../../database/schema.ts';
-import { DEFAULT_CLEANER_SETTINGS, type CleanerSettings } from '../compaction/cleaner-settings.ts';
+import { DEFAULT_CLEANER_CONFIG, type CleanerConfig } from '../compaction/cleaner-settings.ts';
 import { Compactor } from '../compaction/compactor.ts';
-import type { LogLogger } from '../log-logger.ts';
+import type { StorageLogger } from '../log-logger.ts';
 import {
   LogError,
   type LogConfig,
@@ -26,41 +26,41 @@ import {
   type SharedLogStore,
   type StorageProblem,
 } from '../partition-log.ts';
-import { sideBySide } from '../side-by-side.ts';
+import { forEachConcurrent } from '../side-by-side.ts';
 import { TailMemory } from '../tail-memory.ts';
 import type { PartitionBatches } from './bound-checksum.ts';
 import { Followers } from './followers.ts';
 import { GroupCommit } from './group-commit.ts';
 import { Merger } from './merger.ts';
-import { ObjectIds, newObjectId, writeObject } from './object-ids.ts';
-import { OpenRequests } from './open-requests.ts';
-import { Outage } from './outage.ts';
+import { ObjectIdAllocator, newObjectId, writeObject } from './object-ids.ts';
+import { OpenBatcher } from './open-requests.ts';
+import { OutageTracker } from './outage.ts';
 import type { LogEnd } from './ownership/ownership-tables.ts';
 import { PostgresSequencer } from './postgres-sequencer.ts';
-import { PostgresUpkeep } from './postgres-upkeep.ts';
+import { PostgresMaintenance } from './postgres-upkeep.ts';
 import { ReadCache } from './read-cache.ts';
 import { replay } from './replay.ts';
 import type { SequencerTables } from './sequencer-tables.ts';
-import { DEFAULT_SHARED_LOG_SETTINGS, type SharedLogSettings } from './settings.ts';
-import { SharedPartitionLog, type SharedLogContext } from './shared-partition-log.ts';
-import { Snapshots } from './snapshots.ts';
+import { DEFAULT_CLUSTER_LOG_CONFIG, type ClusterLogConfig } from './settings.ts';
+import { ClusterPartitionLog, type ClusterLogContext } from './shared-partition-log.ts';
+import { SnapshotManager } from './snapshots.ts';
 import { StorageHealth } from './storage-health.ts';
 import { StoredBatches } from './stored-batches.ts';
-import { Sweeper, type DeletionPolicy } from './sweeper.ts';
-import { TurnSequencer } from './turn-sequencer.ts';
-import { Uploads } from './uploads.ts';
-import type { Upkeep } from './upkeep.ts';
+import { GarbageCollector, type DeletionPolicy } from './sweeper.ts';
+import { FencedSequencer } from './turn-sequencer.ts';
+import { UploadQueue } from './uploads.ts';
+import type { Maintenance } from './upkeep.ts';
 
-const RETENTION_AT_ONCE = 4;
+const RETENTION_CONCURRENCY = 4;
 
-export interface SharedLogOptions {
+export interface ClusterLogStoreOptions {
   readonly objects: ObjectStore;
   readonly clock: Clock;
   readonly random: Random;
-  readonly settings?: Partial<SharedLogSettings>;
+  readonly config?: Partial<ClusterLogConfig>;
   /** Returns the log cleaner config. Called on each use, so changes take effect immediately. */
-  readonly cleaner?: () => Partial<CleanerSettings>;
-  readonly logger?: LogLogger;
+  readonly cleaner?: () => Partial<CleanerConfig>;
+  readonly logger?: StorageLogger;
   /** Without it, no object is ever deleted. */
   readonly deletion?: DeletionPolicy | undefined;
   /** Turns off merging, compaction, retention and garbage collection. Default false. */
@@ -73,14 +73,14 @@ export interface SharedLogOptions {
  * The schema must already exist. The caller closes the database and the object store after closing the log
  * store.
  */
-export async function openSharedLogStore(
-  options: SharedLogOptions & { readonly database: Database },
+export async function openClusterLogStore(
+  options: ClusterLogStoreOptions & { readonly database: Database },
 ): Promise<ClusterLogStore> {
   const { database } = options;
   const sequencer = new PostgresSequencer(database);
   return new ClusterLogStore(options, {
     sequencer,
-    upkeep: new PostgresUpkeep(database),
+    maintenance: new PostgresMaintenance(database),
     database,
     mayBind: () => lockOutOlder(database, HEALTH_VERSION),
     close: () => sequencer.close(),
@@ -88,9 +88,9 @@ export async function openSharedLogStore(
 }
 
 /** The database interfaces that the store uses. */
-export interface SharedLogTables {
+export interface ClusterLogTables {
   readonly sequencer: SequencerTables;
-  readonly upkeep: Upkeep;
+  readonly maintenance: Maintenance;
   /** For health checks. Simulations have none. */
   readonly database?: Database;
   /** See `ObjectIdAllocatorDeps.mayBind`. */
@@ -100,88 +100,88 @@ export interface SharedLogTables {
 
 export class ClusterLogStore implements SharedLogStore {
   readonly #clock: Clock;
-  readonly #settings: SharedLogSettings;
-  readonly #logger: LogLogger | undefined;
-  readonly #tables: SharedLogTables;
-  readonly #memory: TailMemory<SharedPartitionLog>;
-  readonly #uploads: Uploads;
+  readonly #config: ClusterLogConfig;
+  readonly #logger: StorageLogger | undefined;
+  readonly #tables: ClusterLogTables;
+  readonly #memory: TailMemory<ClusterPartitionLog>;
+  readonly #uploads: UploadQueue;
   readonly #commit: GroupCommit;
-  readonly #snapshots: Snapshots;
-  readonly #requests: OpenRequests;
+  readonly #snapshots: SnapshotManager;
+  readonly #openBatcher: OpenBatcher;
   readonly #stored: StoredBatches;
-  readonly #context: SharedLogContext;
+  readonly #context: ClusterLogContext;
   readonly #merger: Merger;
   readonly #compactor: Compactor;
-  readonly #sweeper: Sweeper;
+  readonly #garbageCollector: GarbageCollector;
   readonly #health: StorageHealth | undefined;
-  readonly #open = new Map<string, SharedPartitionLog>();
+  readonly #open = new Map<string, ClusterPartitionLog>();
   readonly followed: Followers;
   readonly readOnly: boolean;
   #retention: Timer | undefined;
   #failure: LogError | undefined;
   #closing: Promise<void> | undefined;
 
-  constructor(options: SharedLogOptions, tables: SharedLogTables) {
+  constructor(options: ClusterLogStoreOptions, tables: ClusterLogTables) {
     const { clock, random, objects, logger, deletion, readOnly = false } = options;
-    const { upkeep } = tables;
-    const settings = { ...DEFAULT_SHARED_LOG_SETTINGS, ...options.settings };
+    const { maintenance } = tables;
+    const config = { ...DEFAULT_CLUSTER_LOG_CONFIG, ...options.config };
     const upload = async (body: readonly PartitionBatches[]): Promise<string> => {
-      const id = await ids.take();
+      const id = await ids.allocate();
       // With a snapshot, the next leader need not read this object. Failover then works during an object
       // storage outage.
       await this.#snapshots.saveAfter(() => writeObject(objects, ids, id, body));
       return id.id;
     };
-    const sequencer = new TurnSequencer(tables.sequencer, newObjectId(random), { settings, upload });
-    const { settler } = sequencer;
+    const sequencer = new FencedSequencer(tables.sequencer, newObjectId(random), { config, upload });
+    const { materializer } = sequencer;
     this.#clock = clock;
-    this.#settings = settings;
+    this.#config = config;
     this.#tables = tables;
-    this.#memory = new TailMemory(settings);
-    const database = new Outage('postgres', { clock, logger, settings });
-    const store = new Outage('object_store', { clock, logger, settings });
-    const ids = new ObjectIds({ sequencer, clock, random, settings, mayBind: tables.mayBind });
+    this.#memory = new TailMemory(config);
+    const database = new OutageTracker('postgres', { clock, logger, config });
+    const store = new OutageTracker('object_store', { clock, logger, config });
+    const ids = new ObjectIdAllocator({ sequencer, clock, random, config, mayBind: tables.mayBind });
     const outages = { database, store };
     this.#health =
       tables.database &&
       new StorageHealth({ database: tables.database, objects, clock, random, readOnly, outages });
-    const finished = (): void => this.#commit.schedule();
-    this.#uploads = new Uploads({ objects, ids, database, store, finished });
+    const onFinished = (): void => this.#commit.schedule();
+    this.#uploads = new UploadQueue({ objects, ids, database, store, onFinished });
     const onFatal = (reason: LogError): void => {
       this.#fail(reason);
       options.onFatal(reason);
     };
-    this.#commit = new GroupCommit({ clock, sequencer, uploads: this.#uploads, database, settings, onFatal });
-    this.#snapshots = new Snapshots({ clock, sequencer, settings });
-    this.#requests = new OpenRequests({ clock, sequencer, database });
-    this.#stored = new StoredBatches({ sequencer, objects, settings, logger, outage: store });
-    const cleaner = (): CleanerSettings => ({ ...DEFAULT_CLEANER_SETTINGS, ...options.cleaner?.() });
+    this.#commit = new GroupCommit({ clock, sequencer, uploads: this.#uploads, database, config, onFatal });
+    this.#snapshots = new SnapshotManager({ clock, sequencer, config });
+    this.#openBatcher = new OpenBatcher({ clock, sequencer, database });
+    this.#stored = new StoredBatches({ sequencer, objects, config, logger, outage: store });
+    const cleaner = (): CleanerConfig => ({ ...DEFAULT_CLEANER_CONFIG, ...options.cleaner?.() });
     this.#context = {
       clock,
       sequencer,
-      upkeep,
+      maintenance,
       database,
       objects,
       ids,
       stored: this.#stored,
-      settings,
+      config,
       logger,
       cleaner,
       memory: this.#memory,
       commit: this.#commit,
       snapshots: this.#snapshots,
-      cache: new ReadCache(this.#stored, settings),
-      refusal: () => this.#refusal(),
+      cache: new ReadCache(this.#stored, config),
+      appendError: () => this.#appendError(),
     };
     this.followed = new Followers(this.#context);
     this.#logger = logger;
-    const members = (): Iterable<SharedPartitionLog> => this.#open.values();
-    this.#merger = new Merger({ clock, settler, upkeep, objects, ids, logger, settings, members });
+    const members = (): Iterable<ClusterPartitionLog> => this.#open.values();
+    this.#merger = new Merger({ clock, materializer, maintenance, objects, ids, logger, config, members });
     this.#compactor = new Compactor({ clock, logger, cleaner, logs: members });
-    this.#sweeper = new Sweeper({ clock, random, settler, upkeep, objects, deletion, logger, settings });
+    this.#garbageCollector = new GarbageCollector({ clock, random, materializer, maintenance, objects, deletion, logger, config });
     this.readOnly = readOnly;
     if (readOnly) void this.#stopMaintenance();
-    else this.#retentionLater();
+    else this.#scheduleRetention();
   }
 
   /** The committed end offsets of the partitions that are open here. */
@@ -212,34 +212,34 @@ export class ClusterLogStore implements SharedLogStore {
     observer: LogObserver,
     leaderEpoch: number,
   ): Promise<PartitionLog> {
-    this.#refuseWhenClosed();
+    this.#throwIfClosed();
     const { topicId, partition } = id;
-    const opened = await this.#requests.ask({ topicId, partition, leaderEpoch });
-    this.#refuseWhenClosed();
+    const opened = await this.#openBatcher.enqueue({ topicId, partition, leaderEpoch });
+    this.#throwIfClosed();
     if (opened === undefined)
       throw new LogError(
         'FENCED',
         `This broker is no longer the leader of ${id.topic}-${partition} in epoch ${leaderEpoch}.`,
       );
-    const log = new SharedPartitionLog(this.#context, id, leaderEpoch, opened, config, observer);
+    const log = new ClusterPartitionLog(this.#context, id, leaderEpoch, opened, config, observer);
     const replayed = await replay(this.#stored, log, opened, observer).catch((cause: unknown) => {
       if (!(cause instanceof LogError)) throw cause;
       throw new LogError(
         cause.code,
-        `Cannot become leader of ${id.topic}-${partition} (log ${opened.number} in PostgreSQL). ${cause.message}`,
+        `Cannot become leader of ${id.topic}-${partition} (log ${opened.logId} in PostgreSQL). ${cause.message}`,
         { cause },
       );
     });
-    this.#refuseWhenClosed();
+    this.#throwIfClosed();
     if (replayed > 0) this.#snapshots.appended(log, replayed);
-    const key = keyOf(id);
+    const key = partitionKey(id);
     this.#open.get(key)?.release();
     this.#open.set(key, log);
     return log;
   }
 
   async release(id: PartitionId): Promise<void> {
-    const key = keyOf(id);
+    const key = partitionKey(id);
     this.#open.get(key)?.release();
     this.#open.delete(key);
   }
@@ -253,7 +253,7 @@ export class ClusterLogStore implements SharedLogStore {
   }
 
   /** Returns nothing, because the metadata tracks deleted partitions in this engine. */
-  async stored(): Promise<readonly PartitionId[]> {
+  async listPartitions(): Promise<readonly PartitionId[]> {
     return [];
   }
 
@@ -272,41 +272,41 @@ export class ClusterLogStore implements SharedLogStore {
   }
 
   async #close(): Promise<void> {
-    const end = this.#clock.monotonic() + this.#settings.closeBudgetMs;
-    const budget = this.#clock.setTimer(this.#settings.closeBudgetMs, () => this.#commit.stop());
+    const end = this.#clock.monotonic() + this.#config.closeTimeoutMs;
+    const timeout = this.#clock.setTimer(this.#config.closeTimeoutMs, () => this.#commit.stop());
     while (!this.#commit.idle && this.#failure === undefined && this.#clock.monotonic() < end)
       await this.#commit.next();
-    budget.cancel();
+    timeout.cancel();
     this.#retention?.cancel();
-    this.#requests.stop();
+    this.#openBatcher.stop();
     this.#uploads.stop();
     this.#commit.stop();
     this.#snapshots.stop();
-    const upkeep = this.#stopMaintenance();
+    const maintenance = this.#stopMaintenance();
     // If this fails, the next leader replays more of the log.
     if (this.#failure === undefined) await this.#snapshots.saveAll().catch(() => {});
-    for (const log of this.#open.values()) log.end(new LogError('CLOSED', 'The log store is closed.'));
-    await upkeep;
+    for (const log of this.#open.values()) log.terminate(new LogError('CLOSED', 'The log store is closed.'));
+    await maintenance;
     this.#tables.close?.();
   }
 
   async #stopMaintenance(): Promise<void> {
-    await Promise.all([this.#merger.stop(), this.#compactor.stop(), this.#sweeper.stop()]);
+    await Promise.all([this.#merger.stop(), this.#compactor.stop(), this.#garbageCollector.stop()]);
   }
 
-  #retentionLater(): void {
-    this.#retention = this.#clock.setTimer(this.#settings.retentionCheckIntervalMs, () => {
+  #scheduleRetention(): void {
+    this.#retention = this.#clock.setTimer(this.#config.retentionCheckIntervalMs, () => {
       void this.#applyRetention().finally(() => {
-        if (this.#closing === undefined && this.#failure === undefined) this.#retentionLater();
+        if (this.#closing === undefined && this.#failure === undefined) this.#scheduleRetention();
       });
     });
   }
 
   async #applyRetention(): Promise<void> {
     const logs = [...this.#open.values()];
-    await sideBySide(logs, RETENTION_AT_ONCE, async (log) => {
+    await forEachConcurrent(logs, RETENTION_CONCURRENCY, async (log) => {
       await log.applyRetention(expiryNow(this.#clock)).catch((error: unknown) => {
-        if (log.gone) return;
+        if (log.inactive) return;
         const { topic, partition } = log.id;
         this.#logger?.warn({ event: 'storage.retention_failed', topic, partition, err: error }, 'log retention failed');
       });
@@ -318,10 +318,10 @@ export class ClusterLogStore implements SharedLogStore {
     void this.#stopMaintenance();
     this.#uploads.stop();
     this.#snapshots.stop();
-    for (const log of this.#open.values()) log.end(reason);
+    for (const log of this.#open.values()) log.terminate(reason);
   }
 
-  #refusal(): LogError | undefined {
+  #appendError(): LogError | undefined {
     if (this.#failure !== undefined) return this.#failure;
     if (this.#closing !== undefined) return new LogError('CLOSED', 'The log store is closed.');
     return this.#memory.exhausted
@@ -332,12 +332,12 @@ export class ClusterLogStore implements SharedLogStore {
       : undefined;
   }
 
-  #refuseWhenClosed(): void {
+  #throwIfClosed(): void {
     if (this.#failure !== undefined) throw this.#failure;
     if (this.#closing !== undefined) throw new LogError('CLOSED', 'The log store is closed.');
   }
 }
 
-function keyOf({ topicId, partition }: PartitionId): string {
+function partitionKey({ topicId, partition }: PartitionId): string {
   return `${partition} ${topicId}`;
 }

@@ -11,14 +11,14 @@
 import { ObjectStoreError } from '@moldau/runtime';
 import { DatabaseError } from '../../database/database.ts';
 import type { AbortedTransaction } from '../aborted-transaction.ts';
-import type { CompactedLog, Dirtiness } from '../compaction/compactor.ts';
-import { LeaderEpochs } from '../leader-epochs.ts';
+import type { CompactableLog, Dirtiness } from '../compaction/compactor.ts';
+import { LeaderEpochCache } from '../leader-epochs.ts';
 import {
   LogError,
   type AppendedBatch,
   type CompactionResult,
   type FoundBatch,
-  type LastOfProducer,
+  type ProducerLastRecord,
   type LogConfig,
   type LogObserver,
   type LogSlice,
@@ -26,42 +26,42 @@ import {
   type PartitionLog,
   type ReadLimits,
 } from '../partition-log.ts';
-import { NOTHING } from '../piece.ts';
-import { Serial } from '../serial.ts';
+import { EMPTY_SLICE } from '../piece.ts';
+import { Mutex } from '../serial.ts';
 import { Tail, readTail } from '../tail.ts';
 import type { TailMemory } from '../tail-memory.ts';
 import { AbortedTransactions } from './aborted-transactions.ts';
-import { cleanableOf, compactRows, type CompactionParts, type LogToCompact } from './compact-rows.ts';
+import { findCleanableRows, compactRows, type CompactionDeps, type CompactableRows } from './compact-rows.ts';
 import type { MergeMember } from './merger.ts';
 import type { ReadCache } from './read-cache.ts';
-import { expectStored, readStored, type StoredLog } from './read-stored.ts';
-import { startByRetention } from './retention.ts';
+import { prefetchStored, readStored, type StoredLog } from './read-stored.ts';
+import { findRetentionStart } from './retention.ts';
 import type { CommitMember } from './section.ts';
-import type { OpenedPartition, Start } from './sequencer.ts';
-import type { SnapshotMember, Snapshots } from './snapshots.ts';
+import type { OpenedPartition, MoveStartResult } from './sequencer.ts';
+import type { SnapshotMember, SnapshotManager } from './snapshots.ts';
 import { findByTimestamp, findMaxTimestamp } from './time-search.ts';
 
 /** The components shared by all logs of a store. */
-export interface SharedLogContext extends CompactionParts {
-  readonly memory: TailMemory<SharedPartitionLog>;
+export interface ClusterLogContext extends CompactionDeps {
+  readonly memory: TailMemory<ClusterPartitionLog>;
   readonly commit: { add(member: CommitMember): void; next(): Promise<void> };
-  readonly snapshots: Pick<Snapshots, 'appended' | 'saveNow'>;
+  readonly snapshots: Pick<SnapshotManager, 'appended' | 'saveNow'>;
   readonly cache: ReadCache;
   /** Returns an error if appends must be rejected now, for example because too much data is pending. */
-  refusal(): LogError | undefined;
+  appendError(): LogError | undefined;
 }
 
-export class SharedPartitionLog
-  implements PartitionLog, StoredLog, CommitMember, SnapshotMember, MergeMember, CompactedLog, LogToCompact
+export class ClusterPartitionLog
+  implements PartitionLog, StoredLog, CommitMember, SnapshotMember, MergeMember, CompactableLog, CompactableRows
 {
   readonly id: PartitionId;
-  readonly number: number;
+  readonly logId: number;
   readonly leaderEpoch: number;
-  readonly epochs: LeaderEpochs;
+  readonly epochs: LeaderEpochCache;
   readonly aborted: AbortedTransactions;
   readonly tail = new Tail();
   readonly openedMs: number;
-  readonly damage = undefined;
+  readonly offlineError = undefined;
   config: LogConfig;
   claim: number;
   untakenBytes = 0;
@@ -69,7 +69,7 @@ export class SharedPartitionLog
   uploads = 0;
   /** Starts at Infinity, so that the merger checks the previous leader's rows once. */
   unmergedRows = Infinity;
-  bytesSinceRest = 0;
+  bytesSinceIdleMerge = 0;
   startOffset: number;
   endOffset: number;
   durableEndOffset: number;
@@ -77,21 +77,21 @@ export class SharedPartitionLog
   /** The offset of the latest saved snapshot, where the next leader starts its replay. */
   #snapshotOffset: number;
   /** Serializes compactions. */
-  readonly #compactions = new Serial();
+  readonly #compactionMutex = new Mutex();
   /**
    * The log start offset, including an advance that is still in progress. Offsets below it are no longer
    * read.
    */
-  #wantedStart: number;
+  #pendingStartOffset: number;
   /** True if the start offset has advanced since the last `#dropLeftovers`. */
   #startMoved = false;
   /** Set once the log is fenced or closed. */
-  #ended: LogError | undefined;
+  #endReason: LogError | undefined;
   readonly #observer: LogObserver;
-  readonly #context: SharedLogContext;
+  readonly #context: ClusterLogContext;
 
   constructor(
-    context: SharedLogContext,
+    context: ClusterLogContext,
     id: PartitionId,
     leaderEpoch: number,
     opened: OpenedPartition,
@@ -103,21 +103,21 @@ export class SharedPartitionLog
     this.#observer = observer;
     this.id = id;
     this.leaderEpoch = leaderEpoch;
-    this.number = opened.number;
+    this.logId = opened.logId;
     this.claim = opened.claim;
     this.#snapshotOffset = opened.snapshot?.offset ?? 0;
     this.openedMs = context.clock.now();
     this.startOffset = opened.startOffset;
-    this.#wantedStart = opened.startOffset;
+    this.#pendingStartOffset = opened.startOffset;
     this.endOffset = opened.nextOffset;
     this.durableEndOffset = opened.nextOffset;
     this.sizeInBytes = opened.sizeInBytes;
-    this.epochs = new LeaderEpochs(opened.snapshot?.epochs);
+    this.epochs = new LeaderEpochCache(opened.snapshot?.epochs);
     this.aborted = new AbortedTransactions(context.sequencer, opened);
   }
 
-  get gone(): boolean {
-    return this.#ended !== undefined;
+  get inactive(): boolean {
+    return this.#endReason !== undefined;
   }
 
   get latestEpoch(): number | undefined {
@@ -130,13 +130,13 @@ export class SharedPartitionLog
 
   append(batches: readonly AppendedBatch[]): void {
     if (batches.some(({ leaderEpoch }) => leaderEpoch !== this.leaderEpoch))
-      throw this.#ended ?? this.#fence();
-    this.bring(batches);
+      throw this.#endReason ?? this.#fencedError();
+    this.importBatches(batches);
   }
 
-  bring(batches: readonly AppendedBatch[]): void {
-    const refusal = this.#ended ?? this.#context.refusal();
-    if (refusal !== undefined) throw refusal;
+  importBatches(batches: readonly AppendedBatch[]): void {
+    const error = this.#endReason ?? this.#context.appendError();
+    if (error !== undefined) throw error;
     if (batches.length === 0) return;
     let bytes = 0;
     for (const batch of batches) {
@@ -152,9 +152,9 @@ export class SharedPartitionLog
     this.#context.snapshots.appended(this, bytes);
   }
 
-  async confirm(): Promise<void> {
-    if (!(await this.#reading(() => this.#context.sequencer.isLed(this)))) this.fenced();
-    if (this.#ended !== undefined) throw this.#ended;
+  async confirmLeadership(): Promise<void> {
+    if (!(await this.#wrapReadErrors(() => this.#context.sequencer.isLeader(this)))) this.fenced();
+    if (this.#endReason !== undefined) throw this.#endReason;
   }
 
   committed(upTo: number): void {
@@ -165,20 +165,20 @@ export class SharedPartitionLog
     tail.durable = upTo;
     tail.written = upTo;
     this.unmergedRows += 1;
-    this.bytesSinceRest += bytes;
+    this.bytesSinceIdleMerge += bytes;
     this.#context.memory.committed(this, upTo);
     this.#context.memory.written(bytes);
     this.#observer.durable(this.durableEndOffset);
   }
 
   fenced(): void {
-    this.end(this.#fence());
+    this.terminate(this.#fencedError());
   }
 
   /** Stops accepting appends and discards the uncommitted batches. */
-  end(reason: LogError): void {
-    if (this.#ended !== undefined) return;
-    this.#ended = reason;
+  terminate(reason: LogError): void {
+    if (this.#endReason !== undefined) return;
+    this.#endReason = reason;
     const { tail } = this;
     if (tail.end > tail.durable) {
       const bytes = tail.discard();
@@ -192,11 +192,11 @@ export class SharedPartitionLog
 
   /** Fences the log and frees its memory. */
   release(): void {
-    this.end(this.#fence());
+    this.terminate(this.#fencedError());
     const { held, unwritten } = this.tail.bytes();
     this.tail.abandon();
     this.#context.memory.released(held, unwritten);
-    this.#context.cache.forget(this);
+    this.#context.cache.invalidate(this);
   }
 
   takeSnapshot(): Uint8Array | undefined {
@@ -210,19 +210,19 @@ export class SharedPartitionLog
 
   read(offset: number, limits: ReadLimits): LogSlice | Promise<LogSlice> {
     const upToOffset = Math.min(limits.upToOffset, this.durableEndOffset);
-    if (offset >= upToOffset || offset < this.#wantedStart) return NOTHING;
+    if (offset >= upToOffset || offset < this.#pendingStartOffset) return EMPTY_SLICE;
     const bounded = { ...limits, upToOffset };
-    const number = this.tail.find(offset);
-    if (number !== undefined) return readTail(this.tail, number, bounded);
+    const index = this.tail.find(offset);
+    if (index !== undefined) return readTail(this.tail, index, bounded);
     return readStored(this.#context.cache, this, offset, bounded);
   }
 
-  expectRead(offset: number): boolean {
-    return expectStored(this.#context.cache, this, offset);
+  prefetch(offset: number): boolean {
+    return prefetchStored(this.#context.cache, this, offset);
   }
 
   get firstOffset(): number {
-    return this.#wantedStart;
+    return this.#pendingStartOffset;
   }
 
   /** The first offset in the in-memory tail. */
@@ -232,19 +232,19 @@ export class SharedPartitionLog
   }
 
   findByTimestamp(timestamp: number, fromOffset = 0): Promise<FoundBatch | undefined> {
-    return this.#reading(() => findByTimestamp(this.#context, this, timestamp, fromOffset));
+    return this.#wrapReadErrors(() => findByTimestamp(this.#context, this, timestamp, fromOffset));
   }
 
   findMaxTimestamp(fromOffset = 0): Promise<FoundBatch | undefined> {
-    return this.#reading(() => findMaxTimestamp(this.#context, this, fromOffset));
+    return this.#wrapReadErrors(() => findMaxTimestamp(this.#context, this, fromOffset));
   }
 
-  endOffsetOfEpoch(epoch: number): { readonly epoch: number; readonly endOffset: number } | undefined {
-    return this.epochs.endOffsetOf(epoch, this.durableEndOffset);
+  endOffsetForEpoch(epoch: number): { readonly epoch: number; readonly endOffset: number } | undefined {
+    return this.epochs.endOffsetFor(epoch, this.durableEndOffset);
   }
 
-  noteAborted(transaction: AbortedTransaction): void {
-    this.aborted.note(transaction);
+  recordAborted(transaction: AbortedTransaction): void {
+    this.aborted.add(transaction);
   }
 
   abortedTransactions(
@@ -252,17 +252,17 @@ export class SharedPartitionLog
     upToOffset: number,
   ): readonly AbortedTransaction[] | Promise<readonly AbortedTransaction[]> {
     const found = this.aborted.find(fromOffset, upToOffset);
-    return found instanceof Promise ? this.#reading(() => found) : found;
+    return found instanceof Promise ? this.#wrapReadErrors(() => found) : found;
   }
 
   async deleteBefore(offset: number): Promise<void> {
     if (offset <= this.startOffset) return;
     if (offset > this.durableEndOffset)
       throw new RangeError(`Cannot delete records before offset ${offset}: the log end offset is ${this.durableEndOffset}.`);
-    this.#wantedStart = Math.max(this.#wantedStart, offset);
+    this.#pendingStartOffset = Math.max(this.#pendingStartOffset, offset);
     const start = await this.#moveStart(offset);
     if (start === undefined) this.fenced();
-    if (this.#ended !== undefined) throw this.#ended;
+    if (this.#endReason !== undefined) throw this.#endReason;
     this.sizeInBytes -= start!.freedBytes;
     if (start!.startOffset <= this.startOffset) return;
     this.#startMoved = true;
@@ -280,26 +280,26 @@ export class SharedPartitionLog
   }
 
   /** Retries until the outcome is known. Otherwise consumers could find a gap after the start offset. */
-  async #moveStart(offset: number): Promise<Start | undefined> {
+  async #moveStart(offset: number): Promise<MoveStartResult | undefined> {
     const { sequencer, database, snapshots, commit } = this.#context;
-    for (let attempt = 1; this.#ended === undefined; attempt++) {
+    for (let attempt = 1; this.#endReason === undefined; attempt++) {
       try {
         // The next leader replays from the snapshot. If a marker after the snapshot were deleted, its
         // transaction would stay open forever.
         if (offset > this.#snapshotOffset) await snapshots.saveNow(this, () => commit.next());
-        if (!this.gone) return await sequencer.moveStart(this, offset);
+        if (!this.inactive) return await sequencer.moveStart(this, offset);
       } catch (error) {
-        await database.pause(attempt, error);
+        await database.backOff(attempt, error);
       }
     }
-    throw this.#ended;
+    throw this.#endReason;
   }
 
   async applyRetention(nowMs: number): Promise<number> {
-    if (this.#ended !== undefined) return 0;
+    if (this.#endReason !== undefined) return 0;
     await this.#dropLeftovers();
     if (!this.config.deletes) return 0;
-    const found = await startByRetention(this.#context.sequencer, this, this.config, nowMs);
+    const found = await findRetentionStart(this.#context.sequencer, this, this.config, nowMs);
     await this.deleteBefore(found.startOffset);
     return found.rows;
   }
@@ -309,36 +309,36 @@ export class SharedPartitionLog
   }
 
   get closed(): boolean {
-    return this.gone;
+    return this.inactive;
   }
 
   get compactableEnd(): number {
     return Math.min(this.#observer.stableEndOffset(), this.durableEndOffset, this.#snapshotOffset);
   }
 
-  lastOfProducer(producerId: number): LastOfProducer | undefined {
-    return this.#observer.lastOfProducer(producerId);
+  lastOfProducer(producerId: number): ProducerLastRecord | undefined {
+    return this.#observer.lastRecordForProducer(producerId);
   }
 
   dirtiness(nowMs: number): Promise<Dirtiness> {
-    return this.#reading(() => cleanableOf(this.#context, this, nowMs));
+    return this.#wrapReadErrors(() => findCleanableRows(this.#context, this, nowMs));
   }
 
   compact(nowMs: number): Promise<CompactionResult> {
-    return this.#reading(() => this.#compactions.run(() => compactRows(this.#context, this, nowMs)));
+    return this.#wrapReadErrors(() => this.#compactionMutex.run(() => compactRows(this.#context, this, nowMs)));
   }
 
-  compacted(from: number, to: number, markers: readonly number[], bytes: number): void {
+  onCompacted(from: number, to: number, markers: readonly number[], bytes: number): void {
     const { cache, memory } = this.#context;
     this.aborted.compacted(from, to, markers);
     this.sizeInBytes += bytes;
     // Drop cached copies, which may contain aborted records whose aborted-transaction entries were just
     // removed.
-    cache.forget(this);
+    cache.invalidate(this);
     memory.released(this.tail.evictTo(this.tail.writtenBelow(to)), 0);
   }
 
-  async #reading<T>(work: () => Promise<T>): Promise<T> {
+  async #wrapReadErrors<T>(work: () => Promise<T>): Promise<T> {
     try {
       return await work();
     } catch (error) {
@@ -347,7 +347,7 @@ export class SharedPartitionLog
     }
   }
 
-  #fence(): LogError {
+  #fencedError(): LogError {
     return new LogError('FENCED', `This broker is no longer the leader of ${this.name} in this epoch.`);
   }
 }

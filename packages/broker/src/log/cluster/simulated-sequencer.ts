@@ -1,37 +1,37 @@
 // An in-memory implementation of the sequencer's tables, shared by the processes of a simulated cluster. It
 // follows the same rules as the PostgreSQL implementation.
 //
-// Every call is atomic and immediate. `Unreliable` adds delays, lost responses and late execution.
+// Every call is atomic and immediate. `FaultyConnection` adds delays, lost responses and late execution.
 import assert from 'node:assert/strict';
 
 import type { AbortedTransaction } from '../aborted-transaction.ts';
 import type {
   FollowedPartition,
-  Owned,
+  OwnedPartition,
   PartitionToFollow,
   PartitionToOpen,
   RowLimits,
   Snapshot,
   SnapshotToSave,
   Span,
-  Start,
+  MoveStartResult,
   StoredRow,
 } from './sequencer.ts';
-import { storedRow, type JournalEntry, type JournalPiece, type JournalPlace } from './journal.ts';
-import type { Settlement } from './settlement.ts';
+import { toStoredRow, type JournalEntry, type JournalRange, type JournalPosition } from './journal.ts';
+import type { Materialization } from './settlement.ts';
 import type {
-  Followed,
+  FollowResult,
   HeldPartition,
-  Noted,
-  NotedRows,
-  Opened,
+  JournalWriteResult,
+  JournalWrite,
+  OpenResult,
   SequencerTables,
-  SettleOutcome,
-  Turn,
+  MaterializeOutcome,
+  WriterState,
 } from './sequencer-tables.ts';
 
 export interface SimulatedPartition {
-  readonly number: number;
+  readonly logId: number;
   writer: string | undefined;
   leaderEpoch: number;
   claim: number;
@@ -50,7 +50,7 @@ export interface SimulatedObject {
 }
 
 /** Checks that a test disables, to prove that the checker detects the resulting anomalies. */
-export interface LeftOut {
+export interface DisabledChecks {
   /** Skip the fencing token check in commits. */
   readonly fence?: boolean;
   /** Skip the check, during materialization, that batches start at the partition's end offset. */
@@ -60,33 +60,33 @@ export interface LeftOut {
 
 const JOURNAL_ROWS = 20;
 /** How far a fencing token advances when its writer is fenced. */
-const JUMP = 1_000_000;
+const FENCE_INCREMENT = 1_000_000;
 
 export class SimulatedSequencer implements SequencerTables {
   readonly partitions: SimulatedPartition[] = [];
   readonly #byName = new Map<string, SimulatedPartition>();
   readonly objects = new Map<string, SimulatedObject>();
-  readonly #turns = new Map<string, number>();
+  readonly #fencingTokens = new Map<string, number>();
   entries: (JournalEntry & { readonly objects: readonly string[] })[] = [];
-  readonly #leftOut: LeftOut;
+  readonly #disabledChecks: DisabledChecks;
   readonly now: () => number;
 
   /** @param now the clock that determines the age of objects */
-  constructor(leftOut: LeftOut = {}, now: () => number = () => 0) {
-    this.#leftOut = leftOut;
+  constructor(disabledChecks: DisabledChecks = {}, now: () => number = () => 0) {
+    this.#disabledChecks = disabledChecks;
     this.now = now;
   }
 
   /** Returns an independent copy of all tables, like a backup or a standby. */
   copy(): SimulatedSequencer {
-    const copy = new SimulatedSequencer(this.#leftOut, this.now);
+    const copy = new SimulatedSequencer(this.#disabledChecks, this.now);
     for (const [name, partition] of this.#byName) {
       const copied = { ...partition, rows: [...partition.rows], aborted: [...partition.aborted] };
       copy.partitions.push(copied);
       copy.#byName.set(name, copied);
     }
     for (const [id, object] of this.objects) copy.objects.set(id, { ...object });
-    for (const [writer, turn] of this.#turns) copy.#turns.set(writer, turn);
+    for (const [writer, fencingToken] of this.#fencingTokens) copy.#fencingTokens.set(writer, fencingToken);
     copy.entries = [...this.entries];
     return copy;
   }
@@ -99,15 +99,15 @@ export class SimulatedSequencer implements SequencerTables {
   /** Simulates a leader change in the metadata: creates the partition or raises its epoch. */
   lead(topicId: string, partition: number, leaderEpoch: number): void {
     const name = `${partition} ${topicId}`;
-    const known = this.#byName.get(name);
-    if (known !== undefined) {
-      assert(leaderEpoch > known.leaderEpoch, 'the leader epoch must increase');
-      known.leaderEpoch = leaderEpoch;
-      void this.endTurn(known.writer);
+    const existing = this.#byName.get(name);
+    if (existing !== undefined) {
+      assert(leaderEpoch > existing.leaderEpoch, 'the leader epoch must increase');
+      existing.leaderEpoch = leaderEpoch;
+      void this.advanceFencingToken(existing.writer);
       return;
     }
-    const made: SimulatedPartition = {
-      number: this.partitions.length,
+    const created: SimulatedPartition = {
+      logId: this.partitions.length,
       writer: undefined,
       leaderEpoch,
       claim: 0,
@@ -119,99 +119,99 @@ export class SimulatedSequencer implements SequencerTables {
       snapshot: undefined,
       aborted: [],
     };
-    this.partitions.push(made);
-    this.#byName.set(name, made);
+    this.partitions.push(created);
+    this.#byName.set(name, created);
   }
 
   /** Simulates the deletion of the topic. */
   remove(topicId: string, partition: number): void {
-    const known = this.#byName.get(`${partition} ${topicId}`);
-    if (known === undefined) return;
-    known.deleted = true;
-    void this.endTurn(known.writer);
+    const existing = this.#byName.get(`${partition} ${topicId}`);
+    if (existing === undefined) return;
+    existing.deleted = true;
+    void this.advanceFencingToken(existing.writer);
   }
 
-  async endTurn(writer: string | undefined): Promise<void> {
-    if (writer !== undefined) this.#turns.set(writer, (this.#turns.get(writer) ?? 0) + JUMP);
+  async advanceFencingToken(writer: string | undefined): Promise<void> {
+    if (writer !== undefined) this.#fencingTokens.set(writer, (this.#fencingTokens.get(writer) ?? 0) + FENCE_INCREMENT);
   }
 
   /** Simulates failover to a standby that lacks the latest commit. */
-  forgetLast(): void {
+  loseLastCommit(): void {
     const last = this.entries.pop()!;
-    this.#turns.set(last.writer, last.turn);
+    this.#fencingTokens.set(last.writer, last.fencingToken);
   }
 
-  async take(writer: string, asked: readonly PartitionToOpen[]): Promise<boolean> {
-    const found = asked.flatMap((partition) => this.#find(partition) ?? []);
+  async assign(writer: string, requested: readonly PartitionToOpen[]): Promise<boolean> {
+    const found = requested.flatMap((partition) => this.#find(partition) ?? []);
     const owners = new Set(found.flatMap((partition) => partition.writer ?? []));
-    for (const owner of owners) await this.endTurn(owner);
+    for (const owner of owners) await this.advanceFencingToken(owner);
     for (const partition of found) partition.writer = writer;
     return owners.size > 0;
   }
 
-  async open(writer: string, asked: readonly PartitionToOpen[]): Promise<Opened> {
-    const partitions = asked.map((each) => {
-      const partition = this.#find(each);
+  async open(writer: string, requested: readonly PartitionToOpen[]): Promise<OpenResult> {
+    const partitions = requested.map((item) => {
+      const partition = this.#find(item);
       if (partition?.writer !== writer) return undefined;
       partition.claim += 1;
-      const { number, claim, startOffset, nextOffset, bytes, snapshot } = partition;
-      return { number, claim, startOffset, nextOffset, sizeInBytes: bytes, snapshot };
+      const { logId, claim, startOffset, nextOffset, bytes, snapshot } = partition;
+      return { logId, claim, startOffset, nextOffset, sizeInBytes: bytes, snapshot };
     });
-    return { turn: this.#turns.get(writer) ?? 0, partitions };
+    return { fencingToken: this.#fencingTokens.get(writer) ?? 0, partitions };
   }
 
   #find({ topicId, partition, leaderEpoch }: PartitionToOpen): SimulatedPartition | undefined {
-    const known = this.#byName.get(`${partition} ${topicId}`);
-    return known?.leaderEpoch === leaderEpoch && !known.deleted ? known : undefined;
+    const existing = this.#byName.get(`${partition} ${topicId}`);
+    return existing?.leaderEpoch === leaderEpoch && !existing.deleted ? existing : undefined;
   }
 
-  async look(asked: readonly PartitionToFollow[]): Promise<readonly (FollowedPartition | undefined)[]> {
-    return asked.map(({ topicId, partition }) => {
+  async describe(requested: readonly PartitionToFollow[]): Promise<readonly (FollowedPartition | undefined)[]> {
+    return requested.map(({ topicId, partition }) => {
       const found = this.#byName.get(`${partition} ${topicId}`);
       if (found === undefined || found.deleted) return undefined;
-      const { number, startOffset, nextOffset, bytes, snapshot } = found;
-      return { number, startOffset, nextOffset, sizeInBytes: bytes, snapshot };
+      const { logId, startOffset, nextOffset, bytes, snapshot } = found;
+      return { logId, startOffset, nextOffset, sizeInBytes: bytes, snapshot };
     });
   }
 
-  async follow(numbers: readonly number[], turns: ReadonlyMap<string, number>): Promise<Followed> {
-    const found = numbers.map((number) => this.partitions[number]!).filter(({ deleted }) => !deleted);
-    const isWanted = ({ writer, turn }: JournalEntry): boolean =>
-      turn > (turns.get(writer) ?? -1) && found.some((partition) => partition.writer === writer);
+  async follow(logIds: readonly number[], fencingTokens: ReadonlyMap<string, number>): Promise<FollowResult> {
+    const found = logIds.map((logId) => this.partitions[logId]!).filter(({ deleted }) => !deleted);
+    const isWanted = ({ writer, fencingToken }: JournalEntry): boolean =>
+      fencingToken > (fencingTokens.get(writer) ?? -1) && found.some((partition) => partition.writer === writer);
     return {
-      settled: new Map(
-        found.map(({ number, startOffset, nextOffset }) => [number, { startOffset, nextOffset }]),
+      materialized: new Map(
+        found.map(({ logId, startOffset, nextOffset }) => [logId, { startOffset, nextOffset }]),
       ),
-      commits: this.entries.filter(isWanted).map(({ writer, turn, rows }) => ({
+      commits: this.entries.filter(isWanted).map(({ writer, fencingToken, rows }) => ({
         writer,
-        turn,
-        rows: rows.filter(({ number }) => numbers.includes(number)),
+        fencingToken,
+        rows: rows.filter(({ logId }) => logIds.includes(logId)),
       })),
     };
   }
 
-  async noted(pieces: readonly JournalPiece[]): Promise<readonly Uint8Array[] | undefined> {
-    const found = pieces.flatMap(({ writer, turn, position, length }) => {
-      const entry = this.entries.find((each) => each.writer === writer && each.turn === turn);
+  async readJournalBytes(ranges: readonly JournalRange[]): Promise<readonly Uint8Array[] | undefined> {
+    const found = ranges.flatMap(({ writer, fencingToken, position, length }) => {
+      const entry = this.entries.find((item) => item.writer === writer && item.fencingToken === fencingToken);
       return entry === undefined ? [] : [entry.bytes.subarray(position, position + length)];
     });
-    return found.length === pieces.length ? found : undefined;
+    return found.length === ranges.length ? found : undefined;
   }
 
-  async confirm(): Promise<void> {}
+  async awaitReplication(): Promise<void> {}
 
-  async isLed({ number, leaderEpoch }: Owned): Promise<boolean> {
-    const partition = this.partitions[number]!;
+  async isLeader({ logId, leaderEpoch }: OwnedPartition): Promise<boolean> {
+    const partition = this.partitions[logId]!;
     return !partition.deleted && partition.leaderEpoch === leaderEpoch;
   }
 
-  async claim(writer: string, asked: readonly Owned[]): Promise<Turn> {
+  async claim(writer: string, requested: readonly OwnedPartition[]): Promise<WriterState> {
     const held = this.partitions.filter((partition) => partition.writer === writer && !partition.deleted);
-    for (const { number, leaderEpoch } of asked) {
-      const found = held.find((partition) => partition.number === number);
+    for (const { logId, leaderEpoch } of requested) {
+      const found = held.find((partition) => partition.logId === logId);
       if (found?.leaderEpoch === leaderEpoch) found.claim += 1;
     }
-    return { turn: this.#turns.get(writer) ?? 0, held: held.map(heldPartition) };
+    return { fencingToken: this.#fencingTokens.get(writer) ?? 0, held: held.map(toHeldPartition) };
   }
 
   async reserve(objects: readonly string[]): Promise<void> {
@@ -220,59 +220,59 @@ export class SimulatedSequencer implements SequencerTables {
     }
   }
 
-  async commit(writer: string, turn: number, noted: NotedRows): Promise<Noted> {
-    const { objects } = noted;
-    const lostObjects = this.#leftOut.intent
+  async commit(writer: string, fencingToken: number, write: JournalWrite): Promise<JournalWriteResult> {
+    const { objects } = write;
+    const lostObjects = this.#disabledChecks.intent
       ? []
       : objects.filter((object) => this.objects.get(object)?.state !== 'intent');
-    const now = this.#turns.get(writer) ?? 0;
-    if (lostObjects.length > 0 || (now !== turn && !this.#leftOut.fence)) return { done: false, lostObjects };
-    this.#turns.set(writer, now + 1);
-    this.entries.push({ writer, turn: now, ...noted });
+    const currentToken = this.#fencingTokens.get(writer) ?? 0;
+    if (lostObjects.length > 0 || (currentToken !== fencingToken && !this.#disabledChecks.fence)) return { done: false, lostObjects };
+    this.#fencingTokens.set(writer, currentToken + 1);
+    this.entries.push({ writer, fencingToken: currentToken, ...write });
     for (const object of objects) this.use(object);
     return { done: true, lostObjects };
   }
 
-  async journalEnds(): Promise<readonly JournalPlace[]> {
-    return [...new Map(this.entries.map(({ writer, turn }) => [writer, { writer, turn }])).values()];
+  async journalEnds(): Promise<readonly JournalPosition[]> {
+    return [...new Map(this.entries.map(({ writer, fencingToken }) => [writer, { writer, fencingToken }])).values()];
   }
 
-  async journal(upTo: JournalPlace): Promise<readonly JournalEntry[]> {
+  async journal(upTo: JournalPosition): Promise<readonly JournalEntry[]> {
     return this.entries
-      .filter(({ writer, turn }) => writer === upTo.writer && turn <= upTo.turn)
+      .filter(({ writer, fencingToken }) => writer === upTo.writer && fencingToken <= upTo.fencingToken)
       .slice(0, JOURNAL_ROWS);
   }
 
-  async settle({ places, heads, rows, inline, object: written }: Settlement): Promise<SettleOutcome> {
-    const isGivenUp = written !== undefined && this.objects.get(written)?.state !== 'intent';
-    if (isGivenUp && !this.#leftOut.intent) return 'changed';
-    const settled = new Set(places.map(({ writer, turn }) => `${turn} ${writer}`));
-    const left = this.entries.filter(({ writer, turn }) => !settled.has(`${turn} ${writer}`));
-    if (this.entries.length - left.length !== places.length) return 'changed';
-    for (const { number, baseOffset, nextOffset, offsets } of heads) {
-      const partition = this.partitions[number]!;
+  async materialize({ positions, heads, rows, inline, object: written }: Materialization): Promise<MaterializeOutcome> {
+    const isAbandoned = written !== undefined && this.objects.get(written)?.state !== 'intent';
+    if (isAbandoned && !this.#disabledChecks.intent) return 'changed';
+    const materialized = new Set(positions.map(({ writer, fencingToken }) => `${fencingToken} ${writer}`));
+    const remaining = this.entries.filter(({ writer, fencingToken }) => !materialized.has(`${fencingToken} ${writer}`));
+    if (this.entries.length - remaining.length !== positions.length) return 'changed';
+    for (const { logId, baseOffset, nextOffset, offsets } of heads) {
+      const partition = this.partitions[logId]!;
       const follows = partition.nextOffset === baseOffset && nextOffset - baseOffset === offsets;
-      if (!partition.deleted && !follows && !this.#leftOut.offset) return 'broken';
+      if (!partition.deleted && !follows && !this.#disabledChecks.offset) return 'broken';
     }
-    this.entries = left;
+    this.entries = remaining;
     if (written !== undefined) this.use(written);
     const bytes = Buffer.concat(inline);
     for (const row of rows) {
-      const partition = this.partitions[row.number]!;
+      const partition = this.partitions[row.logId]!;
       if (partition.deleted) continue;
       partition.nextOffset = row.nextOffset;
       partition.bytes += row.length;
       const { object, position, length } = row;
-      const own = object === undefined ? bytes.subarray(position, position + length) : undefined;
-      partition.rows.push({ ...storedRow(row, own), parts: row.parts });
+      const rowBytes = object === undefined ? bytes.subarray(position, position + length) : undefined;
+      partition.rows.push({ ...toStoredRow(row, rowBytes), parts: row.parts });
     }
     return 'done';
   }
 
-  async rows(number: number, offset: number, limits: RowLimits): Promise<readonly StoredRow[]> {
+  async rows(logId: number, offset: number, limits: RowLimits): Promise<readonly StoredRow[]> {
     const found: StoredRow[] = [];
     let bytes = 0;
-    for (const row of this.partitions[number]?.rows ?? []) {
+    for (const row of this.partitions[logId]?.rows ?? []) {
       if (row.nextOffset <= offset) continue;
       if (found.length === limits.maxRows || bytes >= limits.maxBytes) break;
       found.push(row);
@@ -282,69 +282,69 @@ export class SimulatedSequencer implements SequencerTables {
   }
 
   async saveSnapshots(snapshots: readonly SnapshotToSave[]): Promise<void> {
-    for (const { number, aborted, ...snapshot } of snapshots) {
-      const partition = this.partitions[number]!;
+    for (const { logId, aborted, ...snapshot } of snapshots) {
+      const partition = this.partitions[logId]!;
       for (const entry of aborted) {
         if (entry.lastOffset < (partition.snapshot?.offset ?? 0)) continue;
         if (partition.aborted.every(({ lastOffset }) => lastOffset !== entry.lastOffset))
           partition.aborted.push(entry);
       }
-      partition.aborted.sort((one, other) => one.lastOffset - other.lastOffset);
+      partition.aborted.sort((a, b) => a.lastOffset - b.lastOffset);
       if (snapshot.offset > (partition.snapshot?.offset ?? -1)) partition.snapshot = snapshot;
     }
   }
 
   async aborted(
-    number: number,
+    logId: number,
     fromOffset: number,
     endOffset: number,
     upToOffset: number,
   ): Promise<readonly AbortedTransaction[]> {
-    const entries = this.partitions[number]!.aborted.filter(
+    const entries = this.partitions[logId]!.aborted.filter(
       ({ lastOffset }) => lastOffset >= fromOffset && lastOffset < endOffset,
     );
     const last = entries.findIndex(({ lastStableOffset }) => lastStableOffset >= upToOffset);
     return last === -1 ? entries : entries.slice(0, last + 1);
   }
 
-  async spans(number: number, offset: number, maxRows: number): Promise<readonly Span[]> {
-    return this.#from(number, offset).slice(0, maxRows).map(spanOf);
+  async spans(logId: number, offset: number, maxRows: number): Promise<readonly Span[]> {
+    return this.#rowsFrom(logId, offset).slice(0, maxRows).map(toSpan);
   }
 
-  async findTime(number: number, offset: number, timestamp: number): Promise<Span | undefined> {
-    return this.#from(number, offset)
-      .map(spanOf)
+  async findByTimestamp(logId: number, offset: number, timestamp: number): Promise<Span | undefined> {
+    return this.#rowsFrom(logId, offset)
+      .map(toSpan)
       .find(({ maxTimestamp }) => maxTimestamp >= timestamp);
   }
 
-  async findLargestTime(number: number, offset: number): Promise<Span | undefined> {
-    const rows = this.#from(number, offset);
+  async findMaxTimestamp(logId: number, offset: number): Promise<Span | undefined> {
+    const rows = this.#rowsFrom(logId, offset);
     const largest = Math.max(...rows.map(({ maxTimestamp }) => maxTimestamp));
-    return rows.map(spanOf).find(({ maxTimestamp }) => maxTimestamp === largest);
+    return rows.map(toSpan).find(({ maxTimestamp }) => maxTimestamp === largest);
   }
 
-  async moveStart({ number, leaderEpoch }: Owned, offset: number): Promise<Start | undefined> {
-    const partition = this.partitions[number]!;
+  async moveStart({ logId, leaderEpoch }: OwnedPartition, offset: number): Promise<MoveStartResult | undefined> {
+    const partition = this.partitions[logId]!;
     if (partition.deleted || partition.leaderEpoch !== leaderEpoch || partition.nextOffset < offset)
       return undefined;
-    const gone = partition.rows.filter(({ nextOffset }) => nextOffset <= offset);
+    const deleted = partition.rows.filter(({ nextOffset }) => nextOffset <= offset);
     partition.rows = partition.rows.filter(({ nextOffset }) => nextOffset > offset);
     partition.aborted = partition.aborted.filter(({ lastOffset }) => lastOffset >= partition.startOffset);
     partition.startOffset = Math.max(partition.startOffset, offset);
-    const freedBytes = gone.reduce((sum, { length }) => sum + length, 0);
+    const freedBytes = deleted.reduce((sum, { length }) => sum + length, 0);
     partition.bytes -= freedBytes;
     return { startOffset: partition.startOffset, freedBytes };
   }
 
-  #from(number: number, offset: number): StoredRow[] {
-    return this.partitions[number]!.rows.filter(({ nextOffset }) => nextOffset > offset);
+  #rowsFrom(logId: number, offset: number): StoredRow[] {
+    return this.partitions[logId]!.rows.filter(({ nextOffset }) => nextOffset > offset);
   }
 }
 
-function spanOf({ baseOffset, nextOffset, maxTimestamp, length, level }: Span): Span {
+function toSpan({ baseOffset, nextOffset, maxTimestamp, length, level }: Span): Span {
   return { baseOffset, nextOffset, maxTimestamp, length, level };
 }
 
-function heldPartition({ number, leaderEpoch, claim, nextOffset }: SimulatedPartition): HeldPartition {
-  return { number, leaderEpoch, claim, nextOffset };
+function toHeldPartition({ logId, leaderEpoch, claim, nextOffset }: SimulatedPartition): HeldPartition {
+  return { logId, leaderEpoch, claim, nextOffset };
 }

@@ -4,47 +4,47 @@ import type { StoredRow } from './sequencer.ts';
 import type { SimulatedSequencer } from './simulated-sequencer.ts';
 import {
   MAX_UNMERGED,
-  MERGED_BEFORE,
-  type DoomLimits,
+  MERGED_LOOKBACK,
+  type GcLimits,
   type ReplaceOutcome,
   type Replacement,
-  type RowsFrom,
+  type RowQuery,
   type UnmergedRow,
-  type Upkeep,
+  type Maintenance,
 } from './upkeep.ts';
 
-export class SimulatedUpkeep implements Upkeep {
-  readonly #world: SimulatedSequencer;
+export class SimulatedMaintenance implements Maintenance {
+  readonly #tables: SimulatedSequencer;
 
-  constructor(world: SimulatedSequencer) {
-    this.#world = world;
+  constructor(tables: SimulatedSequencer) {
+    this.#tables = tables;
   }
 
-  async unmerged(partitions: readonly RowsFrom[]): Promise<readonly UnmergedRow[]> {
-    return partitions.flatMap(({ number, fromOffset }) => {
-      const rows = this.#world.partitions[number]!.rows.filter(({ baseOffset }) => baseOffset >= fromOffset);
-      const oldest = rows.filter(({ level }) => level > 0).at(-MERGED_BEFORE);
+  async listUnmerged(partitions: readonly RowQuery[]): Promise<readonly UnmergedRow[]> {
+    return partitions.flatMap(({ logId, fromOffset }) => {
+      const rows = this.#tables.partitions[logId]!.rows.filter(({ baseOffset }) => baseOffset >= fromOffset);
+      const oldest = rows.filter(({ level }) => level > 0).at(-MERGED_LOOKBACK);
       const first = oldest === undefined ? 0 : rows.indexOf(oldest);
       return rows
         .slice(first, first + MAX_UNMERGED)
-        .map(({ bytes: _bytes, parts: _parts, ...row }) => ({ number, ...row }));
+        .map(({ bytes: _bytes, parts: _parts, ...row }) => ({ logId, ...row }));
     });
   }
 
   async inlineBytes(
-    rows: readonly { readonly number: number; readonly baseOffset: number }[],
+    rows: readonly { readonly logId: number; readonly baseOffset: number }[],
   ): Promise<readonly Uint8Array[]> {
-    return rows.flatMap(({ number, baseOffset }) => {
-      const row = this.#world.partitions[number]!.rows.find((found) => found.baseOffset === baseOffset);
+    return rows.flatMap(({ logId, baseOffset }) => {
+      const row = this.#tables.partitions[logId]!.rows.find((found) => found.baseOffset === baseOffset);
       return row?.bytes ?? [];
     });
   }
 
   async replace({ rows, inline, object, abortMarkers }: Replacement): Promise<ReplaceOutcome> {
-    const { partitions, objects } = this.#world;
+    const { partitions, objects } = this.#tables;
     if (object !== undefined && objects.get(object)?.state !== 'intent') return 'lost';
-    const held = rows.filter(({ number, leaderEpoch }) => {
-      const partition = partitions[number]!;
+    const held = rows.filter(({ logId, leaderEpoch }) => {
+      const partition = partitions[logId]!;
       return !partition.deleted && partition.leaderEpoch === leaderEpoch;
     });
     const covered = (
@@ -52,16 +52,16 @@ export class SimulatedUpkeep implements Upkeep {
       by: Replacement['rows'][number],
     ): boolean => baseOffset >= by.baseOffset && nextOffset <= by.nextOffset && level <= by.level;
     for (const row of held) {
-      if (partitions[row.number]!.rows.filter((old) => covered(old, row)).length !== row.replaces)
+      if (partitions[row.logId]!.rows.filter((old) => covered(old, row)).length !== row.replaces)
         return 'lost';
     }
     const bytes = Buffer.concat(inline);
     for (const replacing of held) {
-      const { number, leaderEpoch: _, replaces, position, ...row } = replacing;
-      const partition = partitions[number]!;
+      const { logId, leaderEpoch: _, replaces, position, ...row } = replacing;
+      const partition = partitions[logId]!;
       const first = partition.rows.findIndex((old) => covered(old, replacing));
       const isInline = row.object === undefined;
-      const gone = partition.rows.splice(first, replaces, {
+      const replaced = partition.rows.splice(first, replaces, {
         ...row,
         position: isInline ? 0 : position,
         bytes: isInline ? new Uint8Array(bytes.subarray(position, position + row.length)) : undefined,
@@ -72,56 +72,56 @@ export class SimulatedUpkeep implements Upkeep {
             lastOffset < row.baseOffset || lastOffset >= row.nextOffset || abortMarkers.includes(lastOffset),
         );
       }
-      partition.bytes += row.length - gone.reduce((sum, { length }) => sum + length, 0);
+      partition.bytes += row.length - replaced.reduce((sum, { length }) => sum + length, 0);
     }
-    if (object !== undefined && held.length > 0) this.#world.use(object);
+    if (object !== undefined && held.length > 0) this.#tables.use(object);
     return 'done';
   }
 
-  async doom({ intentMs, graceMs }: DoomLimits): Promise<number> {
-    const { objects, partitions, entries, now } = this.#world;
-    const named = new Set<string | undefined>(entries.flatMap((entry) => entry.objects));
-    for (const { object } of partitions.flatMap(({ rows }) => rows)) named.add(object);
+  async markForDeletion({ intentMs, graceMs }: GcLimits): Promise<number> {
+    const { objects, partitions, entries, now } = this.#tables;
+    const referenced = new Set<string | undefined>(entries.flatMap((entry) => entry.objects));
+    for (const { object } of partitions.flatMap(({ rows }) => rows)) referenced.add(object);
     let count = 0;
     for (const [id, { state, sinceMs }] of objects) {
       const ageMs = now() - sinceMs;
-      const isOver =
-        state === 'intent' ? ageMs > intentMs : state === 'used' && ageMs > graceMs && !named.has(id);
-      if (!isOver) continue;
+      const isExpired =
+        state === 'intent' ? ageMs > intentMs : state === 'used' && ageMs > graceMs && !referenced.has(id);
+      if (!isExpired) continue;
       objects.set(id, { state: 'doomed', sinceMs: now() });
       count += 1;
     }
     return count;
   }
 
-  async doomed({ graceMs, againMs }: DoomLimits, nowMs: number): Promise<readonly string[]> {
-    const { objects, now } = this.#world;
+  async listDeletable({ graceMs, redeleteMs }: GcLimits, nowMs: number): Promise<readonly string[]> {
+    const { objects, now } = this.#tables;
     return [...objects].flatMap(([id, { state, sinceMs }]) => {
       const ageMs = (state === 'doomed' ? Math.min(now(), nowMs) : now()) - sinceMs;
-      return (state === 'doomed' && ageMs > graceMs) || (state === 'removed' && ageMs > againMs) ? [id] : [];
+      return (state === 'doomed' && ageMs > graceMs) || (state === 'removed' && ageMs > redeleteMs) ? [id] : [];
     });
   }
 
-  async removed(ids: readonly string[], { againMs }: DoomLimits): Promise<void> {
-    const { objects, now } = this.#world;
+  async markRemoved(ids: readonly string[], { redeleteMs }: GcLimits): Promise<void> {
+    const { objects, now } = this.#tables;
     for (const id of ids) {
       const { state, sinceMs = 0 } = objects.get(id) ?? {};
-      if (state === 'removed' && now() - sinceMs > againMs) objects.delete(id);
+      if (state === 'removed' && now() - sinceMs > redeleteMs) objects.delete(id);
       else if (state === 'doomed') objects.set(id, { state: 'removed', sinceMs: now() });
     }
   }
 
   async purge(): Promise<boolean> {
-    for (const partition of this.#world.partitions) if (partition.deleted) partition.rows = [];
+    for (const partition of this.#tables.partitions) if (partition.deleted) partition.rows = [];
     return false;
   }
 
-  async emptied(): Promise<readonly number[]> {
-    return this.#world.partitions.flatMap(({ number, deleted, rows }) =>
-      deleted && rows.length === 0 ? [number] : [],
+  async listPurged(): Promise<readonly number[]> {
+    return this.#tables.partitions.flatMap(({ logId, deleted, rows }) =>
+      deleted && rows.length === 0 ? [logId] : [],
     );
   }
 
   /** Log IDs are array indexes, so a dropped partition stays in the array, marked as deleted. */
-  async forget(): Promise<void> {}
+  async dropPartitions(): Promise<void> {}
 }

@@ -10,12 +10,12 @@ const FIRST_SEED = Number(process.env['FIRST_SEED'] ?? 1);
 const SEEDS = Number(process.env['SEEDS'] ?? 6);
 
 /** Tries seeds until the checker reports a matching problem. */
-async function isFound(
-  leftOut: NonNullable<SimulationOptions['leftOut']>,
+async function detects(
+  disabledChecks: NonNullable<SimulationOptions['disabledChecks']>,
   problem: RegExp,
 ): Promise<boolean> {
   for (let seed = 1; seed <= 60; seed++) {
-    const { problems } = await simulate({ seed, ms: 20_000, leftOut });
+    const { problems } = await simulate({ seed, ms: 20_000, disabledChecks });
     if (problems.some((found) => problem.test(found))) return true;
   }
   return false;
@@ -31,30 +31,30 @@ describe('cluster simulation with leader changes and faults', () => {
   });
 
   it('detects two writers when the fencing check is disabled', async () => {
-    assert(await isFound({ fence: true }, /this process is the only writer/));
+    assert(await detects({ fence: true }, /this process is the only writer/));
   });
 
   it('loses acknowledged batches when the end offset check is also disabled', async () => {
-    assert(await isFound({ fence: true, offset: true }, /acknowledged .* is lost/));
+    assert(await detects({ fence: true, offset: true }, /acknowledged .* is lost/));
   });
 
   it('loses acknowledged batches when the object intent check is disabled', async () => {
-    assert(await isFound({ intent: true }, /acknowledged .* is lost/));
+    assert(await detects({ intent: true }, /acknowledged .* is lost/));
   });
 
   it('deletes fresh records when brokers use their own clocks', async () => {
-    assert(await isFound({ clusterClock: true }, /retention deleted \d+ fresh records/));
+    assert(await detects({ clusterClock: true }, /retention deleted \d+ fresh records/));
   });
 
   it("deletes fresh records when a jump of PostgreSQL's clock is trusted immediately", async () => {
-    assert(await isFound({ jumpGuard: true }, /retention deleted \d+ fresh records/));
+    assert(await detects({ jumpGuard: true }, /retention deleted \d+ fresh records/));
   });
 
   it('serves wrong batches when checksums are not bound to object and partition', async () => {
-    assert(await isFound({ boundChecksums: true }, /was never written there/));
+    assert(await detects({ boundChecksums: true }, /was never written there/));
   });
 
   it('reports intact data as corrupt when a bad read is not retried', async () => {
-    assert(await isFound({ readRetries: true }, /are corrupt at byte/));
+    assert(await detects({ readRetries: true }, /are corrupt at byte/));
   });
 });

@@ -16,8 +16,8 @@ import { LogError, type AppendedBatch, type LogObserver, type PartitionLog } fro
 import { ClockAndReadFaults, RETENTION_MS, type RemovedClockAndReadGuards } from './clock-and-read-faults.ts';
 import type { FollowedPartitionLog } from './followed-partition-log.ts';
 import type { Followers } from './followers.ts';
-import { ClusterWorld, partitionId, type ClusterProcess } from './shared-log-fixture.ts';
-import type { LeftOut } from './simulated-sequencer.ts';
+import { ClusterFixture, partitionId, type ClusterProcess } from './shared-log-fixture.ts';
+import type { DisabledChecks } from './simulated-sequencer.ts';
 
 const PROCESSES = 3;
 const PARTITIONS = 3;
@@ -29,7 +29,7 @@ export interface SimulationOptions {
   readonly seed: number;
   /** How long to inject faults, in simulated ms. */
   readonly ms?: number;
-  readonly leftOut?: LeftOut & RemovedClockAndReadGuards;
+  readonly disabledChecks?: DisabledChecks & RemovedClockAndReadGuards;
 }
 
 export interface Append {
@@ -42,7 +42,7 @@ export interface Append {
 }
 
 /** One process's leadership of a partition, which may be stale. */
-export class Lead implements LogObserver {
+export class Leadership implements LogObserver {
   readonly partition: number;
   readonly epoch: number;
   log: PartitionLog | undefined;
@@ -86,7 +86,7 @@ export class Lead implements LogObserver {
 
   startMoved(): void {}
   stableEndOffset = (): number => Infinity;
-  lastOfProducer = (): undefined => undefined;
+  lastRecordForProducer = (): undefined => undefined;
   takeSnapshot = (): undefined => undefined;
   restore = (): boolean => true;
   replay(): void {}
@@ -95,8 +95,8 @@ export class Lead implements LogObserver {
 export interface SimulationResult {
   readonly problems: readonly string[];
   readonly acknowledged: number;
-  readonly refused: number;
-  readonly changesOfLeader: number;
+  readonly rejected: number;
+  readonly leaderChanges: number;
   readonly badReads: number;
 }
 
@@ -105,7 +105,7 @@ export async function simulate(options: SimulationOptions): Promise<SimulationRe
 }
 
 class Simulation {
-  readonly #world: ClusterWorld;
+  readonly #fixture: ClusterFixture;
   readonly #random: SeededRandom;
   readonly #ms: number;
   readonly #clocksAndReads: ClockAndReadFaults;
@@ -113,17 +113,17 @@ class Simulation {
   readonly #clocks: Clock[] = [];
   readonly #processes: ClusterProcess[] = [];
   /** Indexed by process, then by partition. */
-  readonly #leads: (Lead | undefined)[][] = [];
+  readonly #leaderships: (Leadership | undefined)[][] = [];
   readonly #epochs: number[] = [];
   readonly #appends: Append[] = [];
   /** The append ID that was read at each `partition@offset`. */
   readonly #seen = new Map<string, number>();
   readonly #problems: string[] = [];
   #changes = 0;
-  #over = false;
+  #finished = false;
 
-  constructor({ seed, ms = 60_000, leftOut }: SimulationOptions) {
-    const settings = {
+  constructor({ seed, ms = 60_000, disabledChecks }: SimulationOptions) {
+    const config = {
       inlineMaxBytes: 4 * KB,
       inlinePartitionMaxBytes: 2 * KB,
       objectBytes: 16 * KB,
@@ -140,36 +140,36 @@ class Simulation {
       mergeIntervalMs: 1000,
       mergeMinRows: 4,
       uploadStalledMs: 300,
-      settleBytes: 16 * KB,
-      settledObjectBytes: 3 * KB,
+      materializeBytes: 16 * KB,
+      materializedObjectMinBytes: 3 * KB,
       mergedMaxBytes: 64 * KB,
       mergedInlineMaxBytes: 2 * KB,
-      sweepIntervalMs: 2000,
+      gcIntervalMs: 2000,
       intentMs: 5000,
       graceMs: 3000,
-      againMs: 90_000,
+      redeleteMs: 90_000,
       retentionCheckIntervalMs: 3000,
-      ...(leftOut?.readRetries === true ? { readAttempts: 1 } : {}),
+      ...(disabledChecks?.readRetries === true ? { readAttempts: 1 } : {}),
     };
     this.#ms = ms;
-    this.#world = new ClusterWorld(settings, seed, leftOut);
-    this.#random = this.#world.scheduler.random.fork();
+    this.#fixture = new ClusterFixture(config, seed, disabledChecks);
+    this.#random = this.#fixture.scheduler.random.fork();
     this.#clocksAndReads = new ClockAndReadFaults(
-      this.#world.scheduler.clock,
+      this.#fixture.scheduler.clock,
       this.#random.fork(),
-      leftOut ?? {},
+      disabledChecks ?? {},
     );
-    if (leftOut?.boundChecksums === true) this.#world.mayBind = async () => false;
+    if (disabledChecks?.boundChecksums === true) this.#fixture.mayBind = async () => false;
     for (let i = 0; i < PROCESSES; i++) {
       this.#clocks.push(this.#clocksAndReads.processClock());
-      this.#processes.push(this.#world.start({}, this.#clocks[i]));
-      this.#leads.push([]);
+      this.#processes.push(this.#fixture.start({}, this.#clocks[i]));
+      this.#leaderships.push([]);
     }
   }
 
   async run(): Promise<SimulationResult> {
-    const { faults, objects, scheduler } = this.#world;
-    for (let partition = 0; partition < PARTITIONS; partition++) this.#lead(partition, partition % PROCESSES);
+    const { faults, objects, scheduler } = this.#fixture;
+    for (let partition = 0; partition < PARTITIONS; partition++) this.#leadership(partition, partition % PROCESSES);
     await scheduler.runFor(100);
     faults.setRates({
       open: 0.05,
@@ -187,18 +187,18 @@ class Simulation {
     });
     objects.faults.setRates({ put: 0.05, get: 0.02, remove: 0.1 });
     this.#clocksAndReads.startBadReads(objects);
-    this.#repeat(4000, () => this.#clocksAndReads.setSomeClock());
+    this.#repeat(4000, () => this.#clocksAndReads.skewRandomClock());
     this.#produce();
     this.#changeLeaders();
     this.#pauseSometimes();
     this.#readSometimes();
     for (const { store } of this.#processes) this.#follow(store.followed);
     await scheduler.runFor(this.#ms);
-    this.#over = true;
+    this.#finished = true;
     faults.clear();
     objects.faults.clear();
     this.#clocksAndReads.end(objects);
-    for (const { database } of this.#processes) database.goOn();
+    for (const { database } of this.#processes) database.resume();
     // Let delayed operations complete.
     await scheduler.runFor(120_000);
     for (let partition = 0; partition < PARTITIONS; partition++) await this.#check(partition);
@@ -209,8 +209,8 @@ class Simulation {
         ...this.#problems,
       ],
       acknowledged: this.#appends.filter(({ acknowledged }) => acknowledged).length,
-      refused: this.#appends.filter(({ acknowledged }) => !acknowledged).length,
-      changesOfLeader: this.#changes,
+      rejected: this.#appends.filter(({ acknowledged }) => !acknowledged).length,
+      leaderChanges: this.#changes,
       badReads: this.#clocksAndReads.badReads,
     };
   }
@@ -218,17 +218,17 @@ class Simulation {
   /**
    * Elects a new leader, which opens the partition after a random delay. The previous leader is not notified.
    */
-  #lead(partition: number, process: number): void {
+  #leadership(partition: number, process: number): void {
     const epoch = (this.#epochs[partition] ?? -1) + 1;
     this.#epochs[partition] = epoch;
-    this.#world.sequencer.lead(TOPIC_ID, partition, epoch);
-    const lead = new Lead(partition, epoch);
+    this.#fixture.sequencer.lead(TOPIC_ID, partition, epoch);
+    const leadership = new Leadership(partition, epoch);
     this.#later(50, () => {
       const { store } = this.#processes[process]!;
-      store.open(partitionId(partition), CONFIG, lead, epoch).then((log) => {
-        lead.log = log;
-        this.#leads[process]![partition] = lead;
-      }, this.#noteUnlessKnown);
+      store.open(partitionId(partition), CONFIG, leadership, epoch).then((log) => {
+        leadership.log = log;
+        this.#leaderships[process]![partition] = leadership;
+      }, this.#recordUnexpectedError);
     });
   }
 
@@ -236,22 +236,22 @@ class Simulation {
     this.#repeat(3000, () => {
       this.#changes += 1;
       const partition = this.#random.integer(PARTITIONS);
-      this.#lead(partition, this.#random.integer(PROCESSES));
+      this.#leadership(partition, this.#random.integer(PROCESSES));
     });
   }
 
   /** Appends in every process that believes it is the leader. */
   #produce(): void {
     this.#repeat(30, () => {
-      const leads = this.#leads.flatMap((partitions, process) =>
-        partitions.filter((lead) => lead !== undefined).map((lead) => ({ lead, process })),
+      const leaderships = this.#leaderships.flatMap((partitions, process) =>
+        partitions.filter((leadership) => leadership !== undefined).map((leadership) => ({ leadership, process })),
       );
-      for (const { lead, process } of leads) {
+      for (const { leadership, process } of leaderships) {
         if (this.#random.chance(0.5)) continue;
         const size = this.#random.chance(0.2) ? 1 + this.#random.integer(6 * KB) : this.#random.integer(300);
         // The leader sets the timestamp, as with LogAppendTime.
         const timestamp = this.#clocks[process]!.now();
-        const append = lead.append(this.#appends.length + 1, 1 + this.#random.integer(5), size, timestamp);
+        const append = leadership.append(this.#appends.length + 1, 1 + this.#random.integer(5), size, timestamp);
         if (append !== undefined) this.#appends.push(append);
       }
     });
@@ -261,28 +261,28 @@ class Simulation {
     this.#repeat(8000, () => {
       const { database } = this.#processes[this.#random.integer(PROCESSES)]!;
       database.pause();
-      this.#later(6000, () => database.goOn());
+      this.#later(6000, () => database.resume());
     });
   }
 
   #readSometimes(): void {
     this.#repeat(400, () => {
-      const lead = this.#leads[this.#random.integer(PROCESSES)]![this.#random.integer(PARTITIONS)];
-      const end = lead?.log?.durableEndOffset ?? 0;
+      const leadership = this.#leaderships[this.#random.integer(PROCESSES)]![this.#random.integer(PARTITIONS)];
+      const end = leadership?.log?.durableEndOffset ?? 0;
       if (end === 0) return;
       const from = this.#random.integer(end);
-      this.#read(lead!.partition, lead!.log!, from, Math.min(end, from + 50)).catch(this.#noteUnlessKnown);
+      this.#read(leadership!.partition, leadership!.log!, from, Math.min(end, from + 50)).catch(this.#recordUnexpectedError);
     });
   }
 
   /** Reads the end of every partition as a follower. */
   #follow(followed: Followers): void {
     let logs: FollowedPartitionLog[] = [];
-    let isLooking = false;
-    const look = async (): Promise<void> => {
+    let isPolling = false;
+    const poll = async (): Promise<void> => {
       const partition = this.#random.integer(PARTITIONS);
       if (logs.every(({ id }) => id.partition !== partition)) {
-        const log = await followed.open(partitionId(partition), new Lead(partition, 0));
+        const log = await followed.open(partitionId(partition), new Leadership(partition, 0));
         if (log !== undefined) logs.push(log);
       }
       const lost = new Set(await followed.catchUp(logs));
@@ -292,16 +292,16 @@ class Simulation {
         await this.#read(log.id.partition, log, Math.max(0, log.endOffset - 20), log.endOffset);
     };
     this.#repeat(50, () => {
-      if (isLooking) return;
-      isLooking = true;
-      void look()
-        .catch(this.#noteUnlessKnown)
-        .finally(() => (isLooking = false));
+      if (isPolling) return;
+      isPolling = true;
+      void poll()
+        .catch(this.#recordUnexpectedError)
+        .finally(() => (isPolling = false));
     });
   }
 
   /** Records an error as a problem unless the injected faults explain it. */
-  readonly #noteUnlessKnown = (error: unknown): void => {
+  readonly #recordUnexpectedError = (error: unknown): void => {
     if (!(error instanceof LogError) || error.code === 'CORRUPT') this.#problems.push(String(error));
   };
 
@@ -317,14 +317,14 @@ class Simulation {
           const written = this.#appends[id - 1];
           if (written?.partition !== partition || written.leaderEpoch !== batchLeaderEpoch(bytes, at))
             this.#problems.push(`${partition}@${offset}: a batch was served that was never written there`);
-          this.#saw(partition, batchBaseOffset(bytes, at), id);
+          this.#recordRead(partition, batchBaseOffset(bytes, at), id);
           offset = batchLastOffset(bytes, at) + 1;
         }
       }
     }
   }
 
-  #saw(partition: number, offset: number, id: number): void {
+  #recordRead(partition: number, offset: number, id: number): void {
     const key = `${partition}@${offset}`;
     const before = this.#seen.get(key) ?? id;
     if (before !== id) this.#problems.push(`${key}: ${before} was read first, ${id} later`);
@@ -333,25 +333,25 @@ class Simulation {
 
   async #check(partition: number): Promise<void> {
     const epoch = this.#epochs[partition]! + 1;
-    this.#world.sequencer.lead(TOPIC_ID, partition, epoch);
-    const lead = new Lead(partition, epoch);
-    const { store } = this.#world.start();
+    this.#fixture.sequencer.lead(TOPIC_ID, partition, epoch);
+    const leadership = new Leadership(partition, epoch);
+    const { store } = this.#fixture.start();
     try {
-      const log = await this.#world.run(store.open(partitionId(partition), TEST_CONFIG, lead, epoch));
+      const log = await this.#fixture.run(store.open(partitionId(partition), TEST_CONFIG, leadership, epoch));
       if (log.startOffset > 0)
         this.#problems.push(`retention deleted ${log.startOffset} fresh records of ${partition}`);
-      await this.#world.run(this.#read(partition, log, log.startOffset, log.durableEndOffset));
+      await this.#fixture.run(this.#read(partition, log, log.startOffset, log.durableEndOffset));
     } catch (error) {
       this.#problems.push(String(error));
     }
-    const places = new Map<number, number[]>();
+    const offsetsById = new Map<number, number[]>();
     for (const [key, id] of this.#seen) {
       const [of, offset] = key.split('@');
-      if (Number(of) === partition) places.set(id, [...(places.get(id) ?? []), Number(offset)]);
+      if (Number(of) === partition) offsetsById.set(id, [...(offsetsById.get(id) ?? []), Number(offset)]);
     }
     for (const { id, partition: of, baseOffset, acknowledged } of this.#appends) {
       if (of !== partition) continue;
-      const found = places.get(id) ?? [];
+      const found = offsetsById.get(id) ?? [];
       if (acknowledged && !found.includes(baseOffset))
         this.#problems.push(`${id} was acknowledged at ${partition}@${baseOffset} and is lost`);
       if (found.length > 1) this.#problems.push(`${id} is at ${found.join(' and ')} of ${partition}`);
@@ -360,19 +360,19 @@ class Simulation {
 
   /** Checks that the database tracks every object in the bucket. */
   #checkObjects(): void {
-    const { sequencer, objects } = this.#world;
+    const { sequencer, objects } = this.#fixture;
     for (const key of objects.objects.keys())
       if (!sequencer.objects.has(key.slice('log/'.length))) this.#problems.push(`${key} is not tracked in the database`);
   }
 
   #later(maxMs: number, work: () => void): void {
-    this.#world.scheduler.clock.setTimer(this.#random.integer(maxMs), work);
+    this.#fixture.scheduler.clock.setTimer(this.#random.integer(maxMs), work);
   }
 
   /** Runs `work` every `everyMs` on average until the fault phase ends. */
   #repeat(everyMs: number, work: () => void): void {
     this.#later(2 * everyMs, () => {
-      if (this.#over) return;
+      if (this.#finished) return;
       work();
       this.#repeat(everyMs, work);
     });
@@ -383,11 +383,11 @@ export function batchWithId(
   id: number,
   baseOffset: number,
   records: number,
-  more: number,
+  extraBytes: number,
   leaderEpoch: number,
   timestamp: number,
 ): AppendedBatch {
-  const bytes = new Uint8Array(ID_AT + 4 + more).fill(id);
+  const bytes = new Uint8Array(ID_AT + 4 + extraBytes).fill(id);
   new DataView(bytes.buffer).setUint32(ID_AT, id);
   writeBatchHeader(bytes, 0, {
     baseOffset,

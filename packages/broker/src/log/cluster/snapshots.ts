@@ -9,20 +9,20 @@
 // - A periodic snapshot is taken only if the new batches are at least as large as the previous snapshot.
 import type { Clock, Timer } from '@moldau/runtime';
 
-import type { LeaderEpochs } from '../leader-epochs.ts';
+import type { LeaderEpochCache } from '../leader-epochs.ts';
 import type { LogConfig } from '../partition-log.ts';
 import type { AbortedTransactions } from './aborted-transactions.ts';
 import type { Sequencer, Snapshot } from './sequencer.ts';
-import type { SharedLogSettings } from './settings.ts';
+import type { ClusterLogConfig } from './settings.ts';
 
 export interface SnapshotMember {
-  readonly number: number;
+  readonly logId: number;
   readonly config: Pick<LogConfig, 'compacts' | 'maxCompactionLagMs'>;
   readonly endOffset: number;
   readonly durableEndOffset: number;
-  readonly epochs: LeaderEpochs;
+  readonly epochs: LeaderEpochCache;
   readonly aborted: AbortedTransactions;
-  readonly gone: boolean;
+  readonly inactive: boolean;
   takeSnapshot(): Uint8Array | undefined;
   /** Called when the snapshot at `offset` has been saved. */
   snapshotSaved(offset: number): void;
@@ -33,40 +33,40 @@ interface Changes {
   readonly sinceMs: number;
 }
 
-interface Taken extends Snapshot {
+interface PendingSnapshot extends Snapshot {
   readonly member: SnapshotMember;
 }
 
-export interface SnapshotParts {
+export interface SnapshotManagerDeps {
   readonly clock: Clock;
   readonly sequencer: Sequencer;
-  readonly settings: Pick<SharedLogSettings, 'snapshotBytes' | 'snapshotIntervalMs'>;
+  readonly config: Pick<ClusterLogConfig, 'snapshotBytes' | 'snapshotIntervalMs'>;
 }
 
-const LOOK_EVERY_MS = 1000;
+const CHECK_INTERVAL_MS = 1000;
 /** Limits on the number and total size of the snapshots in one statement. */
-const MAX_AT_ONCE = 1000;
-const MAX_BYTES_AT_ONCE = 8 * 1024 * 1024;
+const MAX_SNAPSHOTS_PER_STATEMENT = 1000;
+const MAX_BYTES_PER_STATEMENT = 8 * 1024 * 1024;
 
-export class Snapshots {
-  readonly #parts: SnapshotParts;
+export class SnapshotManager {
+  readonly #deps: SnapshotManagerDeps;
   readonly #changed = new Map<SnapshotMember, Changes>();
   /** The size of each partition's last snapshot. */
   readonly #sizes = new WeakMap<SnapshotMember, number>();
-  #taken: Taken[] = [];
+  #pending: PendingSnapshot[] = [];
   #timer: Timer | undefined;
   #stopped = false;
 
-  constructor(parts: SnapshotParts) {
-    this.#parts = parts;
+  constructor(deps: SnapshotManagerDeps) {
+    this.#deps = deps;
   }
 
   /** Records `bytes` of appended or replayed batches that no snapshot covers yet. */
   appended(member: SnapshotMember, bytes: number): void {
     const changes = this.#changed.get(member);
-    if (changes === undefined) this.#changed.set(member, { bytes, sinceMs: this.#parts.clock.monotonic() });
+    if (changes === undefined) this.#changed.set(member, { bytes, sinceMs: this.#deps.clock.monotonic() });
     else changes.bytes += bytes;
-    this.#lookLater();
+    this.#scheduleCheck();
   }
 
   /** Stops taking periodic snapshots. */
@@ -102,28 +102,28 @@ export class Snapshots {
    * @throws DatabaseError
    */
   async saveNow(member: SnapshotMember, committed: () => Promise<void>): Promise<void> {
-    const taken = this.#snapshotOf(member);
-    while (!member.gone && member.durableEndOffset < taken.offset) await committed();
-    if (!member.gone) await this.#store([taken]);
+    const pending = this.#createSnapshot(member);
+    while (!member.inactive && member.durableEndOffset < pending.offset) await committed();
+    if (!member.inactive) await this.#store([pending]);
   }
 
-  #lookLater(): void {
+  #scheduleCheck(): void {
     if (this.#stopped) return;
-    const { clock, settings } = this.#parts;
-    const everyMs = Math.min(LOOK_EVERY_MS, settings.snapshotIntervalMs);
-    this.#timer ??= clock.setTimer(everyMs, () => void this.#look());
+    const { clock, config } = this.#deps;
+    const intervalMs = Math.min(CHECK_INTERVAL_MS, config.snapshotIntervalMs);
+    this.#timer ??= clock.setTimer(intervalMs, () => void this.#check());
   }
 
-  async #look(): Promise<void> {
-    const { clock, settings } = this.#parts;
+  async #check(): Promise<void> {
+    const { clock, config } = this.#deps;
     const now = clock.monotonic();
     for (const [member, { bytes, sinceMs }] of this.#changed) {
       // Only offsets below a snapshot can be compacted.
       const lagMs = member.config.compacts ? member.config.maxCompactionLagMs : Infinity;
-      const isMuch =
-        bytes >= settings.snapshotBytes || now - sinceMs >= Math.min(settings.snapshotIntervalMs, lagMs);
-      if (member.gone) this.#changed.delete(member);
-      else if (isMuch && bytes >= (this.#sizes.get(member) ?? 0)) this.#take(member);
+      const isDue =
+        bytes >= config.snapshotBytes || now - sinceMs >= Math.min(config.snapshotIntervalMs, lagMs);
+      if (member.inactive) this.#changed.delete(member);
+      else if (isDue && bytes >= (this.#sizes.get(member) ?? 0)) this.#take(member);
     }
     try {
       while (await this.#save());
@@ -131,51 +131,51 @@ export class Snapshots {
       // The group commit logs the outage. The snapshots are saved once PostgreSQL is available again.
     }
     this.#timer = undefined;
-    if (this.#changed.size > 0 || this.#taken.length > 0) this.#lookLater();
+    if (this.#changed.size > 0 || this.#pending.length > 0) this.#scheduleCheck();
   }
 
   #take(member: SnapshotMember): void {
     this.#changed.delete(member);
     // The observer of an inactive log has already dropped its state.
-    if (!member.gone) this.#taken.push(this.#snapshotOf(member));
+    if (!member.inactive) this.#pending.push(this.#createSnapshot(member));
   }
 
-  #snapshotOf(member: SnapshotMember): Taken {
+  #createSnapshot(member: SnapshotMember): PendingSnapshot {
     const content = member.takeSnapshot();
     this.#sizes.set(member, content?.length ?? 0);
-    const { number, endOffset: offset, epochs } = member;
-    return { member, number, offset, content, epochs: epochs.entries };
+    const { logId, endOffset: offset, epochs } = member;
+    return { member, logId, offset, content, epochs: epochs.entries };
   }
 
   /** Saves one batch of the snapshots whose offsets are committed. Returns false if there are none. */
   async #save(): Promise<boolean> {
-    const saved = new Map<number, Taken>();
-    const left: Taken[] = [];
+    const saved = new Map<number, PendingSnapshot>();
+    const remaining: PendingSnapshot[] = [];
     let bytes = 0;
-    for (const snapshot of this.#taken) {
-      const { member, number, offset, content } = snapshot;
-      const isFull = saved.size === MAX_AT_ONCE || bytes >= MAX_BYTES_AT_ONCE;
+    for (const snapshot of this.#pending) {
+      const { member, logId, offset, content } = snapshot;
+      const isFull = saved.size === MAX_SNAPSHOTS_PER_STATEMENT || bytes >= MAX_BYTES_PER_STATEMENT;
       if (isFull || offset > member.durableEndOffset) {
-        if (!member.gone) left.push(snapshot);
+        if (!member.inactive) remaining.push(snapshot);
         continue;
       }
       bytes += content?.length ?? 0;
-      saved.set(number, snapshot);
+      saved.set(logId, snapshot);
     }
-    this.#taken = left;
+    this.#pending = remaining;
     if (saved.size === 0) return false;
     try {
       await this.#store([...saved.values()]);
     } catch (error) {
-      this.#taken.unshift(...saved.values());
+      this.#pending.unshift(...saved.values());
       throw error;
     }
     return true;
   }
 
-  async #store(snapshots: readonly Taken[]): Promise<void> {
-    await this.#parts.sequencer.saveSnapshots(
-      snapshots.map((taken) => ({ ...taken, aborted: taken.member.aborted.unstored(taken.offset) })),
+  async #store(snapshots: readonly PendingSnapshot[]): Promise<void> {
+    await this.#deps.sequencer.saveSnapshots(
+      snapshots.map((pending) => ({ ...pending, aborted: pending.member.aborted.unstored(pending.offset) })),
     );
     for (const { member, offset } of snapshots) member.snapshotSaved(offset);
   }

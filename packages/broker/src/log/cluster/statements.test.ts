@@ -3,12 +3,12 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 
-import type { Value } from '../../database/database.ts';
+import type { SqlValue } from '../../database/database.ts';
 import { migrate } from '../../database/migrate.ts';
 import { openPostgres } from '../../database/postgres-database.ts';
 import { testDatabase } from '../../testing/test-database.ts';
 import { range } from '../log-fixture.ts';
-import { JOURNAL, NOTED, SETTLE } from './statements.ts';
+import { JOURNAL, READ_JOURNAL_BYTES, MATERIALIZE } from './statements.ts';
 
 const WRITER = '00000000-0000-0000-0000-000000000001';
 const COMMITS = 500;
@@ -22,13 +22,13 @@ it('journal statements do not use a quadratic plan', { skip: real.missing }, asy
   await migrate(database);
   for (const text of [FILL, 'delete from journal', 'vacuum analyze journal', FILL])
     await database.query({ name: '', text });
-  const turns = range(1, COMMITS + 1);
-  const writers = turns.map(() => WRITER);
+  const fencingTokens = range(1, COMMITS + 1);
+  const writers = fencingTokens.map(() => WRITER);
   const noRows = [...range(0, 12).map(() => []), new Uint8Array(0), [], []];
-  const calls = new Map<typeof JOURNAL, Value[]>([
+  const calls = new Map<typeof JOURNAL, SqlValue[]>([
     [JOURNAL, [WRITER, COMMITS, 1e9]],
-    [NOTED, [writers, turns, turns, turns]],
-    [SETTLE, [WRITER, turns, ...noRows]],
+    [READ_JOURNAL_BYTES, [writers, fencingTokens, fencingTokens, fencingTokens]],
+    [MATERIALIZE, [WRITER, fencingTokens, ...noRows]],
   ]);
   for (const [{ name, text }, values] of calls) {
     const plan = JSON.stringify(await database.query({ name: '', text: `explain analyze ${text}` }, values));

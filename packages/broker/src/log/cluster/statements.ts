@@ -5,16 +5,16 @@
 // grow from zero to thousands of rows in a moment, and with stale statistics the planner would choose a
 // quadratic nested loop. `(x in (select ...)) is true` always uses a hash table.
 import type { Statement } from '../../database/database.ts';
-import { ENDED_TURN } from '../../database/journal-schema.ts';
+import { FENCED_TOKEN } from '../../database/journal-schema.ts';
 
 /**
  * A connection can die silently. After this timeout, the writer resolves the commit's outcome on another
  * connection.
  */
-const COMMIT_LIMIT_MS = 5_000;
+const COMMIT_TIMEOUT_MS = 5_000;
 
 /** Selects the requested partitions: $2 topic IDs, $3 partition indexes, $4 leader epochs. */
-const ASKED = `
+const REQUESTED_PARTITIONS = `
       from unnest($2::text[], $3::int[], $4::int[]) as asked (topic_id, partition, leader_epoch)
       join partitions p using (topic_id, partition, leader_epoch)
       where not p.deleted`;
@@ -23,17 +23,17 @@ const ASKED = `
  * $1 writer, $2 to $4 as in REQUESTED_PARTITIONS. A partition that is concurrently assigned to another writer
  * is left to that writer, and OPEN does not return it.
  */
-export const TAKE: Statement = {
+export const ASSIGN: Statement = {
   name: 'log_take',
   text: `
     with made as (
       insert into writers (id) values ($1::uuid) on conflict do nothing
     ), found as materialized (
-      select p.id, p.writer ${ASKED}
+      select p.id, p.writer ${REQUESTED_PARTITIONS}
     ), owners as materialized (
       select id from writers where id in (select writer from found) order by id for no key update
     ), ended as (
-      update writers set turn = ${ENDED_TURN} where id in (select id from owners)
+      update writers set turn = ${FENCED_TOKEN} where id in (select id from owners)
     ), held as materialized (
       select p.id from found join partitions p using (id)
       where p.writer is not distinct from found.writer and (select count(*) from owners) >= 0
@@ -50,7 +50,7 @@ export const OPEN: Statement = {
   name: 'log_open',
   text: `
     with held as materialized (
-      select p.id ${ASKED} and p.writer = $1::uuid
+      select p.id ${REQUESTED_PARTITIONS} and p.writer = $1::uuid
       order by p.id
       for no key update of p
     ), claimed as (
@@ -63,7 +63,7 @@ export const OPEN: Statement = {
 };
 
 /** $1 topic IDs, $2 partition indexes. */
-export const LOOK: Statement = {
+export const DESCRIBE: Statement = {
   name: 'log_look',
   text: `
     select p.id, p.topic_id, p.partition, 0 as claim, p.start_offset, p.next_offset, p.bytes,
@@ -92,7 +92,7 @@ export const FOLLOW: Statement = {
 };
 
 /** Per range: $1 writer, $2 fencing token, $3 position, $4 length. */
-export const NOTED: Statement = {
+export const READ_JOURNAL_BYTES: Statement = {
   name: 'log_noted',
   text: `
     select encode(substring(j.bytes from piece.position + 1 for piece.length), 'base64') as bytes
@@ -102,26 +102,26 @@ export const NOTED: Statement = {
 };
 
 /** A write that changes no table. It returns only after the synchronous standby has all earlier commits. */
-export const CONFIRM: Statement = {
+export const AWAIT_REPLICATION: Statement = {
   name: 'log_confirm',
   text: `select pg_logical_emit_message(true, 'moldau', '')`,
 };
 
 /** $1 log ID, $2 leader epoch. */
-export const IS_LED: Statement = {
+export const IS_LEADER: Statement = {
   name: 'log_is_led',
   text: `select exists (select from partitions where id = $1::int and leader_epoch = $2::int and not deleted) as led`,
 };
 
 /** $1 writer. An in-flight commit locks the writer's row, so this statement waits for it. */
-export const END_TURN: Statement = {
+export const ADVANCE_FENCING_TOKEN: Statement = {
   name: 'log_end_turn',
-  limitMs: COMMIT_LIMIT_MS,
+  limitMs: COMMIT_TIMEOUT_MS,
   text: `
     with made as (
       insert into writers (id) values ($1::uuid) on conflict do nothing
     )
-    update writers set turn = ${ENDED_TURN} where id = $1::uuid`,
+    update writers set turn = ${FENCED_TOKEN} where id = $1::uuid`,
 };
 
 /** $1 writer, $2 log IDs, $3 leader epochs. */
@@ -154,7 +154,7 @@ export const RESERVE: Statement = {
 /** $1 writer, $2 fencing token, $3 object IDs, $4 encoded journal entries, $5 inline bytes. */
 export const COMMIT: Statement = {
   name: 'log_commit',
-  limitMs: COMMIT_LIMIT_MS,
+  limitMs: COMMIT_TIMEOUT_MS,
   text: `
     with intents as materialized (
       select id from objects where id = any ($3::uuid[]) and state = 'intent' order by id for update
@@ -195,7 +195,7 @@ export const JOURNAL: Statement = {
     order by writer, turn`,
 };
 
-const SETTLED =
+const JOURNAL_RANGE =
   'writer = $1::uuid and turn between ($2::bigint[])[1] and ($2::bigint[])[cardinality($2::bigint[])]';
 
 /**
@@ -205,14 +205,14 @@ const SETTLED =
  *   length, $16 part index in hex.
  * - $15 inline bytes, $17 the new object, if any.
  */
-export const SETTLE: Statement = {
+export const MATERIALIZE: Statement = {
   name: 'log_settle',
   text: `
     with intents as materialized (
       select id from objects where id = any ($17::uuid[]) and state = 'intent' for update
     ), places as materialized (
       select turn from journal
-      where ${SETTLED} and (select count(*) from intents) = cardinality($17::uuid[])
+      where ${JOURNAL_RANGE} and (select count(*) from intents) = cardinality($17::uuid[])
       order by turn
       for update
     ), found as materialized (
@@ -229,7 +229,7 @@ export const SETTLE: Statement = {
       select case when not (select whole from found) then 'changed'
                   when exists (select from held where not follows) then 'broken' else 'done' end as outcome
     ), gone as (
-      delete from journal where ${SETTLED} and (select outcome from outcome) = 'done'
+      delete from journal where ${JOURNAL_RANGE} and (select outcome from outcome) = 'done'
     ), moved as (
       update partitions p set next_offset = held.next_offset, bytes = p.bytes + held.length
       from held
@@ -326,7 +326,7 @@ export const SPANS: Statement = {
 };
 
 /** $1 log ID, $2 offset, $3 timestamp. */
-export const FIND_TIME: Statement = {
+export const FIND_BY_TIMESTAMP: Statement = {
   name: 'log_find_time',
   text: `
     select ${SPAN} from batches
@@ -336,7 +336,7 @@ export const FIND_TIME: Statement = {
 };
 
 /** $1 log ID, $2 offset. */
-export const FIND_LARGEST_TIME: Statement = {
+export const FIND_MAX_TIMESTAMP: Statement = {
   name: 'log_find_largest_time',
   text: `
     select ${SPAN} from batches

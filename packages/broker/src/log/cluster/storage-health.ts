@@ -13,8 +13,8 @@ import { ObjectStoreError, type Clock, type ObjectStore, type Random } from '@mo
 import type { Database, Statement } from '../../database/database.ts';
 import type { StorageProblem } from '../partition-log.ts';
 import { newObjectId, objectKey } from './object-ids.ts';
-import type { Outage } from './outage.ts';
-import { CONFIRM } from './statements.ts';
+import type { OutageTracker } from './outage.ts';
+import { AWAIT_REPLICATION } from './statements.ts';
 
 const TIME_LIMIT_MS = 10_000;
 const LISTING_PAGE = 1000;
@@ -42,7 +42,7 @@ export interface StorageHealthDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly readOnly: boolean;
-  readonly outages: { readonly database: Outage; readonly store: Outage };
+  readonly outages: { readonly database: OutageTracker; readonly store: OutageTracker };
 }
 
 export class StorageHealth {
@@ -64,13 +64,13 @@ export class StorageHealth {
     const { database, objects, outages, readOnly } = this.#deps;
     const postgres = `postgres://${database.name}`;
     const [commit, roundTrip, missing] = await Promise.allSettled([
-      this.#track(outages.database, database.query(CONFIRM)),
+      this.#track(outages.database, database.query(AWAIT_REPLICATION)),
       readOnly ? undefined : this.#track(outages.store, this.#writeAndRead()),
       this.#withinLimit(this.#findMissing()),
     ]);
     const problems: StorageProblem[] = [];
-    const report = (location: string, what: string, { reason }: PromiseRejectedResult): void =>
-      void problems.push({ location, message: `${what}: ${(reason as Error).message}` });
+    const report = (location: string, description: string, { reason }: PromiseRejectedResult): void =>
+      void problems.push({ location, message: `${description}: ${(reason as Error).message}` });
     if (commit.status === 'rejected') report(postgres, 'cannot commit to PostgreSQL', commit);
     if (roundTrip.status === 'rejected')
       report(`probe/ in ${objects.name}`, 'cannot write to and read from object storage', roundTrip);
@@ -111,12 +111,12 @@ export class StorageHealth {
     return problems;
   }
 
-  async #track(outage: Outage, work: Promise<unknown>): Promise<void> {
+  async #track(outage: OutageTracker, work: Promise<unknown>): Promise<void> {
     try {
       await this.#withinLimit(work);
-      outage.worked();
+      outage.recordSuccess();
     } catch (error) {
-      outage.failed(error);
+      outage.recordFailure(error);
       throw error;
     }
   }

@@ -10,12 +10,12 @@ import { newObjectId } from './object-ids.ts';
 import { PostgresSequencer } from './postgres-sequencer.ts';
 import { checkStoreIdentity, hasStore } from './store-identity.ts';
 
-const place = await testDatabase('store_identity');
-after(() => place.drop());
+const postgres = await testDatabase('store_identity');
+after(() => postgres.drop());
 
-describe('checkStoreIdentity', { skip: place.missing }, () => {
+describe('checkStoreIdentity', { skip: postgres.missing }, () => {
   it('accepts only the bucket that the first process registered', async () => {
-    const database = await openPostgres({ url: place.url, clock: new NodeClock() });
+    const database = await openPostgres({ url: postgres.url, clock: new NodeClock() });
     try {
       await migrate(database);
       const random = new SeededRandom(1);

@@ -19,7 +19,7 @@ const REGISTER: Statement = {
   name: '',
   text: 'insert into store (id) values ($1) on conflict (only_row) do nothing',
 };
-const SOME_OBJECTS: Statement = {
+const RECENT_OBJECTS: Statement = {
   name: '',
   text: `select id from objects where state = 'used' order by since desc limit 3`,
 };
@@ -28,7 +28,7 @@ const SOME_OBJECTS: Statement = {
  * Returns undefined if the cluster has never used a bucket.
  * @throws DatabaseError
  */
-export async function storeIdOf(database: Queries): Promise<string | undefined> {
+export async function readStoreId(database: Queries): Promise<string | undefined> {
   const [row] = await database.query<{ id: string }>(STORE_ID, []);
   return row?.id;
 }
@@ -38,7 +38,7 @@ export async function storeIdOf(database: Queries): Promise<string | undefined> 
  * @throws DatabaseError
  */
 export async function hasStore(database: Queries): Promise<boolean> {
-  return (await storeIdOf(database)) !== undefined;
+  return (await readStoreId(database)) !== undefined;
 }
 
 /**
@@ -48,11 +48,11 @@ export async function hasStore(database: Queries): Promise<boolean> {
  * @throws ObjectStoreError (rejects) `REFUSED` if this is the wrong prefix; DatabaseError
  */
 export async function checkStoreIdentity(database: Queries, objects: ObjectStore): Promise<string> {
-  const id = (await storeIdOf(database)) ?? (await register(database, objects));
+  const id = (await readStoreId(database)) ?? (await register(database, objects));
   const marker = MARKERS + id;
   if (await exists(objects, marker)) return id;
-  const some = await database.query<{ id: string }>(SOME_OBJECTS, []);
-  const found = await Promise.all(some.map((object) => exists(objects, objectKey(object.id))));
+  const recent = await database.query<{ id: string }>(RECENT_OBJECTS, []);
+  const found = await Promise.all(recent.map((object) => exists(objects, objectKey(object.id))));
   throw new ObjectStoreError(
     'REFUSED',
     found.includes(true)

@@ -14,18 +14,18 @@ import {
 } from '@moldau/protocol/records/batch-header.ts';
 
 import { DatabaseError } from '../../database/database.ts';
-import { hasGoodCrc, plausibleBatchSize } from '../batch-check.ts';
-import type { LogLogger } from '../log-logger.ts';
+import { hasValidCrc, plausibleBatchSize } from '../batch-check.ts';
+import type { StorageLogger } from '../log-logger.ts';
 import { LogError } from '../partition-log.ts';
-import type { Batches } from '../piece.ts';
-import { ReusedMemory, type MemoryPiece } from '../reused-memory.ts';
+import type { BatchChunk } from '../piece.ts';
+import { BufferPool, type PoolAllocation } from '../reused-memory.ts';
 import { maskSeed, toggleMask } from './bound-checksum.ts';
-import { ObjectBlocks } from './object-blocks.ts';
+import { ObjectBlockCache } from './object-blocks.ts';
 import { objectKey } from './object-ids.ts';
-import type { Outage } from './outage.ts';
-import { partOf } from './row-parts.ts';
-import { DEFAULT_SHARED_LOG_SETTINGS, type SharedLogSettings } from './settings.ts';
-import type { RowPlace, Sequencer, Span, StoredRow } from './sequencer.ts';
+import type { OutageTracker } from './outage.ts';
+import { findPart } from './row-parts.ts';
+import { DEFAULT_CLUSTER_LOG_CONFIG, type ClusterLogConfig } from './settings.ts';
+import type { RowLocation, Sequencer, Span, StoredRow } from './sequencer.ts';
 
 /** The maximum number of rows per query. */
 const MAX_ROWS = 1000;
@@ -33,46 +33,46 @@ const MAX_ROWS = 1000;
  * The maximum number of rows read concurrently. A read also uses at most a quarter of the block cache,
  * because the next partition needs the same blocks.
  */
-const MAX_PARTS = 32;
+const MAX_ROWS_PER_READ = 32;
 
-export interface StoredPiece extends Batches {
+export interface StoredChunk extends BatchChunk {
   /** The chunk holds all batches of the log in [fromOffset, toOffset). */
   readonly fromOffset: number;
   readonly toOffset: number;
   /** Where to continue, if the last row was only partly read. */
-  readonly rest: Reading | undefined;
+  readonly rest: RowCursor | undefined;
 }
 
 /** A position within a row: the byte position and base offset of the next batch. */
-interface Reading {
+interface RowCursor {
   readonly row: StoredRow;
   readonly position: number;
   readonly offset: number;
 }
 
-export interface StoredBatchesParts {
+export interface StoredBatchesDeps {
   readonly sequencer: Sequencer;
   readonly objects: ObjectStore;
-  readonly logger?: LogLogger | undefined;
+  readonly logger?: StorageLogger | undefined;
   /** Tracks whether the object store is reachable. */
-  readonly outage?: Outage;
-  readonly settings: Pick<
-    SharedLogSettings,
+  readonly outage?: OutageTracker;
+  readonly config: Pick<
+    ClusterLogConfig,
     'firstReadBytes' | 'readAheadBytes' | 'readCacheBytes' | 'objectBlockBytes' | 'readAttempts'
   >;
 }
 
 export class StoredBatches {
-  readonly #parts: StoredBatchesParts;
-  readonly #blocks: ObjectBlocks;
-  readonly #maxParts: number;
-  readonly #memory: ReusedMemory;
+  readonly #deps: StoredBatchesDeps;
+  readonly #blocks: ObjectBlockCache;
+  readonly #maxRowsPerRead: number;
+  readonly #memory: BufferPool;
 
-  constructor(parts: StoredBatchesParts) {
-    this.#parts = parts;
-    this.#blocks = new ObjectBlocks({ get: (key, range) => this.#get(key, range) }, parts.settings);
-    this.#maxParts = Math.max(1, Math.min(MAX_PARTS, Math.floor(this.#blocks.count / 4)));
-    this.#memory = new ReusedMemory(parts.settings.readCacheBytes / 4);
+  constructor(deps: StoredBatchesDeps) {
+    this.#deps = deps;
+    this.#blocks = new ObjectBlockCache({ get: (key, range) => this.#get(key, range) }, deps.config);
+    this.#maxRowsPerRead = Math.max(1, Math.min(MAX_ROWS_PER_READ, Math.floor(this.#blocks.capacity / 4)));
+    this.#memory = new BufferPool(deps.config.readCacheBytes / 4);
   }
 
   /**
@@ -81,43 +81,43 @@ export class StoredBatches {
    * @param previous the chunk that ends at `offset`, if known
    * @throws LogError `CORRUPT` or `IO`
    */
-  async read(partition: number, offset: number, before?: StoredPiece): Promise<StoredPiece | undefined> {
-    const { firstReadBytes, readAheadBytes, readAttempts } = this.#parts.settings;
-    const wanted = before === undefined ? firstReadBytes : readAheadBytes;
-    let rest = before?.rest;
+  async read(partition: number, offset: number, previous?: StoredChunk): Promise<StoredChunk | undefined> {
+    const { firstReadBytes, readAheadBytes, readAttempts } = this.#deps.config;
+    const wanted = previous === undefined ? firstReadBytes : readAheadBytes;
+    let rest = previous?.rest;
     for (let attempt = 1; ; attempt++) {
       try {
-        const parts = await this.#partsFrom(partition, offset, rest, wanted);
-        return parts.length === 0 ? undefined : await this.#readPiece(partition, parts, offset, wanted);
+        const cursors = await this.#cursorsFrom(partition, offset, rest, wanted);
+        return cursors.length === 0 ? undefined : await this.#readChunk(partition, cursors, offset, wanted);
       } catch (error) {
-        const isGone = error instanceof ObjectStoreError && error.code === 'NOT_FOUND';
-        const isBad = error instanceof CorruptRowError;
-        if (!(isGone || isBad) || attempt >= readAttempts) throw readError(partition, offset, error);
-        if (isBad) logBadRead(this.#parts.logger, partition, attempt, error);
+        const isMissing = error instanceof ObjectStoreError && error.code === 'NOT_FOUND';
+        const isCorrupt = error instanceof CorruptRowError;
+        if (!(isMissing || isCorrupt) || attempt >= readAttempts) throw readError(partition, offset, error);
+        if (isCorrupt) logBadRead(this.#deps.logger, partition, attempt, error);
         rest = undefined;
       }
     }
   }
 
   /** Returns the rest of the current row, plus enough following rows to reach `wanted` bytes. */
-  async #partsFrom(
+  async #cursorsFrom(
     partition: number,
     offset: number,
-    rest: Reading | undefined,
+    rest: RowCursor | undefined,
     wanted: number,
-  ): Promise<Reading[]> {
+  ): Promise<RowCursor[]> {
     if (rest === undefined) return this.#find(partition, offset, wanted);
-    const left = rest.row.length - rest.position;
-    if (left >= wanted) return [rest];
+    const remaining = rest.row.length - rest.position;
+    if (remaining >= wanted) return [rest];
     const { nextOffset } = rest.row;
-    const next = await this.#find(partition, nextOffset, wanted - left);
+    const next = await this.#find(partition, nextOffset, wanted - remaining);
     // A merge may have combined this row with the next.
     return next[0]?.row.baseOffset === nextOffset ? [rest, ...next] : [rest];
   }
 
-  async #find(partition: number, offset: number, maxBytes: number): Promise<Reading[]> {
+  async #find(partition: number, offset: number, maxBytes: number): Promise<RowCursor[]> {
     const limits = { maxRows: MAX_ROWS, maxBytes };
-    const rows = await this.#parts.sequencer.rows(partition, offset, limits);
+    const rows = await this.#deps.sequencer.rows(partition, offset, limits);
     const [first] = rows;
     if (first !== undefined && first.baseOffset > offset) {
       throw new LogError(
@@ -126,29 +126,29 @@ export class StoredBatches {
       );
     }
     return rows.map((row) => {
-      const part = row.baseOffset < offset ? partOf(row.parts, offset) : undefined;
+      const part = row.baseOffset < offset ? findPart(row.parts, offset) : undefined;
       return { row, position: part?.position ?? 0, offset: part?.offset ?? row.baseOffset };
     });
   }
 
   /** Keeps reading until it finds a batch at or after `offset`. */
-  async #readPiece(
+  async #readChunk(
     partition: number,
-    parts: readonly Reading[],
+    cursors: readonly RowCursor[],
     offset: number,
-    atFirst: number,
-  ): Promise<StoredPiece | undefined> {
-    let left = parts;
-    let wanted = atFirst;
-    while (left.length > 0) {
-      const piece = await this.#readVerified(partition, left, wanted, offset);
-      if (piece.starts.length > 0) return piece;
-      piece.memory?.release();
-      const { rest } = piece;
+    initialBytes: number,
+  ): Promise<StoredChunk | undefined> {
+    let remaining = cursors;
+    let wanted = initialBytes;
+    while (remaining.length > 0) {
+      const chunk = await this.#readVerified(partition, remaining, wanted, offset);
+      if (chunk.starts.length > 0) return chunk;
+      chunk.memory?.release();
+      const { rest } = chunk;
       // No complete batch was read, so the next batch is larger than the read size.
-      if (rest !== undefined && rest.row === left[0]!.row && rest.position === left[0]!.position) wanted *= 2;
+      if (rest !== undefined && rest.row === remaining[0]!.row && rest.position === remaining[0]!.position) wanted *= 2;
       // Compaction may have removed the last offsets of a row.
-      left = rest === undefined ? await this.#find(partition, piece.toOffset, wanted) : [rest];
+      remaining = rest === undefined ? await this.#find(partition, chunk.toOffset, wanted) : [rest];
     }
     return undefined;
   }
@@ -156,29 +156,29 @@ export class StoredBatches {
   /** Reads these rows concurrently, up to `wanted` bytes in total. */
   async #readVerified(
     partition: number,
-    parts: readonly Reading[],
+    cursors: readonly RowCursor[],
     wanted: number,
     offset: number,
-  ): Promise<StoredPiece> {
-    const taken: ReadPart[] = [];
+  ): Promise<StoredChunk> {
+    const ranges: ReadRange[] = [];
     let length = 0;
-    for (const part of parts) {
-      if (length >= wanted || taken.length === this.#maxParts) break;
+    for (const part of cursors) {
+      if (length >= wanted || ranges.length === this.#maxRowsPerRead) break;
       const size = Math.min(part.row.length - part.position, wanted - length);
-      taken.push({ ...part, at: length, size });
+      ranges.push({ ...part, at: length, size });
       length += size;
     }
-    const memory = this.#memory.take(length);
+    const memory = this.#memory.allocate(length);
     const bytes = memory?.bytes ?? Buffer.allocUnsafeSlow(length);
     try {
       // If one read fails the others may still write, so the memory is not released for reuse.
       await Promise.all(
-        taken.map((part) => this.#readPart(part, bytes.subarray(part.at, part.at + part.size))),
+        ranges.map((part) => this.#readRange(part, bytes.subarray(part.at, part.at + part.size))),
       );
-      return pieceOf(partition, { parts: taken, bytes, memory }, offset);
+      return buildChunk(partition, { ranges, bytes, memory }, offset);
     } catch (error) {
       // Verification stops at the first failure, so none of the blocks is known to be good.
-      for (const { row, position, size } of error instanceof CorruptRowError ? taken : []) {
+      for (const { row, position, size } of error instanceof CorruptRowError ? ranges : []) {
         if (row.object !== undefined)
           this.#blocks.evict(objectKey(row.object), row.position + position, size);
       }
@@ -187,52 +187,52 @@ export class StoredBatches {
   }
 
   async #get(key: string, range?: ObjectRange): Promise<Uint8Array> {
-    const { objects, outage } = this.#parts;
+    const { objects, outage } = this.#deps;
     try {
       const bytes = await objects.get(key, range);
-      outage?.worked();
+      outage?.recordSuccess();
       return bytes;
     } catch (error) {
-      if (error instanceof ObjectStoreError && error.code !== 'NOT_FOUND') outage?.failed(error);
+      if (error instanceof ObjectStoreError && error.code !== 'NOT_FOUND') outage?.recordFailure(error);
       throw error;
     }
   }
 
-  async #readPart({ row, position }: ReadPart, into: Uint8Array): Promise<void> {
+  async #readRange({ row, position }: ReadRange, into: Uint8Array): Promise<void> {
     if (row.bytes !== undefined) {
       into.set(row.bytes.subarray(position, position + into.length));
       return;
     }
     const length = await this.#blocks.read(objectKey(row.object!), row.position + position, into);
-    if (length < into.length) throw damaged(row, position + length, 'the object is truncated');
+    if (length < into.length) throw corruptRowError(row, position + length, 'the object is truncated');
   }
 }
 
-interface ReadPart extends Reading {
+interface ReadRange extends RowCursor {
   /** The position of this range in the chunk's buffer. */
   readonly at: number;
   readonly size: number;
 }
 
-interface ReadParts {
-  readonly parts: readonly ReadPart[];
+interface FetchedRanges {
+  readonly ranges: readonly ReadRange[];
   readonly bytes: Uint8Array;
-  readonly memory: MemoryPiece | undefined;
+  readonly memory: PoolAllocation | undefined;
 }
 
 /** Verifies the bytes and builds a chunk. Batches that end below `offset` are omitted. */
-function pieceOf(partition: number, { parts, bytes, memory }: ReadParts, offset: number): StoredPiece {
-  const [first] = parts;
+function buildChunk(partition: number, { ranges: deps, bytes, memory }: FetchedRanges, offset: number): StoredChunk {
+  const [first] = deps;
   const starts: number[] = [];
   const baseOffsets: number[] = [];
   let at = 0;
   let next = first!.offset;
-  let rest: Reading | undefined;
-  for (const { row, position, at: partAt, size: partSize } of parts) {
+  let rest: RowCursor | undefined;
+  for (const { row, position, at: partAt, size: partSize } of deps) {
     const end = partAt + partSize;
     const seed = maskSeed(row.object, partition);
     while (at < end) {
-      const size = sizeOfBatch(bytes, at, end, next, row, position + at - partAt, seed);
+      const size = verifyBatch(bytes, at, end, next, row, position + at - partAt, seed);
       if (size === undefined) break;
       next = batchLastOffset(bytes, at) + 1;
       if (next > offset) {
@@ -269,10 +269,10 @@ function pieceOf(partition: number, { parts, bytes, memory }: ReadParts, offset:
  * @param fetched the row's bytes, if the caller has them already. Required for a row that is in PostgreSQL.
  * @throws LogError CORRUPT, ObjectStoreError (rejects)
  */
-export async function verifiedRow(
-  { objects, logger }: Pick<StoredBatchesParts, 'objects' | 'logger'>,
+export async function fetchVerifiedRow(
+  { objects, logger }: Pick<StoredBatchesDeps, 'objects' | 'logger'>,
   partition: number,
-  row: Span & RowPlace,
+  row: Span & RowLocation,
   fetched?: Uint8Array,
 ): Promise<{ readonly bytes: Uint8Array; readonly starts: readonly number[] }> {
   const fetch = (): Promise<Uint8Array> =>
@@ -280,12 +280,12 @@ export async function verifiedRow(
   let bytes = fetched ?? (await fetch());
   for (let attempt = 1; ; attempt++) {
     try {
-      return { bytes, starts: checkedRow(partition, row, bytes) };
+      return { bytes, starts: verifyRow(partition, row, bytes) };
     } catch (error) {
       if (
         !(error instanceof CorruptRowError) ||
         row.object === undefined ||
-        attempt >= DEFAULT_SHARED_LOG_SETTINGS.readAttempts
+        attempt >= DEFAULT_CLUSTER_LOG_CONFIG.readAttempts
       )
         throw error;
       logBadRead(logger, partition, attempt, error);
@@ -300,15 +300,15 @@ export async function verifiedRow(
  *
  * @throws LogError CORRUPT
  */
-export function checkedRow(partition: number, row: Span & RowPlace, bytes: Uint8Array): readonly number[] {
-  if (bytes.length < row.length) throw damaged(row, bytes.length, 'the data is truncated');
+export function verifyRow(partition: number, row: Span & RowLocation, bytes: Uint8Array): readonly number[] {
+  if (bytes.length < row.length) throw corruptRowError(row, bytes.length, 'the data is truncated');
   const starts: number[] = [];
   const seed = maskSeed(row.object, partition);
   let next = row.baseOffset;
   for (let at = 0; at < row.length;) {
-    const size = sizeOfBatch(bytes, at, row.length, next, row, at, seed);
+    const size = verifyBatch(bytes, at, row.length, next, row, at, seed);
     // The whole row is available, so an incomplete batch is corrupt.
-    if (size === undefined) throw damaged(row, at, 'invalid batch header');
+    if (size === undefined) throw corruptRowError(row, at, 'invalid batch header');
     starts.push(at);
     next = batchLastOffset(bytes, at) + 1;
     at += size;
@@ -320,51 +320,51 @@ export function checkedRow(partition: number, row: Span & RowPlace, bytes: Uint8
  * Verifies one batch and returns its size, or undefined if the batch extends past `end`.
  * @throws LogError `CORRUPT`
  */
-function sizeOfBatch(
+function verifyBatch(
   bytes: Uint8Array,
   at: number,
   end: number,
   expected: number,
-  row: Span & RowPlace,
+  row: Span & RowLocation,
   position: number,
   seed: number | undefined,
 ): number | undefined {
-  const isAll = position + end - at >= row.length;
+  const reachesRowEnd = position + end - at >= row.length;
   const size = plausibleBatchSize(bytes.subarray(0, end), at, expected);
   if (size === undefined) {
-    if (!isAll && end - at < RECORD_BATCH_OVERHEAD) return undefined;
-    throw damaged(row, position, 'invalid batch header');
+    if (!reachesRowEnd && end - at < RECORD_BATCH_OVERHEAD) return undefined;
+    throw corruptRowError(row, position, 'invalid batch header');
   }
   const baseOffset = batchBaseOffset(bytes, at);
   // Compaction leaves gaps.
   const follows = row.level === 2 ? baseOffset >= expected : baseOffset === expected;
   if (!follows || batchLastOffset(bytes, at) >= row.nextOffset)
-    throw damaged(row, position, 'unexpected batch offsets');
+    throw corruptRowError(row, position, 'unexpected batch offsets');
   if (at + size > end) {
     if (position + size <= row.length) return undefined;
-    throw damaged(row, position, 'the batch extends past the end of the row');
+    throw corruptRowError(row, position, 'the batch extends past the end of the row');
   }
   if (seed !== undefined) toggleMask(bytes, at, seed);
-  if (!hasGoodCrc(bytes, at)) throw damaged(row, position, 'batch checksum mismatch');
+  if (!hasValidCrc(bytes, at)) throw corruptRowError(row, position, 'batch checksum mismatch');
   return size;
 }
 
 /** The bytes that were read are wrong. Either the stored data or only this response is corrupt. */
 class CorruptRowError extends LogError {}
 
-function logBadRead(logger: LogLogger | undefined, partition: number, attempt: number, err: Error): void {
+function logBadRead(logger: StorageLogger | undefined, partition: number, attempt: number, err: Error): void {
   logger?.warn(
     { event: 'storage.bad_read', partition, attempt, err },
     'read failed verification, will retry',
   );
 }
 
-function damaged(row: Span & RowPlace, position: number, what: string): LogError {
-  const place = row.object === undefined ? 'the inline row' : `object ${objectKey(row.object)}`;
+function corruptRowError(row: Span & RowLocation, position: number, reason: string): LogError {
+  const location = row.object === undefined ? 'the inline row' : `object ${objectKey(row.object)}`;
   const at = row.position + position;
   return new CorruptRowError(
     'CORRUPT',
-    `Offsets ${row.baseOffset} to ${row.nextOffset - 1} are corrupt at byte ${at} of ${place}: ${what}.`,
+    `Offsets ${row.baseOffset} to ${row.nextOffset - 1} are corrupt at byte ${at} of ${location}: ${reason}.`,
   );
 }
 

@@ -7,10 +7,10 @@ import { CONFIG_KEY_OBJECT } from '../../metadata/postgres/config-cipher.ts';
 import { silentLogger } from '../../telemetry/logger.ts';
 import { JumpGuard } from '../../time/jump-guard.ts';
 import { newObjectId, objectKey } from './object-ids.ts';
-import { DEFAULT_SHARED_LOG_SETTINGS } from './settings.ts';
+import { DEFAULT_CLUSTER_LOG_CONFIG } from './settings.ts';
 import { SimulatedSequencer } from './simulated-sequencer.ts';
-import { SimulatedUpkeep } from './simulated-upkeep.ts';
-import { Sweeper } from './sweeper.ts';
+import { SimulatedMaintenance } from './simulated-upkeep.ts';
+import { GarbageCollector } from './sweeper.ts';
 
 const HOUR_MS = 3_600_000;
 const GRACE_MS = 24 * HOUR_MS;
@@ -31,18 +31,18 @@ it('keeps objects for the grace period when the database clock jumps, and delete
   const id = newObjectId(random);
   database.objects.set(id, { state: 'doomed', sinceMs: 0 });
   for (const key of [objectKey(id), ...OTHER_KEYS]) await objects.put(key, [Buffer.from(key)]);
-  const sweeper = new Sweeper({
+  const collector = new GarbageCollector({
     clock: new JumpGuard(clock, { thresholdMs: HOUR_MS, delayMs: 2 * GRACE_MS }, silentLogger()),
     random,
-    settler: { leftOver: async () => {} },
-    upkeep: new SimulatedUpkeep(database),
+    materializer: { materializeAbandoned: async () => {} },
+    maintenance: new SimulatedMaintenance(database),
     objects,
     deletion: { graceMs: () => GRACE_MS, authorize: async (ids) => ids },
     logger: undefined,
-    settings: DEFAULT_SHARED_LOG_SETTINGS,
+    config: DEFAULT_CLUSTER_LOG_CONFIG,
   });
   const isKeptAfterRun = async (): Promise<boolean> => {
-    await sweeper.run();
+    await collector.run();
     return (await objects.list('log/')).length > 0;
   };
 

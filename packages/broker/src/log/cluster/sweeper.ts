@@ -8,9 +8,9 @@
 //   - Each batch of deletions is authorized after it was selected.
 import { expiryNow, type Clock, type ObjectStore, type Random, type Timer } from '@moldau/runtime';
 
-import type { LogLogger } from '../log-logger.ts';
+import type { StorageLogger } from '../log-logger.ts';
 import { objectKey } from './object-ids.ts';
-import type { DoomLimits, Upkeep } from './upkeep.ts';
+import type { GcLimits, Maintenance } from './upkeep.ts';
 
 export interface DeletionPolicy {
   /** How long an unreferenced object is kept for backups, in ms. Read before each run. */
@@ -22,30 +22,30 @@ export interface DeletionPolicy {
 /** No grace period and no proof of ownership, for simulations that have only one database. */
 export const UNGUARDED_DELETION: DeletionPolicy = { graceMs: () => 0, authorize: async (ids) => ids };
 
-export interface SweeperOptions {
+export interface GarbageCollectorOptions {
   readonly clock: Clock;
   readonly random: Random;
   /** A dead broker's journal entries may concern only deleted topics, which no leader materializes. */
-  readonly settler: { leftOver(): Promise<void> };
-  readonly upkeep: Upkeep;
+  readonly materializer: { materializeAbandoned(): Promise<void> };
+  readonly maintenance: Maintenance;
   readonly objects: ObjectStore;
   /** Without it, objects are marked but never deleted. */
   readonly deletion: DeletionPolicy | undefined;
-  readonly logger: LogLogger | undefined;
-  readonly settings: DoomLimits & { readonly sweepIntervalMs: number };
+  readonly logger: StorageLogger | undefined;
+  readonly config: GcLimits & { readonly gcIntervalMs: number };
 }
 
 const PURGE_BATCH_ROWS = 5000;
 
-export class Sweeper {
-  readonly #options: SweeperOptions;
+export class GarbageCollector {
+  readonly #options: GarbageCollectorOptions;
   #timer: Timer | undefined;
   #running: Promise<void> | undefined;
   #stopped = false;
   /** Deleted partitions that had no rows in the previous run. */
-  #emptied = new Set<number>();
+  #purged = new Set<number>();
 
-  constructor(options: SweeperOptions) {
+  constructor(options: GarbageCollectorOptions) {
     this.#options = options;
     this.#schedule();
   }
@@ -58,40 +58,40 @@ export class Sweeper {
 
   /** @throws DatabaseError, ObjectStoreError, OwnershipError (rejects); the next run continues the work */
   async run(): Promise<void> {
-    const { settler, upkeep, deletion, settings } = this.#options;
-    await settler.leftOver();
-    while (!this.#stopped && (await upkeep.purge(PURGE_BATCH_ROWS)));
-    const emptied = await upkeep.emptied();
-    const stillEmpty = emptied.filter((partition) => this.#emptied.has(partition));
-    if (stillEmpty.length > 0) await upkeep.forget(stillEmpty);
-    this.#emptied = new Set(emptied);
-    await upkeep.doom(settings);
+    const { materializer, maintenance, deletion, config } = this.#options;
+    await materializer.materializeAbandoned();
+    while (!this.#stopped && (await maintenance.purge(PURGE_BATCH_ROWS)));
+    const purged = await maintenance.listPurged();
+    const stillEmpty = purged.filter((partition) => this.#purged.has(partition));
+    if (stillEmpty.length > 0) await maintenance.dropPartitions(stillEmpty);
+    this.#purged = new Set(purged);
+    await maintenance.markForDeletion(config);
     if (deletion !== undefined) await this.#deleteObjects(deletion);
   }
 
   async #deleteObjects(deletion: DeletionPolicy): Promise<void> {
-    const { clock, upkeep, objects, settings } = this.#options;
+    const { clock, maintenance, objects, config } = this.#options;
     // Reads that are in flight need their own, shorter grace period even if backups need none.
-    const limits = { ...settings, graceMs: Math.max(settings.graceMs, deletion.graceMs()) };
+    const limits = { ...config, graceMs: Math.max(config.graceMs, deletion.graceMs()) };
     while (!this.#stopped) {
       // A forward jump of PostgreSQL's clock must not shorten the grace period. Adding the lag to the period
       // is not enough, because the query can see a jump before this process does.
-      const candidates = await upkeep.doomed(limits, expiryNow(clock));
+      const candidates = await maintenance.listDeletable(limits, expiryNow(clock));
       const authorized = candidates.length === 0 ? [] : await deletion.authorize(candidates);
       if (authorized.length === 0) return;
       // Winning the bucket can restart the grace period of a candidate.
-      const stillDue = new Set(await upkeep.doomed(limits, expiryNow(clock)));
+      const stillDue = new Set(await maintenance.listDeletable(limits, expiryNow(clock)));
       const deletable = authorized.filter((id) => stillDue.has(id));
       if (deletable.length === 0) return;
       await objects.remove(deletable.map(objectKey));
-      await upkeep.removed(deletable, limits);
+      await maintenance.markRemoved(deletable, limits);
     }
   }
 
   #schedule(): void {
-    const { clock, random, logger, settings } = this.#options;
+    const { clock, random, logger, config } = this.#options;
     // Jitter spreads out brokers that started together.
-    const delayMs = settings.sweepIntervalMs / 2 + random.integer(settings.sweepIntervalMs);
+    const delayMs = config.gcIntervalMs / 2 + random.integer(config.gcIntervalMs);
     this.#timer = clock.setTimer(delayMs, () => {
       this.#running = this.run()
         .catch((err: unknown) => {

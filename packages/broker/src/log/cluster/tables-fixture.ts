@@ -11,20 +11,20 @@ import { testDatabase } from '../../testing/test-database.ts';
 import { TOPIC_ID } from '../log-fixture.ts';
 import { newObjectId } from './object-ids.ts';
 import { PostgresSequencer } from './postgres-sequencer.ts';
-import { PostgresUpkeep } from './postgres-upkeep.ts';
+import { PostgresMaintenance } from './postgres-upkeep.ts';
 import type { SequencerTables } from './sequencer-tables.ts';
 import type { CommitGroup, CommitRow, OpenedPartition } from './sequencer.ts';
 import { SimulatedSequencer } from './simulated-sequencer.ts';
-import { SimulatedUpkeep } from './simulated-upkeep.ts';
-import { TurnSequencer } from './turn-sequencer.ts';
-import type { Upkeep } from './upkeep.ts';
+import { SimulatedMaintenance } from './simulated-upkeep.ts';
+import { FencedSequencer } from './turn-sequencer.ts';
+import type { Maintenance } from './upkeep.ts';
 
 /** A sequencer, its maintenance interface, and stand-ins for metadata changes. */
-export interface TablesWorld {
-  readonly sequencer: TurnSequencer;
+export interface TablesFixture {
+  readonly sequencer: FencedSequencer;
   /** The underlying tables. Create another sequencer on them to simulate a second process. */
   readonly tables: SequencerTables;
-  readonly upkeep: Upkeep;
+  readonly maintenance: Maintenance;
   lead(partition: number, leaderEpoch: number): Promise<void>;
   deleteTopic(): Promise<void>;
 }
@@ -32,35 +32,35 @@ export interface TablesWorld {
 export const LIMITS = { maxRows: 100, maxBytes: 1_000_000 };
 export const random = new SeededRandom(1);
 
-export async function opened(
-  world: TablesWorld,
+export async function openPartition(
+  fixture: TablesFixture,
   partition: number,
   leaderEpoch: number,
 ): Promise<OpenedPartition> {
-  await world.lead(partition, leaderEpoch);
-  const [found] = await world.sequencer.open([{ topicId: TOPIC_ID, partition, leaderEpoch }]);
+  await fixture.lead(partition, leaderEpoch);
+  const [found] = await fixture.sequencer.open([{ topicId: TOPIC_ID, partition, leaderEpoch }]);
   assert(found !== undefined);
   return found;
 }
 
 /** Commits and materializes each text separately, so that each becomes one row. */
 export async function fillRows(
-  { sequencer }: TablesWorld,
+  { sequencer }: TablesFixture,
   to: OpenedPartition,
   texts: readonly string[],
 ): Promise<void> {
   let from = to.nextOffset;
   for (const text of texts) {
-    assert.deepEqual(await sequencer.commit(group({ to, from, texts: [text] })), {
+    assert.deepEqual(await sequencer.commit(commitGroup({ to, from, texts: [text] })), {
       lostObjects: [],
-      refused: [],
+      rejected: [],
     });
-    await sequencer.settler.own();
+    await sequencer.materializer.materializeOwn();
     from += text.length;
   }
 }
 
-export interface Added {
+export interface CommitSpec {
   readonly to: OpenedPartition;
   readonly epoch?: number;
   readonly from: number;
@@ -69,27 +69,27 @@ export interface Added {
 }
 
 /** Builds a commit group. Each text becomes a row with one offset per character. */
-export function group(...added: readonly Added[]): CommitGroup {
+export function commitGroup(...specs: readonly CommitSpec[]): CommitGroup {
   const rows: CommitRow[] = [];
   const inline: Uint8Array[] = [];
   let position = 0;
-  const heads = added.map(({ to, epoch = 0, from, texts, object }) => {
+  const heads = specs.map(({ to, epoch = 0, from, texts, object }) => {
     let next = from;
     for (const text of texts) {
-      const place = { object, position, length: text.length };
+      const location = { object, position, length: text.length };
       rows.push({
-        number: to.number,
+        logId: to.logId,
         baseOffset: next,
         nextOffset: next + text.length,
         maxTimestamp: 7,
-        ...place,
+        ...location,
       });
       next += text.length;
       position += text.length;
       if (object === undefined) inline.push(Buffer.from(text));
     }
-    const { number, claim } = to;
-    return { number, claim, leaderEpoch: epoch, baseOffset: from, nextOffset: next, length: next - from };
+    const { logId, claim } = to;
+    return { logId, claim, leaderEpoch: epoch, baseOffset: from, nextOffset: next, length: next - from };
   });
   return { heads, rows, inline, objects: [...new Set(rows.flatMap(({ object }) => object ?? []))] };
 }
@@ -97,25 +97,25 @@ export function group(...added: readonly Added[]): CommitGroup {
 /**
  * Defines the test suite once for the simulated tables and once for PostgreSQL. `setUp` returns empty tables.
  */
-export async function onBothKinds(
+export async function describeOnBothBackends(
   name: string,
-  rules: (begin: () => Promise<TablesWorld>) => void,
+  defineTests: (setUp: () => Promise<TablesFixture>) => void,
 ): Promise<void> {
   describe(`${name}, simulated`, () => {
-    rules(async () => {
+    defineTests(async () => {
       let now = 0;
-      const led = new Set<number>();
+      const partitions = new Set<number>();
       const tables = new SimulatedSequencer({}, () => (now += 1));
       return {
-        sequencer: new TurnSequencer(tables, newObjectId(random)),
+        sequencer: new FencedSequencer(tables, newObjectId(random)),
         tables,
-        upkeep: new SimulatedUpkeep(tables),
+        maintenance: new SimulatedMaintenance(tables),
         lead: async (partition, leaderEpoch) => {
-          led.add(partition);
+          partitions.add(partition);
           tables.lead(TOPIC_ID, partition, leaderEpoch);
         },
         deleteTopic: async () => {
-          for (const partition of led) tables.remove(TOPIC_ID, partition);
+          for (const partition of partitions) tables.remove(TOPIC_ID, partition);
         },
       };
     });
@@ -131,18 +131,18 @@ export async function onBothKinds(
       await real.drop();
     });
 
-    rules(async () => {
+    defineTests(async () => {
       if (database === undefined) {
         database = await openPostgres({ url: real.url, clock: new NodeClock() });
         await migrate(database);
       }
       tables ??= new PostgresSequencer(database);
-      return postgresWorld(database, tables);
+      return postgresFixture(database, tables);
     });
   });
 }
 
-async function postgresWorld(database: Database, tables: SequencerTables): Promise<TablesWorld> {
+async function postgresFixture(database: Database, tables: SequencerTables): Promise<TablesFixture> {
   await database.query({
     name: '',
     text: 'truncate partitions, writers, journal, batches, objects, snapshots, aborted_transactions',
@@ -153,9 +153,9 @@ async function postgresWorld(database: Database, tables: SequencerTables): Promi
       on conflict (topic_id, partition) do update set leader_epoch = excluded.leader_epoch`,
   };
   return {
-    sequencer: new TurnSequencer(tables, newObjectId(random)),
+    sequencer: new FencedSequencer(tables, newObjectId(random)),
     tables,
-    upkeep: new PostgresUpkeep(database),
+    maintenance: new PostgresMaintenance(database),
     lead: async (partition, leaderEpoch) => {
       await database.query(lead, [TOPIC_ID, partition, leaderEpoch]);
     },

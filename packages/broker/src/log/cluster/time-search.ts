@@ -4,15 +4,15 @@ import { batchBaseOffset, batchLastOffset } from '@moldau/protocol/records/batch
 import { recordsMaxTimestamp } from '../batch-check.ts';
 import type { FoundBatch } from '../partition-log.ts';
 import type { Sequencer } from './sequencer.ts';
-import type { StoredBatches, StoredPiece } from './stored-batches.ts';
+import type { StoredBatches, StoredChunk } from './stored-batches.ts';
 
-export interface TimeSearchParts {
-  readonly sequencer: Pick<Sequencer, 'findTime' | 'findLargestTime'>;
+export interface TimeSearchDeps {
+  readonly sequencer: Pick<Sequencer, 'findByTimestamp' | 'findMaxTimestamp'>;
   readonly stored: StoredBatches;
 }
 
 export interface SearchedLog {
-  readonly number: number;
+  readonly logId: number;
   readonly startOffset: number;
   readonly durableEndOffset: number;
 }
@@ -22,17 +22,17 @@ export interface SearchedLog {
  * @throws LogError or DatabaseError
  */
 export async function findByTimestamp(
-  { sequencer, stored }: TimeSearchParts,
+  { sequencer, stored }: TimeSearchDeps,
   log: SearchedLog,
   timestamp: number,
   fromOffset: number,
 ): Promise<FoundBatch | undefined> {
   for (let from = Math.max(log.startOffset, fromOffset); from < log.durableEndOffset;) {
-    const row = await sequencer.findTime(log.number, from, timestamp);
+    const row = await sequencer.findByTimestamp(log.logId, from, timestamp);
     if (row === undefined) return undefined;
     const found = await findInRow(
       stored,
-      log.number,
+      log.logId,
       Math.max(from, row.baseOffset),
       row.nextOffset,
       timestamp,
@@ -48,20 +48,20 @@ export async function findByTimestamp(
  * @throws LogError or DatabaseError
  */
 export async function findMaxTimestamp(
-  { sequencer, stored }: TimeSearchParts,
+  { sequencer, stored }: TimeSearchDeps,
   log: SearchedLog,
   fromOffset: number,
 ): Promise<FoundBatch | undefined> {
   const start = Math.max(log.startOffset, fromOffset);
-  const row = await sequencer.findLargestTime(log.number, start);
+  const row = await sequencer.findMaxTimestamp(log.logId, start);
   if (row === undefined || row.maxTimestamp < 0) return undefined;
   const from = Math.max(start, row.baseOffset);
-  const found = await findInRow(stored, log.number, from, row.nextOffset, row.maxTimestamp);
+  const found = await findInRow(stored, log.logId, from, row.nextOffset, row.maxTimestamp);
   if (found !== undefined) return found;
   // The row's max timestamp belongs to a batch before the start offset. Search the rest of the row and the
   // later rows.
-  let largest = (await sequencer.findLargestTime(log.number, row.nextOffset))?.maxTimestamp ?? -1;
-  for await (const { bytes, starts } of piecesOf(stored, log.number, from, row.nextOffset))
+  let largest = (await sequencer.findMaxTimestamp(log.logId, row.nextOffset))?.maxTimestamp ?? -1;
+  for await (const { bytes, starts } of readChunks(stored, log.logId, from, row.nextOffset))
     for (const at of starts) largest = Math.max(largest, recordsMaxTimestamp(bytes, at));
   return largest < 0 ? undefined : findByTimestamp({ sequencer, stored }, log, largest, start);
 }
@@ -73,7 +73,7 @@ async function findInRow(
   end: number,
   timestamp: number,
 ): Promise<FoundBatch | undefined> {
-  for await (const { bytes, starts, byteLength } of piecesOf(stored, partition, from, end)) {
+  for await (const { bytes, starts, byteLength } of readChunks(stored, partition, from, end)) {
     const index = starts.findIndex(
       (at) => recordsMaxTimestamp(bytes, at) >= timestamp && batchLastOffset(bytes, at) >= from,
     );
@@ -85,16 +85,16 @@ async function findInRow(
   return undefined;
 }
 
-async function* piecesOf(
+async function* readChunks(
   stored: StoredBatches,
   partition: number,
   from: number,
   end: number,
-): AsyncGenerator<StoredPiece> {
-  let piece: StoredPiece | undefined;
-  for (let offset = from; offset < end; offset = piece.toOffset) {
-    piece = await stored.read(partition, offset, piece);
-    if (piece === undefined) return;
-    yield piece;
+): AsyncGenerator<StoredChunk> {
+  let chunk: StoredChunk | undefined;
+  for (let offset = from; offset < end; offset = chunk.toOffset) {
+    chunk = await stored.read(partition, offset, chunk);
+    if (chunk === undefined) return;
+    yield chunk;
   }
 }

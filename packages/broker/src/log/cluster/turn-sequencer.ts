@@ -25,172 +25,172 @@ import type {
   CommitGroup,
   CommitHead,
   CommitOutcome,
-  Ends,
+  OffsetRange,
   FollowedPartition,
   OpenedPartition,
-  Owned,
+  OwnedPartition,
   PartitionToFollow,
   PartitionToOpen,
   RowLimits,
   Sequencer,
   SnapshotToSave,
   Span,
-  Start,
+  MoveStartResult,
   StoredRow,
 } from './sequencer.ts';
-import { DEFAULT_SHARED_LOG_SETTINGS } from './settings.ts';
-import { Settler, type SettlerOptions } from './settler.ts';
+import { DEFAULT_CLUSTER_LOG_CONFIG } from './settings.ts';
+import { JournalMaterializer, type MaterializerOptions } from './settler.ts';
 
-interface Held extends HeldPartition {
+interface CachedPartition extends HeldPartition {
   nextOffset: number;
   /** The fencing token at the time PostgreSQL returned this state. */
-  readonly turn: number;
+  readonly fencingToken: number;
 }
 
-export class TurnSequencer implements Sequencer {
+export class FencedSequencer implements Sequencer {
   readonly #tables: SequencerTables;
   readonly #writer: string;
-  readonly #held = new Map<number, Held>();
+  readonly #held = new Map<number, CachedPartition>();
   /** Undefined while the token is unknown. */
-  #turn: number | undefined;
+  #fencingToken: number | undefined;
   /** The fencing token at the last claim. */
   #claimedAt = -1;
   readonly #followed: FollowedJournal;
-  readonly settler: Settler;
+  readonly materializer: JournalMaterializer;
 
   /** @param writer a new, unique ID */
   constructor(
     tables: SequencerTables,
     writer: string,
-    options: SettlerOptions = { settings: DEFAULT_SHARED_LOG_SETTINGS },
+    options: MaterializerOptions = { config: DEFAULT_CLUSTER_LOG_CONFIG },
   ) {
-    this.settler = new Settler(tables, options);
+    this.materializer = new JournalMaterializer(tables, options);
     this.#tables = tables;
     this.#followed = new FollowedJournal(tables);
     this.#writer = writer;
   }
 
-  async open(asked: readonly PartitionToOpen[]): Promise<readonly (OpenedPartition | undefined)[]> {
+  async open(requested: readonly PartitionToOpen[]): Promise<readonly (OpenedPartition | undefined)[]> {
     const tables = this.#tables;
-    if (await tables.take(this.#writer, asked)) await this.settler.all();
-    const { turn, partitions } = await tables.open(this.#writer, asked);
+    if (await tables.assign(this.#writer, requested)) await this.materializer.materializeAll();
+    const { fencingToken, partitions } = await tables.open(this.#writer, requested);
     if (this.#claimedAt === -1 && partitions.some((found) => found !== undefined)) {
       // These are the writer's first partitions, so it has no commits yet.
-      this.#claimedAt = turn;
-      this.#turn = turn;
+      this.#claimedAt = fencingToken;
+      this.#fencingToken = fencingToken;
     }
     for (const [i, found] of partitions.entries()) {
       if (found === undefined) continue;
-      const { number, claim, nextOffset } = found;
-      if (turn < this.#claimedAt) this.#held.delete(number);
-      else this.#held.set(number, { number, claim, nextOffset, leaderEpoch: asked[i]!.leaderEpoch, turn });
+      const { logId, claim, nextOffset } = found;
+      if (fencingToken < this.#claimedAt) this.#held.delete(logId);
+      else this.#held.set(logId, { logId, claim, nextOffset, leaderEpoch: requested[i]!.leaderEpoch, fencingToken });
     }
     return partitions;
   }
 
-  async claim(asked: readonly Owned[]): Promise<ReadonlyMap<number, Claim>> {
-    await this.#tables.endTurn(this.#writer);
-    await this.settler.upTo({ writer: this.#writer, turn: Number.MAX_SAFE_INTEGER });
-    const { turn, held } = await this.#tables.claim(this.#writer, asked);
-    this.#turn = turn;
-    this.#claimedAt = turn;
-    for (const [number, known] of this.#held) if (known.turn < turn) this.#held.delete(number);
+  async claim(requested: readonly OwnedPartition[]): Promise<ReadonlyMap<number, Claim>> {
+    await this.#tables.advanceFencingToken(this.#writer);
+    await this.materializer.materializeUpTo({ writer: this.#writer, fencingToken: Number.MAX_SAFE_INTEGER });
+    const { fencingToken, held } = await this.#tables.claim(this.#writer, requested);
+    this.#fencingToken = fencingToken;
+    this.#claimedAt = fencingToken;
+    for (const [logId, known] of this.#held) if (known.fencingToken < fencingToken) this.#held.delete(logId);
     for (const partition of held)
-      if (!this.#held.has(partition.number)) this.#held.set(partition.number, { ...partition, turn });
+      if (!this.#held.has(partition.logId)) this.#held.set(partition.logId, { ...partition, fencingToken });
     const claims = new Map<number, Claim>();
-    for (const { number, leaderEpoch } of asked) {
-      const found = this.#held.get(number);
+    for (const { logId, leaderEpoch } of requested) {
+      const found = this.#held.get(logId);
       if (found?.leaderEpoch === leaderEpoch)
-        claims.set(number, { claim: found.claim, nextOffset: found.nextOffset });
+        claims.set(logId, { claim: found.claim, nextOffset: found.nextOffset });
     }
     return claims;
   }
 
   async commit(group: CommitGroup): Promise<CommitOutcome> {
-    if (this.settler.failure !== undefined) throw this.settler.failure;
-    if (this.settler.isFull) await this.settler.own();
-    const turn = this.#turn;
-    const refused =
-      turn === undefined ? group.heads.map(({ number }) => number) : this.#refusedOf(group.heads);
-    if (turn === undefined || refused.length === group.heads.length) return { lostObjects: [], refused };
+    if (this.materializer.failure !== undefined) throw this.materializer.failure;
+    if (this.materializer.isFull) await this.materializer.materializeOwn();
+    const fencingToken = this.#fencingToken;
+    const rejected =
+      fencingToken === undefined ? group.heads.map(({ logId }) => logId) : this.#findRejected(group.heads);
+    if (fencingToken === undefined || rejected.length === group.heads.length) return { lostObjects: [], rejected };
     const { objects } = group;
-    const isRefused = ({ number }: { readonly number: number }): boolean => refused.includes(number);
+    const isRejected = ({ logId }: { readonly logId: number }): boolean => rejected.includes(logId);
     const [heads, rows] =
-      refused.length === 0
+      rejected.length === 0
         ? [group.heads, group.rows]
-        : [group.heads.filter((head) => !isRefused(head)), group.rows.filter((row) => !isRefused(row))];
-    const noted = { rows, objects, bytes: Buffer.concat(group.inline) };
+        : [group.heads.filter((head) => !isRejected(head)), group.rows.filter((row) => !isRejected(row))];
+    const write = { rows, objects, bytes: Buffer.concat(group.inline) };
     // The outcome is unknown until the response arrives.
-    this.#turn = undefined;
+    this.#fencingToken = undefined;
     try {
-      const { done, lostObjects } = await this.#tables.commit(this.#writer, turn, noted);
+      const { done, lostObjects } = await this.#tables.commit(this.#writer, fencingToken, write);
       if (!done) {
-        if (lostObjects.length > 0) this.#turn = turn;
-        return { lostObjects, refused: group.heads.map(({ number }) => number) };
+        if (lostObjects.length > 0) this.#fencingToken = fencingToken;
+        return { lostObjects, rejected: group.heads.map(({ logId }) => logId) };
       }
     } catch (error) {
-      if (error instanceof DatabaseError && error.code !== 'UNKNOWN') this.#turn = turn;
+      if (error instanceof DatabaseError && error.code !== 'UNKNOWN') this.#fencingToken = fencingToken;
       throw error;
     }
-    this.#turn = turn + 1;
-    for (const { number, nextOffset } of heads) {
-      const held = this.#held.get(number);
+    this.#fencingToken = fencingToken + 1;
+    for (const { logId, nextOffset } of heads) {
+      const held = this.#held.get(logId);
       if (held !== undefined) held.nextOffset = nextOffset;
     }
-    this.settler.noted({ writer: this.#writer, turn, ...noted });
-    return { lostObjects: [], refused };
+    this.materializer.track({ writer: this.#writer, fencingToken, ...write });
+    return { lostObjects: [], rejected };
   }
 
   /** Returns the log IDs of the heads that do not match the cached state. */
-  #refusedOf(heads: readonly CommitHead[]): number[] {
-    const refused: number[] = [];
-    for (const { number, leaderEpoch, claim, baseOffset } of heads) {
-      const held = this.#held.get(number);
+  #findRejected(heads: readonly CommitHead[]): number[] {
+    const rejected: number[] = [];
+    for (const { logId, leaderEpoch, claim, baseOffset } of heads) {
+      const held = this.#held.get(logId);
       if (held?.leaderEpoch !== leaderEpoch || held.claim !== claim || held.nextOffset !== baseOffset)
-        refused.push(number);
+        rejected.push(logId);
     }
-    return refused;
+    return rejected;
   }
 
-  follow(numbers: readonly number[]): Promise<ReadonlyMap<number, Ends>> {
-    return this.#followed.look(numbers);
+  follow(logIds: readonly number[]): Promise<ReadonlyMap<number, OffsetRange>> {
+    return this.#followed.poll(logIds);
   }
 
-  isLed(partition: Owned): Promise<boolean> {
-    return this.#tables.isLed(partition);
+  isLeader(partition: OwnedPartition): Promise<boolean> {
+    return this.#tables.isLeader(partition);
   }
 
-  async rows(number: number, offset: number, limits: RowLimits): Promise<readonly StoredRow[]> {
-    const noted = await this.#followed.rows(number, offset, limits);
-    if (noted !== undefined) return noted;
-    await this.settler.ownAt(number, offset);
-    return this.#tables.rows(number, offset, limits);
+  async rows(logId: number, offset: number, limits: RowLimits): Promise<readonly StoredRow[]> {
+    const journalRows = await this.#followed.rows(logId, offset, limits);
+    if (journalRows !== undefined) return journalRows;
+    await this.materializer.materializeOwnAt(logId, offset);
+    return this.#tables.rows(logId, offset, limits);
   }
 
-  async spans(number: number, offset: number, maxRows: number): Promise<readonly Span[]> {
-    await this.settler.ownAt(number, offset);
-    return this.#tables.spans(number, offset, maxRows);
+  async spans(logId: number, offset: number, maxRows: number): Promise<readonly Span[]> {
+    await this.materializer.materializeOwnAt(logId, offset);
+    return this.#tables.spans(logId, offset, maxRows);
   }
 
-  async findTime(number: number, offset: number, timestamp: number): Promise<Span | undefined> {
-    await this.settler.ownAt(number, Infinity);
-    return this.#tables.findTime(number, offset, timestamp);
+  async findByTimestamp(logId: number, offset: number, timestamp: number): Promise<Span | undefined> {
+    await this.materializer.materializeOwnAt(logId, Infinity);
+    return this.#tables.findByTimestamp(logId, offset, timestamp);
   }
 
-  async findLargestTime(number: number, offset: number): Promise<Span | undefined> {
-    await this.settler.ownAt(number, Infinity);
-    return this.#tables.findLargestTime(number, offset);
+  async findMaxTimestamp(logId: number, offset: number): Promise<Span | undefined> {
+    await this.materializer.materializeOwnAt(logId, Infinity);
+    return this.#tables.findMaxTimestamp(logId, offset);
   }
 
-  async moveStart(partition: Owned, offset: number): Promise<Start | undefined> {
-    await this.settler.ownAt(partition.number, offset);
+  async moveStart(partition: OwnedPartition, offset: number): Promise<MoveStartResult | undefined> {
+    await this.materializer.materializeOwnAt(partition.logId, offset);
     return this.#tables.moveStart(partition, offset);
   }
 
-  async look(asked: readonly PartitionToFollow[]): Promise<readonly (FollowedPartition | undefined)[]> {
-    await this.settler.all();
-    const found = await this.#tables.look(asked);
-    await this.#tables.confirm();
+  async describe(requested: readonly PartitionToFollow[]): Promise<readonly (FollowedPartition | undefined)[]> {
+    await this.materializer.materializeAll();
+    const found = await this.#tables.describe(requested);
+    await this.#tables.awaitReplication();
     return found;
   }
 

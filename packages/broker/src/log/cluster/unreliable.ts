@@ -16,15 +16,15 @@ import type { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-sch
 import { DatabaseError } from '../../database/database.ts';
 import type { OwnershipTables } from './ownership/ownership-tables.ts';
 import type { SequencerTables } from './sequencer-tables.ts';
-import type { Upkeep } from './upkeep.ts';
+import type { Maintenance } from './upkeep.ts';
 
-export type DatabaseOperation = keyof SequencerTables | keyof Upkeep | keyof OwnershipTables;
+export type DatabaseOperation = keyof SequencerTables | keyof Maintenance | keyof OwnershipTables;
 export type DatabaseFault = 'FAILED' | 'CONFLICT' | 'LOST' | 'DROPPED' | 'LATE';
 export type DatabaseFaults = SimulatedFaults<DatabaseOperation, DatabaseFault>;
 
 const COMMIT = { minMs: 1, maxMs: 5 };
 const QUERY = { minMs: 0.3, maxMs: 2 };
-const TIME_LIMIT_MS = 8_000;
+const TIMEOUT_MS = 8_000;
 const LATE = { minMs: 0, maxMs: 30_000 };
 
 export function databaseFaults(): DatabaseFaults {
@@ -58,25 +58,25 @@ export function databaseFaults(): DatabaseFaults {
   );
 }
 
-export interface UnreliableParts {
+export interface FaultyConnectionDeps {
   readonly faults: DatabaseFaults;
   readonly scheduler: SimulatedScheduler;
   readonly random: SeededRandom;
 }
 
-export class Unreliable {
-  readonly #parts: UnreliableParts;
+export class FaultyConnection {
+  readonly #deps: FaultyConnectionDeps;
   #alive = true;
   /** Responses that arrived while the process was paused. */
-  #held: (() => void)[] | undefined;
+  #queued: (() => void)[] | undefined;
 
-  constructor(parts: UnreliableParts) {
-    this.#parts = parts;
+  constructor(deps: FaultyConnectionDeps) {
+    this.#deps = deps;
   }
 
   /** Wraps `tables` so that every call goes through the faulty network. */
-  reach<World extends SequencerTables | Upkeep | OwnershipTables>(world: World): World {
-    return new Proxy(world, {
+  wrap<Tables extends SequencerTables | Maintenance | OwnershipTables>(tables: Tables): Tables {
+    return new Proxy(tables, {
       get: (target, operation) => {
         const method = Reflect.get(target, operation) as (...args: unknown[]) => Promise<unknown>;
         return (...args: unknown[]) =>
@@ -90,32 +90,32 @@ export class Unreliable {
   }
 
   pause(): void {
-    this.#held ??= [];
+    this.#queued ??= [];
   }
 
-  goOn(): void {
-    const held = this.#held ?? [];
-    this.#held = undefined;
-    for (const settle of held) settle();
+  resume(): void {
+    const queued = this.#queued ?? [];
+    this.#queued = undefined;
+    for (const deliver of queued) deliver();
   }
 
-  #answer(settle: () => void): void {
+  #respond(deliver: () => void): void {
     if (!this.#alive) return;
-    if (this.#held === undefined) settle();
-    else this.#held.push(settle);
+    if (this.#queued === undefined) deliver();
+    else this.#queued.push(deliver);
   }
 
   #call(operation: DatabaseOperation, work: () => Promise<unknown>): Promise<unknown> {
-    const { faults, scheduler, random } = this.#parts;
+    const { faults, scheduler, random } = this.#deps;
     const fault = faults.next(operation, '', random);
     const { minMs, maxMs } = faults.latency(operation);
     const oneWay = { minMs: minMs / 2, maxMs: maxMs / 2 };
     return new Promise((resolve, reject) => {
       if (!this.#alive) return;
       const fail = (code: 'UNAVAILABLE' | 'CONFLICT' | 'UNKNOWN'): void =>
-        this.#answer(() => reject(new DatabaseError(code, `${operation}: ${fault} (simulated)`)));
-      const giveUp = (then?: () => void): void => {
-        scheduler.schedule({ minMs: TIME_LIMIT_MS, maxMs: TIME_LIMIT_MS }, random, () => {
+        this.#respond(() => reject(new DatabaseError(code, `${operation}: ${fault} (simulated)`)));
+      const timeOut = (then?: () => void): void => {
+        scheduler.schedule({ minMs: TIMEOUT_MS, maxMs: TIMEOUT_MS }, random, () => {
           fail('UNKNOWN');
           then?.();
         });
@@ -123,19 +123,19 @@ export class Unreliable {
       if (fault === 'FAILED' || fault === 'CONFLICT') {
         scheduler.schedule(oneWay, random, () => fail(fault === 'FAILED' ? 'UNAVAILABLE' : 'CONFLICT'));
       } else if (fault === 'DROPPED') {
-        giveUp();
+        timeOut();
       } else if (fault === 'LATE') {
-        giveUp(() => scheduler.schedule(LATE, random, () => void work().catch(() => {})));
+        timeOut(() => scheduler.schedule(LATE, random, () => void work().catch(() => {})));
       } else {
         scheduler.schedule(oneWay, random, () => {
           const outcome = work();
           // A rejection reaches the caller later, or never.
           outcome.catch(() => {});
           if (fault === 'LOST') {
-            giveUp();
+            timeOut();
             return;
           }
-          scheduler.schedule(oneWay, random, () => this.#answer(() => void outcome.then(resolve, reject)));
+          scheduler.schedule(oneWay, random, () => this.#respond(() => void outcome.then(resolve, reject)));
         });
       }
     });

@@ -3,28 +3,28 @@ import assert from 'node:assert/strict';
 import { beforeEach, it } from 'node:test';
 
 import { newObjectId } from './object-ids.ts';
-import { LIMITS, fillRows, group, onBothKinds, opened, random, type TablesWorld } from './tables-fixture.ts';
-import type { ReplacingRow, Upkeep } from './upkeep.ts';
+import { LIMITS, fillRows, commitGroup, describeOnBothBackends, openPartition, random, type TablesFixture } from './tables-fixture.ts';
+import type { ReplacingRow, Maintenance } from './upkeep.ts';
 
-const AT_ONCE = { intentMs: 0, graceMs: 0, againMs: 0 };
+const NO_DELAY = { intentMs: 0, graceMs: 0, redeleteMs: 0 };
 const FAR_FUTURE_MS = Date.UTC(3000);
 
-await onBothKinds('maintenance', (begin) => {
-  let world: TablesWorld;
-  let upkeep: Upkeep;
+await describeOnBothBackends('maintenance', (setUp) => {
+  let fixture: TablesFixture;
+  let maintenance: Maintenance;
   beforeEach(async () => {
-    world = await begin();
-    upkeep = world.upkeep;
+    fixture = await setUp();
+    maintenance = fixture.maintenance;
   });
 
   /** Creates a partition with one row per text and returns its log ID. */
-  const filled = async (partition: number, texts: readonly string[]): Promise<number> => {
-    const to = await opened(world, partition, 0);
-    await fillRows(world, to, texts);
-    return to.number;
+  const createPartition = async (partition: number, texts: readonly string[]): Promise<number> => {
+    const to = await openPartition(fixture, partition, 0);
+    await fillRows(fixture, to, texts);
+    return to.logId;
   };
-  const replacing = (number: number, more: Partial<ReplacingRow>): ReplacingRow => ({
-    number,
+  const replacing = (logId: number, overrides: Partial<ReplacingRow>): ReplacingRow => ({
+    logId,
     leaderEpoch: 0,
     baseOffset: 0,
     nextOffset: 4,
@@ -35,28 +35,28 @@ await onBothKinds('maintenance', (begin) => {
     position: 0,
     object: undefined,
     parts: undefined,
-    ...more,
+    ...overrides,
   });
-  const bases = async (number: number): Promise<number[]> =>
-    (await world.sequencer.spans(number, 0, 100)).map(({ baseOffset }) => baseOffset);
+  const bases = async (logId: number): Promise<number[]> =>
+    (await fixture.sequencer.spans(logId, 0, 100)).map(({ baseOffset }) => baseOffset);
 
   it('replaces several rows with one in multiple partitions', async () => {
-    const [one, two] = [await filled(1, ['aa', 'bb', 'cc']), await filled(2, ['dd', 'ee', 'ff'])];
+    const [one, two] = [await createPartition(1, ['aa', 'bb', 'cc']), await createPartition(2, ['dd', 'ee', 'ff'])];
     assert.deepEqual(
-      (await upkeep.unmerged([one, two].map((number) => ({ number, fromOffset: 0 })))).map(
-        ({ number, baseOffset, level }) => [number, baseOffset, level],
+      (await maintenance.listUnmerged([one, two].map((logId) => ({ logId, fromOffset: 0 })))).map(
+        ({ logId, baseOffset, level }) => [logId, baseOffset, level],
       ),
-      [one, two].flatMap((number) => [0, 2, 4].map((base) => [number, base, 0])),
+      [one, two].flatMap((logId) => [0, 2, 4].map((base) => [logId, base, 0])),
     );
-    assert.equal((await upkeep.unmerged([{ number: one, fromOffset: 2 }])).length, 2);
+    assert.equal((await maintenance.listUnmerged([{ logId: one, fromOffset: 2 }])).length, 2);
     const sources = [
-      { number: two, baseOffset: 2 },
-      { number: one, baseOffset: 0 },
+      { logId: two, baseOffset: 2 },
+      { logId: one, baseOffset: 0 },
     ];
-    const texts = (await upkeep.inlineBytes(sources)).map((bytes) => String(Buffer.from(bytes)));
+    const texts = (await maintenance.inlineBytes(sources)).map((bytes) => String(Buffer.from(bytes)));
     assert.deepEqual(texts, ['ee', 'aa']);
     const object = newObjectId(random);
-    await world.sequencer.reserve([object]);
+    await fixture.sequencer.reserve([object]);
     const parts = Buffer.from('parts');
     const replacement = {
       rows: [
@@ -66,47 +66,47 @@ await onBothKinds('maintenance', (begin) => {
       inline: [Buffer.from('AABB')],
       object,
     };
-    assert.equal(await upkeep.replace(replacement), 'done');
+    assert.equal(await maintenance.replace(replacement), 'done');
     assert.deepEqual(await bases(one), [0, 4]);
-    const [merged] = await world.sequencer.rows(one, 0, LIMITS);
+    const [merged] = await fixture.sequencer.rows(one, 0, LIMITS);
     assert.deepEqual(
       [String(Buffer.from(merged!.bytes!)), merged!.nextOffset, merged!.maxTimestamp],
       ['AABB', 4, 9],
     );
-    const [, moved] = await world.sequencer.rows(two, 0, LIMITS);
+    const [, moved] = await fixture.sequencer.rows(two, 0, LIMITS);
     assert.deepEqual([moved!.object, moved!.position, moved!.length, moved!.parts], [object, 7, 4, parts]);
     assert.deepEqual(
-      (await upkeep.unmerged([{ number: one, fromOffset: 0 }])).map(({ level }) => level),
+      (await maintenance.listUnmerged([{ logId: one, fromOffset: 0 }])).map(({ level }) => level),
       [1, 0],
     );
-    const again = await opened(world, 1, 1);
+    const again = await openPartition(fixture, 1, 1);
     assert.equal(again.sizeInBytes, 6);
-    assert.equal(await upkeep.replace(replacement), 'lost', 'a repeated replacement has no effect');
+    assert.equal(await maintenance.replace(replacement), 'lost', 'a repeated replacement has no effect');
   });
 
   it('a compacted row reduces the size and drops obsolete aborted transactions', async () => {
-    const number = await filled(1, ['aa', 'bb', 'cc']);
+    const logId = await createPartition(1, ['aa', 'bb', 'cc']);
     const aborted = [1, 3, 5].map((lastOffset) => ({
       producerId: 1,
       firstOffset: 0,
       lastOffset,
       lastStableOffset: lastOffset + 1,
     }));
-    await world.sequencer.saveSnapshots([{ number, offset: 6, content: undefined, epochs: [], aborted }]);
-    const row = replacing(number, { level: 2, length: 1 });
+    await fixture.sequencer.saveSnapshots([{ logId, offset: 6, content: undefined, epochs: [], aborted }]);
+    const row = replacing(logId, { level: 2, length: 1 });
     const inline = [Buffer.from('B')];
-    assert.equal(await upkeep.replace({ rows: [row], inline, object: undefined, abortMarkers: [3] }), 'done');
+    assert.equal(await maintenance.replace({ rows: [row], inline, object: undefined, abortMarkers: [3] }), 'done');
     // A late merge or snapshot must not restore removed data.
-    const late = replacing(number, { replaces: 1, length: 1 });
-    assert.equal(await upkeep.replace({ rows: [late], inline, object: undefined }), 'lost');
-    await world.sequencer.saveSnapshots([{ number, offset: 6, content: undefined, epochs: [], aborted }]);
+    const late = replacing(logId, { replaces: 1, length: 1 });
+    assert.equal(await maintenance.replace({ rows: [late], inline, object: undefined }), 'lost');
+    await fixture.sequencer.saveSnapshots([{ logId, offset: 6, content: undefined, epochs: [], aborted }]);
     assert.deepEqual(
-      (await world.sequencer.aborted(number, 0, 100, 100)).map(({ lastOffset }) => lastOffset),
+      (await fixture.sequencer.aborted(logId, 0, 100, 100)).map(({ lastOffset }) => lastOffset),
       [3, 5],
     );
-    assert.equal((await opened(world, 1, 1)).sizeInBytes, 3);
+    assert.equal((await openPartition(fixture, 1, 1)).sizeInBytes, 3);
     assert.deepEqual(
-      (await world.sequencer.spans(number, 0, 9)).map(({ level, length }) => [level, length]),
+      (await fixture.sequencer.spans(logId, 0, 9)).map(({ level, length }) => [level, length]),
       [
         [2, 1],
         [0, 2],
@@ -115,11 +115,11 @@ await onBothKinds('maintenance', (begin) => {
   });
 
   it('replaces nothing if the leader or the rows have changed', async () => {
-    const [one, two] = [await filled(1, ['aa', 'bb', 'cc']), await filled(2, ['dd', 'ee', 'ff'])];
-    await world.lead(1, 1);
+    const [one, two] = [await createPartition(1, ['aa', 'bb', 'cc']), await createPartition(2, ['dd', 'ee', 'ff'])];
+    await fixture.lead(1, 1);
     const inline = [Buffer.from('AAAA')];
     assert.equal(
-      await upkeep.replace({ rows: [replacing(one, {}), replacing(two, {})], inline, object: undefined }),
+      await maintenance.replace({ rows: [replacing(one, {}), replacing(two, {})], inline, object: undefined }),
       'done',
     );
     assert.deepEqual(
@@ -130,7 +130,7 @@ await onBothKinds('maintenance', (begin) => {
       ],
     );
     assert.equal(
-      await upkeep.replace({
+      await maintenance.replace({
         rows: [replacing(two, { nextOffset: 6, replaces: 3 })],
         inline,
         object: undefined,
@@ -138,7 +138,7 @@ await onBothKinds('maintenance', (begin) => {
       'lost',
     );
     assert.equal(
-      await upkeep.replace({
+      await maintenance.replace({
         rows: [replacing(two, { object: newObjectId(random) })],
         inline,
         object: newObjectId(random),
@@ -149,41 +149,41 @@ await onBothKinds('maintenance', (begin) => {
   });
 
   it('marks uncommitted and unreferenced objects for deletion', async () => {
-    const to = await opened(world, 1, 0);
-    const [used, forgotten, kept] = [newObjectId(random), newObjectId(random), newObjectId(random)];
-    await world.sequencer.reserve([used, forgotten, kept]);
-    await world.sequencer.commit(group({ to, from: 0, texts: ['aa', 'bb'], object: used }));
-    await world.sequencer.commit(group({ to, from: 4, texts: ['cc'], object: kept }));
-    assert.equal(await upkeep.doom({ ...AT_ONCE, intentMs: 100_000 }), 0);
-    assert.equal(await upkeep.doom(AT_ONCE), 1);
-    assert.deepEqual(await upkeep.doomed(AT_ONCE, FAR_FUTURE_MS), [forgotten]);
-    assert.deepEqual(await upkeep.doomed(AT_ONCE, 0), [], 'too early by the caller\'s clock');
-    const longGrace = { ...AT_ONCE, graceMs: 100_000 };
-    assert.deepEqual(await upkeep.doomed(longGrace, FAR_FUTURE_MS), [], 'too early by the database\'s clock');
-    const late = await world.sequencer.commit(group({ to, from: 6, texts: ['dd'], object: forgotten }));
-    assert.deepEqual(late.lostObjects, [forgotten]);
-    await world.sequencer.moveStart({ number: to.number, leaderEpoch: 0 }, 4);
-    assert.equal(await upkeep.doom(AT_ONCE), 1);
-    assert.deepEqual(new Set(await upkeep.doomed(AT_ONCE, FAR_FUTURE_MS)), new Set([forgotten, used]));
-    await upkeep.removed([forgotten, used], AT_ONCE);
+    const to = await openPartition(fixture, 1, 0);
+    const [used, abandoned, kept] = [newObjectId(random), newObjectId(random), newObjectId(random)];
+    await fixture.sequencer.reserve([used, abandoned, kept]);
+    await fixture.sequencer.commit(commitGroup({ to, from: 0, texts: ['aa', 'bb'], object: used }));
+    await fixture.sequencer.commit(commitGroup({ to, from: 4, texts: ['cc'], object: kept }));
+    assert.equal(await maintenance.markForDeletion({ ...NO_DELAY, intentMs: 100_000 }), 0);
+    assert.equal(await maintenance.markForDeletion(NO_DELAY), 1);
+    assert.deepEqual(await maintenance.listDeletable(NO_DELAY, FAR_FUTURE_MS), [abandoned]);
+    assert.deepEqual(await maintenance.listDeletable(NO_DELAY, 0), [], 'too early by the caller\'s clock');
+    const longGrace = { ...NO_DELAY, graceMs: 100_000 };
+    assert.deepEqual(await maintenance.listDeletable(longGrace, FAR_FUTURE_MS), [], 'too early by the database\'s clock');
+    const late = await fixture.sequencer.commit(commitGroup({ to, from: 6, texts: ['dd'], object: abandoned }));
+    assert.deepEqual(late.lostObjects, [abandoned]);
+    await fixture.sequencer.moveStart({ logId: to.logId, leaderEpoch: 0 }, 4);
+    assert.equal(await maintenance.markForDeletion(NO_DELAY), 1);
+    assert.deepEqual(new Set(await maintenance.listDeletable(NO_DELAY, FAR_FUTURE_MS)), new Set([abandoned, used]));
+    await maintenance.markRemoved([abandoned, used], NO_DELAY);
     assert.deepEqual(
-      new Set(await upkeep.doomed(AT_ONCE, FAR_FUTURE_MS)),
-      new Set([forgotten, used]),
+      new Set(await maintenance.listDeletable(NO_DELAY, FAR_FUTURE_MS)),
+      new Set([abandoned, used]),
       'deleted a second time in case of a late upload',
     );
-    assert.deepEqual(await upkeep.doomed({ ...AT_ONCE, againMs: 100_000 }, FAR_FUTURE_MS), []);
-    await upkeep.removed([forgotten, used], AT_ONCE);
-    assert.deepEqual(await upkeep.doomed(AT_ONCE, FAR_FUTURE_MS), []);
+    assert.deepEqual(await maintenance.listDeletable({ ...NO_DELAY, redeleteMs: 100_000 }, FAR_FUTURE_MS), []);
+    await maintenance.markRemoved([abandoned, used], NO_DELAY);
+    assert.deepEqual(await maintenance.listDeletable(NO_DELAY, FAR_FUTURE_MS), []);
   });
 
   it('purges the rows of deleted topics', async () => {
-    const number = await filled(1, ['aa', 'bb', 'cc']);
-    assert.equal(await upkeep.purge(100), false);
-    assert.equal((await bases(number)).length, 3);
-    await world.deleteTopic();
-    while (await upkeep.purge(2));
-    assert.deepEqual(await bases(number), []);
-    assert.deepEqual(await upkeep.emptied(), [number]);
-    await upkeep.forget([number]);
+    const logId = await createPartition(1, ['aa', 'bb', 'cc']);
+    assert.equal(await maintenance.purge(100), false);
+    assert.equal((await bases(logId)).length, 3);
+    await fixture.deleteTopic();
+    while (await maintenance.purge(2));
+    assert.deepEqual(await bases(logId), []);
+    assert.deepEqual(await maintenance.listPurged(), [logId]);
+    await maintenance.dropPartitions([logId]);
   });
 });

@@ -12,52 +12,52 @@
 //   all rows that referenced it are deleted. References are created only by the commit that consumes the
 //   intent.
 // - A reader that found a row just before it was deleted has a grace period to read the object.
-import type { Owned, RowPlace, Span } from './sequencer.ts';
+import type { OwnedPartition, RowLocation, Span } from './sequencer.ts';
 
 /** How many merged rows before the first unmerged row `listUnmerged` returns. */
-export const MERGED_BEFORE = 16;
+export const MERGED_LOOKBACK = 16;
 /** The maximum number of rows per partition that `listUnmerged` returns. */
 export const MAX_UNMERGED = 1000;
 
 /** Selects the rows of a partition that start at or after `fromOffset`. */
-export interface RowsFrom {
-  readonly number: number;
+export interface RowQuery {
+  readonly logId: number;
   readonly fromOffset: number;
 }
 
 /** All methods may reject with DatabaseError. */
-export interface Upkeep {
+export interface Maintenance {
   /**
    * Returns the unmerged rows of the partitions and a few preceding merged rows, sorted by log ID and offset.
    */
-  unmerged(partitions: readonly RowsFrom[]): Promise<readonly UnmergedRow[]>;
+  listUnmerged(partitions: readonly RowQuery[]): Promise<readonly UnmergedRow[]>;
   /** Returns the bytes of the requested inline rows, in request order. */
   inlineBytes(
-    rows: readonly { readonly number: number; readonly baseOffset: number }[],
+    rows: readonly { readonly logId: number; readonly baseOffset: number }[],
   ): Promise<readonly Uint8Array[]>;
   /** Replaces several rows with one row in each partition. Safe to retry. */
   replace(replacement: Replacement): Promise<ReplaceOutcome>;
   /** Marks expired intents and unreferenced objects for deletion. Returns the number of objects marked. */
-  doom(limits: DoomLimits): Promise<number>;
+  markForDeletion(limits: GcLimits): Promise<number>;
   /**
    * Returns the objects that are due to be deleted from object storage.
    *
    * @param nowMs the grace period must have ended by this time (ms since the Unix epoch), and also by the
    *   database's clock
    */
-  doomed(limits: DoomLimits, nowMs: number): Promise<readonly string[]>;
+  listDeletable(limits: GcLimits, nowMs: number): Promise<readonly string[]>;
   /** Records that the objects were deleted. After an object's second deletion, its row is dropped. */
-  removed(objects: readonly string[], limits: DoomLimits): Promise<void>;
+  markRemoved(objects: readonly string[], limits: GcLimits): Promise<void>;
   /** Deletes up to `maxRows` rows of deleted topics. Returns false if there were none. */
   purge(maxRows: number): Promise<boolean>;
   /** Returns the partitions of deleted topics that have no rows. An in-flight merge may still add one. */
-  emptied(): Promise<readonly number[]>;
+  listPurged(): Promise<readonly number[]>;
   /** Drops deleted partitions that have stayed empty. */
-  forget(partitions: readonly number[]): Promise<void>;
+  dropPartitions(partitions: readonly number[]): Promise<void>;
 }
 
 export interface UnmergedRow extends Span {
-  readonly number: number;
+  readonly logId: number;
   readonly object: string | undefined;
   readonly position: number;
 }
@@ -72,7 +72,7 @@ export interface Replacement {
   readonly abortMarkers?: readonly number[];
 }
 
-export interface ReplacingRow extends Owned, Span, RowPlace {
+export interface ReplacingRow extends OwnedPartition, Span, RowLocation {
   /** The expected number of existing rows in its offset range. */
   readonly replaces: number;
   readonly parts: Uint8Array | undefined;
@@ -84,11 +84,11 @@ export interface ReplacingRow extends Owned, Span, RowPlace {
  */
 export type ReplaceOutcome = 'done' | 'lost';
 
-export interface DoomLimits {
+export interface GcLimits {
   /** An intent is revoked at this age. */
   readonly intentMs: number;
   /** The minimum age before an unreferenced object is marked, and before a marked object is deleted. */
   readonly graceMs: number;
   /** A deleted object is deleted again after this time. */
-  readonly againMs: number;
+  readonly redeleteMs: number;
 }

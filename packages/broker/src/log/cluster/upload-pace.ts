@@ -9,56 +9,56 @@
 // period.
 import type { Clock } from '@moldau/runtime';
 
-import type { SharedLogSettings } from './settings.ts';
+import type { ClusterLogConfig } from './settings.ts';
 
-type Settings = Pick<SharedLogSettings, 'objectBytes' | 'uploadLookMs' | 'uploadWaitMs' | 'uploadStalledMs'>;
+type UploadPacerConfig = Pick<ClusterLogConfig, 'objectBytes' | 'uploadIdleMs' | 'uploadWaitMs' | 'uploadStalledMs'>;
 
-export class UploadPace {
+export class UploadPacer {
   readonly #clock: Clock;
-  readonly #settings: Settings;
-  #underWay = 0;
+  readonly #config: UploadPacerConfig;
+  #inFlight = 0;
   /** When the last upload finished, or when the first in-flight upload started. */
   #sinceMs = -Infinity;
-  #lookAtMs = 0;
+  #nextCheckMs = 0;
   /** The pending bytes at the last check. */
   #seenBytes = 0;
 
-  constructor(clock: Clock, settings: Settings) {
+  constructor(clock: Clock, config: UploadPacerConfig) {
     this.#clock = clock;
-    this.#settings = settings;
+    this.#config = config;
   }
 
   /** The time in ms until object storage is considered stalled, or 0 if it already is. */
   get stalledInMs(): number {
-    if (this.#underWay === 0) return Infinity;
-    return Math.max(0, this.#sinceMs + this.#settings.uploadStalledMs - this.#clock.monotonic());
+    if (this.#inFlight === 0) return Infinity;
+    return Math.max(0, this.#sinceMs + this.#config.uploadStalledMs - this.#clock.monotonic());
   }
 
-  begun(): void {
-    if (this.#underWay === 0) this.#sinceMs = this.#clock.monotonic();
-    this.#underWay += 1;
+  onUploadStarted(): void {
+    if (this.#inFlight === 0) this.#sinceMs = this.#clock.monotonic();
+    this.#inFlight += 1;
   }
 
   /** Records that `count` uploads have been acknowledged. */
-  ended(count: number): void {
+  onUploadsFinished(count: number): void {
     if (count === 0) return;
-    this.#underWay -= count;
+    this.#inFlight -= count;
     this.#sinceMs = this.#clock.monotonic();
-    this.#lookAtMs = this.#sinceMs + this.#settings.uploadLookMs;
+    this.#nextCheckMs = this.#sinceMs + this.#config.uploadIdleMs;
     this.#seenBytes = 0;
   }
 
   /** Returns how many ms to linger with this many pending bytes. 0 means upload now. */
-  waitFor(bytes: number): number {
-    const { objectBytes, uploadLookMs, uploadWaitMs } = this.#settings;
+  lingerMs(bytes: number): number {
+    const { objectBytes, uploadIdleMs, uploadWaitMs } = this.#config;
     if (bytes >= objectBytes) return 0;
-    if (this.#underWay > 0) return this.stalledInMs;
+    if (this.#inFlight > 0) return this.stalledInMs;
     const now = this.#clock.monotonic();
     if (now >= this.#sinceMs + uploadWaitMs) return 0;
-    if (now < this.#lookAtMs) return this.#lookAtMs - now;
+    if (now < this.#nextCheckMs) return this.#nextCheckMs - now;
     if (bytes <= this.#seenBytes) return 0;
     this.#seenBytes = bytes;
-    this.#lookAtMs = now + uploadLookMs;
-    return uploadLookMs;
+    this.#nextCheckMs = now + uploadIdleMs;
+    return uploadIdleMs;
   }
 }

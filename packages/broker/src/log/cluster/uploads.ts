@@ -9,9 +9,9 @@
 //   is done.
 import type { ObjectStore } from '@moldau/runtime';
 
-import type { BatchMemory } from '../batch-memory.ts';
-import { writeObject, type ObjectId, type ObjectIds } from './object-ids.ts';
-import type { Outage } from './outage.ts';
+import type { PooledBuffer } from '../batch-memory.ts';
+import { writeObject, type ObjectId, type ObjectIdAllocator } from './object-ids.ts';
+import type { OutageTracker } from './outage.ts';
 import type { Section } from './section.ts';
 
 export interface Upload {
@@ -21,25 +21,25 @@ export interface Upload {
   id: ObjectId | undefined;
   finished: boolean;
   /** Sections that were committed inline instead, with their retained buffers. */
-  readonly passed: Map<Section, readonly BatchMemory[]>;
+  readonly inlined: Map<Section, readonly PooledBuffer[]>;
 }
 
-export interface UploadParts {
+export interface UploadQueueDeps {
   readonly objects: ObjectStore;
-  readonly ids: ObjectIds;
-  readonly database: Outage;
-  readonly store: Outage;
+  readonly ids: ObjectIdAllocator;
+  readonly database: OutageTracker;
+  readonly store: OutageTracker;
   /** Called when an upload finishes. */
-  readonly finished: () => void;
+  readonly onFinished: () => void;
 }
 
-export class Uploads {
-  readonly #parts: UploadParts;
+export class UploadQueue {
+  readonly #deps: UploadQueueDeps;
   #uploads: Upload[] = [];
   #stopped = false;
 
-  constructor(parts: UploadParts) {
-    this.#parts = parts;
+  constructor(deps: UploadQueueDeps) {
+    this.#deps = deps;
   }
 
   get count(): number {
@@ -49,7 +49,7 @@ export class Uploads {
   begin(sections: readonly Section[]): void {
     const length = sections.reduce((sum, section) => sum + section.length, 0);
     for (const { member } of sections) member.uploads += 1;
-    const upload: Upload = { sections, length, id: undefined, finished: false, passed: new Map() };
+    const upload: Upload = { sections, length, id: undefined, finished: false, inlined: new Map() };
     this.#uploads.push(upload);
     void this.#write(upload);
   }
@@ -65,9 +65,9 @@ export class Uploads {
 
   /** Call when the batches of these uploads have been committed or discarded. */
   done(uploads: readonly Upload[]): void {
-    for (const { sections, passed } of uploads) {
-      for (const section of sections) if (!passed.has(section)) section.member.uploads -= 1;
-      for (const held of passed.values()) for (const memory of held) memory.release();
+    for (const { sections, inlined } of uploads) {
+      for (const section of sections) if (!inlined.has(section)) section.member.uploads -= 1;
+      for (const held of inlined.values()) for (const memory of held) memory.release();
     }
   }
 
@@ -75,18 +75,18 @@ export class Uploads {
    * Takes sections to commit inline instead of waiting for their upload. Only the next uncommitted section of
    * a partition qualifies.
    */
-  takeStuck(maxBytes: number, mostOfOne: number): Section[] {
+  takeStuck(maxBytes: number, maxPartitionBytes: number): Section[] {
     const taken: Section[] = [];
-    let room = maxBytes;
-    for (const { sections, passed } of this.#uploads) {
+    let availableBytes = maxBytes;
+    for (const { sections, inlined } of this.#uploads) {
       for (const section of sections) {
         const { member, from, length } = section;
-        if (member.gone || from !== member.tail.durable || length > Math.min(room, mostOfOne)) continue;
+        if (member.inactive || from !== member.tail.durable || length > Math.min(availableBytes, maxPartitionBytes)) continue;
         const held = section.buffers.flatMap((_, i) => member.tail.at(from + i).memory ?? []);
         for (const memory of held) memory.retain();
-        passed.set(section, held);
+        inlined.set(section, held);
         member.uploads -= 1;
-        room -= length;
+        availableBytes -= length;
         taken.push(section);
       }
     }
@@ -94,7 +94,7 @@ export class Uploads {
   }
 
   /** Returns uploads to the queue after a failed commit. Those with a lost ID are uploaded again. */
-  putBack(uploads: readonly Upload[], lost: ReadonlySet<string>): void {
+  requeue(uploads: readonly Upload[], lost: ReadonlySet<string>): void {
     this.#uploads.unshift(...uploads);
     for (const upload of uploads) {
       if (upload.id === undefined || !lost.has(upload.id.id)) continue;
@@ -109,20 +109,20 @@ export class Uploads {
   }
 
   async #write(upload: Upload): Promise<void> {
-    const { objects, ids, database, store, finished } = this.#parts;
-    const body = upload.sections.map(({ member, buffers }) => ({ partition: member.number, buffers }));
+    const { objects, ids, database, store, onFinished } = this.#deps;
+    const body = upload.sections.map(({ member, buffers }) => ({ partition: member.logId, buffers }));
     for (let attempt = 1; !this.#stopped; attempt++) {
       let outage = database;
       try {
-        if (upload.id === undefined || ids.isOld(upload.id)) upload.id = await ids.take();
+        if (upload.id === undefined || ids.isExpired(upload.id)) upload.id = await ids.allocate();
         outage = store;
         await writeObject(objects, ids, upload.id, body);
-        store.worked();
+        store.recordSuccess();
         upload.finished = true;
-        finished();
+        onFinished();
         return;
       } catch (error) {
-        await outage.pause(attempt, error);
+        await outage.backOff(attempt, error);
       }
     }
   }

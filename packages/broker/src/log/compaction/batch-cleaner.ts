@@ -10,48 +10,48 @@ import { batchIsControl, batchLastOffset, batchRecordCount } from '@moldau/proto
 import { RecordError } from '@moldau/protocol/records/record-error.ts';
 
 import type { AbortedTransaction } from '../aborted-transaction.ts';
-import { filterBatch, type FilterRules, type Filtered } from './batch-filter.ts';
-import { cursorOver, recordsOf } from './batch-records.ts';
+import { filterBatch, type FilterRules, type FilterResult } from './batch-filter.ts';
+import { openCursor, loadRecords } from './batch-records.ts';
 import type { KeyMap } from './key-map.ts';
-import type { Slices } from './slices.ts';
-import type { TransactionFates } from './transaction-fates.ts';
+import type { TimeSlicer } from './slices.ts';
+import type { TransactionOutcomes } from './transaction-fates.ts';
 
-export interface BatchCleanerParts {
-  readonly slices: Slices;
+export interface BatchCleanerDeps {
+  readonly slicer: TimeSlicer;
   /** Throws if the compaction must stop. */
-  readonly goOn: () => void;
+  readonly throwIfAborted: () => void;
   /** Called for the first unreadable batch. */
-  readonly unreadable: (error: Error) => void;
+  readonly onUnreadable: (error: Error) => void;
 }
 
 export class BatchCleaner {
-  readonly #parts: BatchCleanerParts;
-  #toldUnreadable = false;
+  readonly #deps: BatchCleanerDeps;
+  #reportedUnreadable = false;
 
-  constructor(parts: BatchCleanerParts) {
-    this.#parts = parts;
+  constructor(deps: BatchCleanerDeps) {
+    this.#deps = deps;
   }
 
   /**
    * Adds the batch's keys from offset `from` on to the map. If the map fills up, returns the offset of the
    * first record that did not fit.
    */
-  async note(
+  async mapKeys(
     bytes: Uint8Array,
     at: number,
     size: number,
     from: number,
     keys: KeyMap,
-    fates: TransactionFates,
+    outcomes: TransactionOutcomes,
   ): Promise<number | undefined> {
-    await this.#pace(size);
+    await this.#throttle(size);
     if (batchIsControl(bytes, at)) {
-      fates.onControl(bytes, at);
+      outcomes.onControl(bytes, at);
       return undefined;
     }
-    const counts =
-      !fates.onData(bytes, at) && batchLastOffset(bytes, at) >= from && batchRecordCount(bytes, at) > 0;
-    return counts ? this.#unlessUnreadable(() => this.#noteRecords(keys, bytes, at, from)) : undefined;
+    const shouldMap =
+      !outcomes.onData(bytes, at) && batchLastOffset(bytes, at) >= from && batchRecordCount(bytes, at) > 0;
+    return shouldMap ? this.#unlessUnreadable(() => this.#mapRecordKeys(keys, bytes, at, from)) : undefined;
   }
 
   /**
@@ -63,25 +63,25 @@ export class BatchCleaner {
     at: number,
     size: number,
     rules: FilterRules,
-    fates: TransactionFates,
-  ): Promise<{ readonly left: Filtered; readonly aborted: AbortedTransaction | undefined }> {
-    await this.#pace(size);
+    outcomes: TransactionOutcomes,
+  ): Promise<{ readonly filtered: FilterResult; readonly aborted: AbortedTransaction | undefined }> {
+    await this.#throttle(size);
     const { removable, aborted } = batchIsControl(bytes, at)
-      ? fates.onControl(bytes, at)
-      : { removable: fates.onData(bytes, at), aborted: undefined };
-    const left = await this.#unlessUnreadable(() =>
-      filterBatch(bytes, at, removable, rules, this.#parts.slices),
+      ? outcomes.onControl(bytes, at)
+      : { removable: outcomes.onData(bytes, at), aborted: undefined };
+    const filtered = await this.#unlessUnreadable(() =>
+      filterBatch(bytes, at, removable, rules, this.#deps.slicer),
     );
-    return { left: left ?? 'keep', aborted };
+    return { filtered: filtered ?? 'keep', aborted };
   }
 
-  async #noteRecords(keys: KeyMap, bytes: Uint8Array, at: number, from: number): Promise<number | undefined> {
-    const { slices } = this.#parts;
-    const records = await recordsOf(bytes, at);
+  async #mapRecordKeys(keys: KeyMap, bytes: Uint8Array, at: number, from: number): Promise<number | undefined> {
+    const { slicer } = this.#deps;
+    const records = await loadRecords(bytes, at);
     // Parse all records before mapping any key. An unreadable batch must not supersede older records.
-    for (const cursor = cursorOver(bytes, at, records); cursor.next();) if (slices.due) await slices.rest();
-    for (const cursor = cursorOver(bytes, at, records); cursor.next();) {
-      if (slices.due) await slices.rest();
+    for (const cursor = openCursor(bytes, at, records); cursor.next();) if (slicer.shouldYield) await slicer.yield();
+    for (const cursor = openCursor(bytes, at, records); cursor.next();) {
+      if (slicer.shouldYield) await slicer.yield();
       const { key } = cursor;
       if (key !== null && cursor.offset >= from && !keys.put(key, cursor.offset)) return cursor.offset;
     }
@@ -94,17 +94,17 @@ export class BatchCleaner {
       return await work();
     } catch (error) {
       if (!(error instanceof RecordError || error instanceof CompressionError)) throw error;
-      if (!this.#toldUnreadable) this.#parts.unreadable(error);
-      this.#toldUnreadable = true;
+      if (!this.#reportedUnreadable) this.#deps.onUnreadable(error);
+      this.#reportedUnreadable = true;
       return undefined;
     }
   }
 
-  async #pace(bytes: number): Promise<void> {
-    const { slices, goOn } = this.#parts;
-    goOn();
-    await slices.used(bytes);
-    if (slices.over) await slices.rest();
-    goOn();
+  async #throttle(bytes: number): Promise<void> {
+    const { slicer, throwIfAborted } = this.#deps;
+    throwIfAborted();
+    await slicer.throttle(bytes);
+    if (slicer.expired) await slicer.yield();
+    throwIfAborted();
   }
 }

@@ -21,15 +21,15 @@ import { readRecords } from '@moldau/protocol/records/record-reader.ts';
 import { buildBatch, type BatchOptions, type NewRecord } from '@moldau/protocol/records/record-writer.ts';
 import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
 
-import { Scratch, filterBatch, type FilterRules, type Filtered } from './batch-filter.ts';
+import { ScratchBuffer, filterBatch, type FilterRules, type FilterResult } from './batch-filter.ts';
 import { KeyMap } from './key-map.ts';
-import { Slices } from './slices.ts';
+import { TimeSlicer } from './slices.ts';
 
 const NOW = 1_000_000;
 const RETENTION = 5000;
 
 /** Builds filter rules with the given latest offset per key. */
-function rules(newest: Record<string, number>, more: Partial<FilterRules> = {}): FilterRules {
+function rules(newest: Record<string, number>, overrides: Partial<FilterRules> = {}): FilterRules {
   const keys = new KeyMap(10_000, 0.9);
   for (const [key, offset] of Object.entries(newest)) keys.put(Buffer.from(key), offset);
   return {
@@ -39,13 +39,13 @@ function rules(newest: Record<string, number>, more: Partial<FilterRules> = {}):
     nowMs: NOW,
     deleteRetentionMs: RETENTION,
     lastOfProducer: () => undefined,
-    scratch: new Scratch(),
-    ...more,
+    scratch: new ScratchBuffer(),
+    ...overrides,
   };
 }
 
-function filter(bytes: Uint8Array, by: FilterRules, removable = false): Promise<Filtered> {
-  return filterBatch(bytes, 0, removable, by, new Slices(new SimulatedClock(), () => Infinity));
+function filter(bytes: Uint8Array, filterRules: FilterRules, removable = false): Promise<FilterResult> {
+  return filterBatch(bytes, 0, removable, filterRules, new TimeSlicer(new SimulatedClock(), () => Infinity));
 }
 
 function record(key: string | null, value: string | null, timestamp = 500): NewRecord {
@@ -62,10 +62,10 @@ function batch(records: readonly NewRecord[], options: BatchOptions = {}): Uint8
   return buildBatch({ baseOffset: 10, leaderEpoch: 3, ...options, records });
 }
 
-function contentOf(left: Filtered): unknown[] {
-  assert(typeof left !== 'string', `expected a rewritten batch, got ${String(left)}`);
-  assert.equal(checkBatch(left, 0, left.length, 'log'), undefined);
-  return [...readRecords(left)].map(({ offset, timestamp, key, value, headers }) => [
+function decodeResult(result: FilterResult): unknown[] {
+  assert(typeof result !== 'string', `expected a rewritten batch, got ${String(result)}`);
+  assert.equal(checkBatch(result, 0, result.length, 'log'), undefined);
+  return [...readRecords(result)].map(({ offset, timestamp, key, value, headers }) => [
     offset,
     timestamp,
     key && Buffer.from(key).toString(),
@@ -93,26 +93,26 @@ describe('filterBatch on data', () => {
     ];
     for (const [codecId, codec] of (['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const).entries()) {
       const options = { codec, producerId: 7, producerEpoch: 2, baseSequence: 40, transactional: true };
-      const left = (await filter(batch(records, options), rules({ a: 50, b: 11, c: 13 }))) as Uint8Array;
-      assert.deepEqual(contentOf(left), [
+      const result = (await filter(batch(records, options), rules({ a: 50, b: 11, c: 13 }))) as Uint8Array;
+      assert.deepEqual(decodeResult(result), [
         [11, 700, 'b', '2', 1],
         [13, 100, 'c', '4', 1],
       ]);
       assert.deepEqual(
         [
-          batchLastOffset(left, 0),
-          batchLeaderEpoch(left, 0),
-          batchCodecId(left, 0),
-          batchMaxTimestamp(left, 0),
+          batchLastOffset(result, 0),
+          batchLeaderEpoch(result, 0),
+          batchCodecId(result, 0),
+          batchMaxTimestamp(result, 0),
         ],
         [13, 3, codecId, 700],
       );
       assert.deepEqual(
         [
-          batchProducerId(left, 0),
-          batchProducerEpoch(left, 0),
-          batchBaseSequence(left, 0),
-          batchIsTransactional(left, 0),
+          batchProducerId(result, 0),
+          batchProducerEpoch(result, 0),
+          batchBaseSequence(result, 0),
+          batchIsTransactional(result, 0),
         ],
         [7, 2, 40, true],
       );
@@ -125,7 +125,7 @@ describe('filterBatch on data', () => {
 
   it('keeps records beyond the mapped range', async () => {
     const bytes = batch([record('a', '1'), record('a', '2'), record(null, '3')]);
-    assert.deepEqual(contentOf(await filter(bytes, rules({ a: 50 }, { mappedTo: 11 }))), [
+    assert.deepEqual(decodeResult(await filter(bytes, rules({ a: 50 }, { mappedTo: 11 }))), [
       [11, 500, 'a', '2', 1],
       [12, 500, null, '3', 1],
     ]);
@@ -139,23 +139,23 @@ describe('filterBatch on data', () => {
       [10, 400, 'a', null, 1],
       [11, 700, 'b', '2', 1],
     ];
-    assert.deepEqual(contentOf(first), both);
+    assert.deepEqual(decodeResult(first), both);
     assert.equal(batchMaxTimestamp(first, 0), 700);
     const later = (nowMs: number) => filter(first, rules({ a: 10, b: 11 }, { nowMs }));
     assert.equal(await later(NOW + RETENTION - 1), 'keep');
     const last = (await later(NOW + RETENTION)) as Uint8Array;
-    assert.deepEqual(contentOf(last), both.slice(1));
+    assert.deepEqual(decodeResult(last), both.slice(1));
     assert.equal(batchDeleteHorizon(last, 0), NOW + RETENTION, 'the horizon is unchanged');
   });
 
   it('preserves LogAppendTime timestamps when setting a horizon', async () => {
     const bytes = batch([record('a', null, 400), record('b', '2', 700)], { logAppendTime: 9000 });
-    const left = (await filter(bytes, rules({}))) as Uint8Array;
+    const result = (await filter(bytes, rules({}))) as Uint8Array;
     assert.deepEqual(
-      [...readRecords(left)].map(({ timestamp }) => timestamp),
+      [...readRecords(result)].map(({ timestamp }) => timestamp),
       [9000, 9000],
     );
-    assert.equal(batchMaxTimestamp(left, 0), 9000);
+    assert.equal(batchMaxTimestamp(result, 0), 9000);
   });
 
   it('keeps the header of an active producer\'s last batch', async () => {
@@ -168,29 +168,29 @@ describe('filterBatch on data', () => {
     const last = (lastDataOffset: number, epoch = 2) =>
       rules({ a: 50 }, { lastOfProducer: () => ({ lastDataOffset, epoch }) });
     assert.equal(await filter(bytes, last(99)), 'drop');
-    const left = (await filter(bytes, last(10))) as Uint8Array;
-    assert.deepEqual(contentOf(left), []);
+    const result = (await filter(bytes, last(10))) as Uint8Array;
+    assert.deepEqual(decodeResult(result), []);
     assert.deepEqual(
       [
-        batchRecordCount(left, 0),
-        left.length,
-        batchLastOffset(left, 0),
-        batchBaseSequence(left, 0),
-        batchProducerEpoch(left, 0),
+        batchRecordCount(result, 0),
+        result.length,
+        batchLastOffset(result, 0),
+        batchBaseSequence(result, 0),
+        batchProducerEpoch(result, 0),
       ],
       [0, 61, 10, 40, 2],
     );
     assert.deepEqual(
-      [batchMaxTimestamp(left, 0), batchBaseTimestamp(left, 0), batchCodecId(left, 0)],
+      [batchMaxTimestamp(result, 0), batchBaseTimestamp(result, 0), batchCodecId(result, 0)],
       [500, -1, 0],
     );
-    assert.equal(await filter(left, last(10)), 'keep', 'kept by the next compaction');
-    assert.equal(await filter(left, last(99)), 'drop', 'dropped once the producer has a newer batch');
+    assert.equal(await filter(result, last(10)), 'keep', 'kept by the next compaction');
+    assert.equal(await filter(result, last(99)), 'drop', 'dropped once the producer has a newer batch');
   });
 
   it('keeps the header of the last batch in the compacted range', async () => {
-    const left = (await filter(batch([record('a', '1')]), rules({ a: 50 }, { endOffset: 11 }))) as Uint8Array;
-    assert.equal(batchRecordCount(left, 0), 0);
+    const result = (await filter(batch([record('a', '1')]), rules({ a: 50 }, { endOffset: 11 }))) as Uint8Array;
+    assert.equal(batchRecordCount(result, 0), 0);
   });
 
   it('drops the data of an aborted transaction', async () => {
@@ -214,22 +214,22 @@ describe('filterBatch on markers', () => {
   });
 
   it('drops a marker delete.retention.ms after its data was removed', async () => {
-    const left = (await filter(marker(), rules({}), true)) as Uint8Array;
-    assert.equal(batchRecordCount(left, 0), 1);
-    assert.equal(batchDeleteHorizon(left, 0), NOW + RETENTION);
-    assert.equal(await filter(left, rules({}, { nowMs: NOW + RETENTION - 1 }), true), 'keep');
-    assert.equal(await filter(left, rules({}, { nowMs: NOW + RETENTION }), true), 'drop');
+    const result = (await filter(marker(), rules({}), true)) as Uint8Array;
+    assert.equal(batchRecordCount(result, 0), 1);
+    assert.equal(batchDeleteHorizon(result, 0), NOW + RETENTION);
+    assert.equal(await filter(result, rules({}, { nowMs: NOW + RETENTION - 1 }), true), 'keep');
+    assert.equal(await filter(result, rules({}, { nowMs: NOW + RETENTION }), true), 'drop');
     assert.equal(
-      await filter(left, rules({}, { nowMs: NOW + RETENTION }), false),
+      await filter(result, rules({}, { nowMs: NOW + RETENTION }), false),
       'keep',
       'kept if the transaction still has data',
     );
   });
 
   it('keeps the header if it is the only record of the producer\'s epoch', async () => {
-    const left = (await filter(marker(), rules({}), true)) as Uint8Array;
+    const result = (await filter(marker(), rules({}), true)) as Uint8Array;
     const later = { nowMs: NOW + RETENTION, lastOfProducer: () => ({ lastDataOffset: -1, epoch: 2 }) };
-    const header = (await filter(left, rules({}, later), true)) as Uint8Array;
+    const header = (await filter(result, rules({}, later), true)) as Uint8Array;
     assert.equal(batchRecordCount(header, 0), 0);
     assert(!batchHasDeleteHorizon(header, 0));
   });

@@ -41,10 +41,10 @@ import { compress, compressAsync } from '@moldau/protocol/compression/compressio
 import type { RecordCursor } from '@moldau/protocol/records/record-reader.ts';
 import { varintSize, varlongSize, writeVarint, writeVarlong } from '@moldau/protocol/records/varint.ts';
 
-import type { LastOfProducer } from '../partition-log.ts';
-import { SMALL_BYTES, cursorOver, recordsOf } from './batch-records.ts';
+import type { ProducerLastRecord } from '../partition-log.ts';
+import { SYNC_COMPRESS_MAX_BYTES, openCursor, loadRecords } from './batch-records.ts';
 import type { KeyMap } from './key-map.ts';
-import type { Slices } from './slices.ts';
+import type { TimeSlicer } from './slices.ts';
 
 export interface FilterRules {
   readonly keys: KeyMap;
@@ -54,12 +54,12 @@ export interface FilterRules {
   readonly endOffset: number;
   readonly nowMs: number;
   readonly deleteRetentionMs: number;
-  lastOfProducer(producerId: number): LastOfProducer | undefined;
-  readonly scratch: Scratch;
+  lastOfProducer(producerId: number): ProducerLastRecord | undefined;
+  readonly scratch: ScratchBuffer;
 }
 
 /** A reusable buffer for building batches. It grows to fit the largest batch. */
-export class Scratch {
+export class ScratchBuffer {
   bytes = new Uint8Array(0);
 }
 
@@ -67,7 +67,7 @@ export class Scratch {
  * 'keep' leaves the batch unchanged and 'drop' removes it. Bytes are a replacement batch, valid until the
  * next batch is filtered.
  */
-export type Filtered = 'keep' | 'drop' | Uint8Array;
+export type FilterResult = 'keep' | 'drop' | Uint8Array;
 
 /**
  * Filters the batch at `at`.
@@ -80,30 +80,30 @@ export async function filterBatch(
   at: number,
   removable: boolean,
   rules: FilterRules,
-  slices: Slices,
-): Promise<Filtered> {
+  slicer: TimeSlicer,
+): Promise<FilterResult> {
   const control = batchIsControl(bytes, at);
   const horizon = batchDeleteHorizon(bytes, at);
-  const allGone = removable && (!control || (horizon !== undefined && horizon <= rules.nowMs));
+  const dropAll = removable && (!control || (horizon !== undefined && horizon <= rules.nowMs));
   const count = batchRecordCount(bytes, at);
-  if (allGone || count === 0) return nothingLeft(bytes, at, count, rules);
-  const records = await recordsOf(bytes, at);
+  if (dropAll || count === 0) return filterEmptyBatch(bytes, at, count, rules);
+  const records = await loadRecords(bytes, at);
   const flags = new Uint8Array(count);
   let kept = 0;
   let tombstones = false;
   let index = 0;
-  for (const cursor = cursorOver(bytes, at, records); cursor.next(); index++) {
-    if (slices.due) await slices.rest();
+  for (const cursor = openCursor(bytes, at, records); cursor.next(); index++) {
+    if (slicer.shouldYield) await slicer.yield();
     if (!control && !isKept(cursor, horizon, rules)) continue;
     flags[index] = 1;
     kept += 1;
     tombstones ||= !cursor.hasValue;
   }
-  if (kept === 0) return nothingLeft(bytes, at, count, rules);
+  if (kept === 0) return filterEmptyBatch(bytes, at, count, rules);
   const getsHorizon = horizon === undefined && (control ? removable : tombstones);
   if (kept === count && !getsHorizon) return 'keep';
   const newHorizon = getsHorizon ? rules.nowMs + rules.deleteRetentionMs : undefined;
-  return rewritten(bytes, at, cursorOver(bytes, at, records), flags, newHorizon, rules.scratch);
+  return rewriteBatch(bytes, at, openCursor(bytes, at, records), flags, newHorizon, rules.scratch);
 }
 
 function isKept(cursor: RecordCursor, horizon: number | undefined, rules: FilterRules): boolean {
@@ -113,12 +113,12 @@ function isKept(cursor: RecordCursor, horizon: number | undefined, rules: Filter
   return cursor.hasValue || horizon === undefined || rules.nowMs < horizon;
 }
 
-function nothingLeft(bytes: Uint8Array, at: number, count: number, rules: FilterRules): Filtered {
-  if (!headerStays(bytes, at, rules)) return 'drop';
-  return count === 0 ? 'keep' : emptied(bytes, at);
+function filterEmptyBatch(bytes: Uint8Array, at: number, count: number, rules: FilterRules): FilterResult {
+  if (!keepsHeader(bytes, at, rules)) return 'drop';
+  return count === 0 ? 'keep' : toEmptyBatch(bytes, at);
 }
 
-function headerStays(bytes: Uint8Array, at: number, rules: FilterRules): boolean {
+function keepsHeader(bytes: Uint8Array, at: number, rules: FilterRules): boolean {
   const lastOffset = batchLastOffset(bytes, at);
   if (lastOffset + 1 === rules.endOffset) return true;
   const producerId = batchProducerId(bytes, at);
@@ -132,7 +132,7 @@ function headerStays(bytes: Uint8Array, at: number, rules: FilterRules): boolean
 /**
  * Returns the batch's header without records. It preserves the offsets and the producer's sequence and epoch.
  */
-function emptied(bytes: Uint8Array, at: number): Uint8Array {
+function toEmptyBatch(bytes: Uint8Array, at: number): Uint8Array {
   return withHeader(new Uint8Array(RECORD_BATCH_OVERHEAD), bytes, at, {
     attributes: batchAttributes(bytes, at) & ~(CODEC_MASK | DELETE_HORIZON_FLAG),
     baseTimestamp: NO_TIMESTAMP,
@@ -142,13 +142,13 @@ function emptied(bytes: Uint8Array, at: number): Uint8Array {
 }
 
 /** Rebuilds the batch with only the flagged records, and sets the delete horizon if one is given. */
-async function rewritten(
+async function rewriteBatch(
   bytes: Uint8Array,
   at: number,
   cursor: RecordCursor,
   flags: Uint8Array,
   horizon: number | undefined,
-  scratch: Scratch,
+  scratch: ScratchBuffer,
 ): Promise<Uint8Array> {
   const records = new KeptRecords(horizon, scratch);
   for (const flag of flags) {
@@ -156,7 +156,7 @@ async function rewritten(
     if (flag === 1) records.add(cursor);
   }
   const codec = codecName(batchCodecId(bytes, at)) ?? 'none';
-  const batch = codec === 'none' ? records.batch : await compressed(codec, records.bytes);
+  const batch = codec === 'none' ? records.batch : await compressRecords(codec, records.bytes);
   const logAppendTime = batchTimestampType(bytes, at) === 'LogAppendTime';
   return withHeader(batch, bytes, at, {
     attributes: batchAttributes(bytes, at) | (horizon === undefined ? 0 : DELETE_HORIZON_FLAG),
@@ -167,9 +167,9 @@ async function rewritten(
 }
 
 /** Returns the compressed records, preceded by space for a batch header. */
-async function compressed(codec: CodecName, records: Uint8Array): Promise<Uint8Array> {
+async function compressRecords(codec: CodecName, records: Uint8Array): Promise<Uint8Array> {
   const stored =
-    records.length <= SMALL_BYTES ? compress(codec, records) : await compressAsync(codec, records);
+    records.length <= SYNC_COMPRESS_MAX_BYTES ? compress(codec, records) : await compressAsync(codec, records);
   const batch = new Uint8Array(RECORD_BATCH_OVERHEAD + stored.length);
   batch.set(stored, RECORD_BATCH_OVERHEAD);
   return batch;
@@ -183,11 +183,11 @@ class KeptRecords {
   count = 0;
   maxTimestamp = NO_TIMESTAMP;
   readonly #baseTimestamp: number | undefined;
-  readonly #scratch: Scratch;
+  readonly #scratch: ScratchBuffer;
   #end = RECORD_BATCH_OVERHEAD;
 
   /** @param baseTimestamp the new base timestamp, or undefined if it is unchanged */
-  constructor(baseTimestamp: number | undefined, scratch: Scratch) {
+  constructor(baseTimestamp: number | undefined, scratch: ScratchBuffer) {
     this.#baseTimestamp = baseTimestamp;
     this.#scratch = scratch;
     this.#reserve(0);
@@ -208,7 +208,7 @@ class KeptRecords {
 
   add(cursor: RecordCursor): void {
     if (this.#baseTimestamp === undefined) this.#copy(cursor.raw);
-    else this.#moveTo(this.#baseTimestamp, cursor);
+    else this.#addRebased(this.#baseTimestamp, cursor);
     this.maxTimestamp = Math.max(this.maxTimestamp, cursor.timestamp);
     this.count += 1;
   }
@@ -219,15 +219,15 @@ class KeptRecords {
     this.#end += raw.length;
   }
 
-  #moveTo(baseTimestamp: number, { timestamp, rawBehindTimestamp }: RecordCursor): void {
-    const size = 1 + varlongSize(timestamp - baseTimestamp) + rawBehindTimestamp.length;
+  #addRebased(baseTimestamp: number, { timestamp, rawAfterTimestamp }: RecordCursor): void {
+    const size = 1 + varlongSize(timestamp - baseTimestamp) + rawAfterTimestamp.length;
     this.#reserve(varintSize(size) + size);
     let at = writeVarint(this.#target, this.#end, size);
     // Record attributes are unused.
     this.#target[at++] = 0;
     at = writeVarlong(this.#target, at, timestamp - baseTimestamp);
-    this.#target.set(rawBehindTimestamp, at);
-    this.#end = at + rawBehindTimestamp.length;
+    this.#target.set(rawAfterTimestamp, at);
+    this.#end = at + rawAfterTimestamp.length;
   }
 
   #reserve(size: number): void {

@@ -18,13 +18,13 @@ export interface RecordBytes {
 }
 
 /** Larger record sets are compressed off the event loop. */
-export const SMALL_BYTES = 16 * 1024;
+export const SYNC_COMPRESS_MAX_BYTES = 16 * 1024;
 
 /**
  * Returns the decompressed records of the batch at `at`.
  * @throws CompressionError
  */
-export async function recordsOf(bytes: Uint8Array, at: number): Promise<RecordBytes> {
+export async function loadRecords(bytes: Uint8Array, at: number): Promise<RecordBytes> {
   const start = at + RECORD_BATCH_OVERHEAD;
   const end = at + batchSizeInBytes(bytes, at);
   const codec = batchCodecId(bytes, at);
@@ -38,6 +38,6 @@ export async function recordsOf(bytes: Uint8Array, at: number): Promise<RecordBy
 }
 
 /** Returns a new cursor over the records. */
-export function cursorOver(bytes: Uint8Array, at: number, records: RecordBytes): RecordCursor {
+export function openCursor(bytes: Uint8Array, at: number, records: RecordBytes): RecordCursor {
   return new RecordCursor(bytes, at, records.bytes, records.at, records.end);
 }

@@ -1,6 +1,6 @@
 // The log cleaner config, which applies to all logs of a store. Per-log options are in LogConfig.
 
-export interface CleanerSettings {
+export interface CleanerConfig {
   /** `log.cleaner.enable`. */
   readonly enabled: boolean;
   /** `log.cleaner.dedupe.buffer.size`: the size of the key map. Each key takes 24 bytes. */
@@ -13,7 +13,7 @@ export interface CleanerSettings {
   readonly backoffMs: number;
 }
 
-export const DEFAULT_CLEANER_SETTINGS: CleanerSettings = {
+export const DEFAULT_CLEANER_CONFIG: CleanerConfig = {
   enabled: true,
   dedupeBufferBytes: 128 * 1024 * 1024,
   dedupeLoadFactor: 0.9,

@@ -15,7 +15,7 @@ import {
   batchSizeInBytes,
 } from '@moldau/protocol/records/batch-header.ts';
 import { checkBatch } from '@moldau/protocol/records/check-batch.ts';
-import { loggedMarker } from '../logged-marker.ts';
+import { readMarker } from '../logged-marker.ts';
 import { readRecords } from '@moldau/protocol/records/record-reader.ts';
 import { buildBatch, type BatchOptions } from '@moldau/protocol/records/record-writer.ts';
 
@@ -24,7 +24,7 @@ import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import type { AbortedTransaction } from '../aborted-transaction.ts';
 import type { LogConfig, PartitionLog } from '../partition-log.ts';
 import { recordsMaxTimestamp } from '../batch-check.ts';
-import { KB, TEST_CONFIG, basesOf, type Witness } from '../log-fixture.ts';
+import { KB, TEST_CONFIG, sliceBaseOffsets, type RecordingObserver } from '../log-fixture.ts';
 
 export const COMPACTED: LogConfig = {
   ...TEST_CONFIG,
@@ -52,7 +52,7 @@ interface WrittenBatch {
   /** The delete horizon of the batch's tombstones. */
   horizon: number | undefined;
   /** The records that survived the last compaction. */
-  left: readonly WrittenRecord[];
+  surviving: readonly WrittenRecord[];
 }
 
 export interface BatchSpec {
@@ -66,15 +66,15 @@ export interface BatchSpec {
 /** Appends to a log and tracks its expected content. */
 export class KeyedWriter {
   log: PartitionLog;
-  witness: Witness;
+  observer: RecordingObserver;
   readonly batches: WrittenBatch[] = [];
   readonly #sequences = new Map<number, number>();
   readonly #open = new Map<number, { first: number; batches: WrittenBatch[] }>();
   readonly #aborted: AbortedTransaction[] = [];
 
-  constructor(log: PartitionLog, witness: Witness) {
+  constructor(log: PartitionLog, observer: RecordingObserver) {
     this.log = log;
-    this.witness = witness;
+    this.observer = observer;
   }
 
   write(spec: BatchSpec): WrittenBatch {
@@ -111,16 +111,16 @@ export class KeyedWriter {
       transactional,
       aborted: false,
       horizon: undefined,
-      left: records,
+      surviving: records,
     };
     this.batches.push(batch);
     if (producerId >= 0) {
-      this.witness.lastOfProducers.set(producerId, { lastDataOffset: this.log.endOffset - 1, epoch: 0 });
+      this.observer.lastRecords.set(producerId, { lastDataOffset: this.log.endOffset - 1, epoch: 0 });
       if (transactional) {
         const open = this.#open.get(producerId) ?? { first: baseOffset, batches: [] };
         open.batches.push(batch);
         this.#open.set(producerId, open);
-        this.#stable();
+        this.#updateStableOffset();
       }
     }
     return batch;
@@ -145,34 +145,34 @@ export class KeyedWriter {
       }),
     );
     this.#open.delete(producerId);
-    this.#stable();
+    this.#updateStableOffset();
     if (type === 'abort' && open !== undefined) {
       for (const batch of open.batches) batch.aborted = true;
       const aborted = {
         producerId,
         firstOffset: open.first,
         lastOffset: offset,
-        lastStableOffset: Math.min(this.witness.stableEnd, offset + 1),
+        lastStableOffset: Math.min(this.observer.stableEnd, offset + 1),
       };
       this.#aborted.push(aborted);
-      this.log.noteAborted(aborted);
+      this.log.recordAborted(aborted);
     }
   }
 
   /** Switches to a reopened log and re-adds the aborted transactions, as a partition does during replay. */
-  reopened(log: PartitionLog, witness: Witness): void {
-    const restored = witness.events.findLast((event) => event.startsWith('restore'))!;
+  reopened(log: PartitionLog, observer: RecordingObserver): void {
+    const restored = observer.events.findLast((event) => event.startsWith('restore'))!;
     const from = Number(restored.slice(restored.lastIndexOf(' ')));
-    for (const [producerId, last] of this.witness.lastOfProducers)
-      witness.lastOfProducers.set(producerId, last);
-    witness.stableEnd = this.witness.stableEnd;
-    this.witness = witness;
+    for (const [producerId, last] of this.observer.lastRecords)
+      observer.lastRecords.set(producerId, last);
+    observer.stableEnd = this.observer.stableEnd;
+    this.observer = observer;
     this.log = log;
-    for (const aborted of this.#aborted) if (aborted.lastOffset >= from) log.noteAborted(aborted);
+    for (const aborted of this.#aborted) if (aborted.lastOffset >= from) log.recordAborted(aborted);
   }
 
-  #stable(): void {
-    this.witness.stableEnd = Math.min(Infinity, ...[...this.#open.values()].map(({ first }) => first));
+  #updateStableOffset(): void {
+    this.observer.stableEnd = Math.min(Infinity, ...[...this.#open.values()].map(({ first }) => first));
   }
 
   #append(bytes: Uint8Array): void {
@@ -191,7 +191,7 @@ export class KeyedWriter {
    * Updates the model for a compaction of the offsets below `cleanedTo` at `nowMs`. Returns the surviving
    * records.
    */
-  compacted(cleanedTo: number, nowMs: number, deleteRetentionMs: number): WrittenRecord[] {
+  applyCompaction(cleanedTo: number, nowMs: number, deleteRetentionMs: number): WrittenRecord[] {
     const newest = new Map<string, number>();
     for (const batch of this.batches) {
       if (batch.aborted) continue;
@@ -200,30 +200,30 @@ export class KeyedWriter {
     for (const batch of this.batches) {
       if (batch.baseOffset >= cleanedTo) continue;
       const { horizon } = batch;
-      batch.left = batch.left.filter(
+      batch.surviving = batch.surviving.filter(
         ({ key, value, offset }) =>
           offset >= cleanedTo ||
           (!batch.aborted &&
             newest.get(key) === offset &&
             (value !== null || horizon === undefined || nowMs < horizon)),
       );
-      if (horizon === undefined && batch.left.some(({ value }) => value === null))
+      if (horizon === undefined && batch.surviving.some(({ value }) => value === null))
         batch.horizon = nowMs + deleteRetentionMs;
     }
-    return this.left();
+    return this.surviving();
   }
 
-  left(): WrittenRecord[] {
-    return this.batches.flatMap(({ left }) => left);
+  surviving(): WrittenRecord[] {
+    return this.batches.flatMap(({ surviving }) => surviving);
   }
 
   /** The latest committed value of each key. */
   table(): Map<string, string> {
-    return tableOf(this.batches.filter(({ aborted }) => !aborted).flatMap(({ records }) => records));
+    return toTable(this.batches.filter(({ aborted }) => !aborted).flatMap(({ records }) => records));
   }
 }
 
-export function tableOf(records: readonly WrittenRecord[]): Map<string, string> {
+export function toTable(records: readonly WrittenRecord[]): Map<string, string> {
   const table = new Map<string, string>();
   for (const { key, value } of records) {
     if (value === null) table.delete(key);
@@ -252,19 +252,19 @@ export interface LogContent {
 }
 
 /** Advances simulated time until the promise settles. */
-export interface Runs {
+export interface SimulationRunner {
   run<T>(work: Promise<T>): Promise<T>;
 }
 
 /** Reads and validates the whole log in small fetches, as a consumer would. */
-export async function readContent(world: Runs, log: PartitionLog): Promise<LogContent> {
+export async function readContent(fixture: SimulationRunner, log: PartitionLog): Promise<LogContent> {
   const batches: StoredBatch[] = [];
   const records: WrittenRecord[] = [];
   const committed: WrittenRecord[] = [];
   const aborting = new Set<number>();
   for (let offset = log.startOffset; offset < log.durableEndOffset;) {
     const limits = { maxBytes: 600, atLeastOneBatch: true, upToOffset: Infinity };
-    const slice = await world.run(Promise.resolve(log.read(offset, limits)));
+    const slice = await fixture.run(Promise.resolve(log.read(offset, limits)));
     if (slice.byteLength === 0)
       throw new Error(`no data at offset ${offset}, but the log ends at ${log.durableEndOffset}`);
     const bytes = Buffer.concat(slice.buffers);
@@ -286,13 +286,13 @@ export async function readContent(world: Runs, log: PartitionLog): Promise<LogCo
         control,
         maxTimestamp: recordsMaxTimestamp(bytes, at),
       });
-      for (const { producerId, firstOffset, lastOffset: marker } of await world.run(
+      for (const { producerId, firstOffset, lastOffset: marker } of await fixture.run(
         Promise.resolve(log.abortedTransactions(baseOffset, lastOffset + 1)),
       )) {
         if (firstOffset <= lastOffset && marker >= baseOffset) aborting.add(producerId);
       }
       if (control) {
-        if (loggedMarker(bytes, at)?.committed === false) aborting.delete(producerId);
+        if (readMarker(bytes, at)?.committed === false) aborting.delete(producerId);
       } else {
         const found = [...readRecords(bytes, at)].map(({ offset, timestamp, key, value, headers }) => {
           if (Buffer.compare(headers[0]!.value!, key!) !== 0) throw new Error('headers were changed');
@@ -341,7 +341,7 @@ export function writeRandomly(writer: KeyedWriter, random: SeededRandom, steps: 
 }
 
 export interface CompactedRun {
-  readonly world: Runs;
+  readonly fixture: SimulationRunner;
   readonly writer: KeyedWriter;
   readonly random: SeededRandom;
   readonly log: PartitionLog;
@@ -349,15 +349,15 @@ export interface CompactedRun {
 
 /** Checks that the log matches the model, through sequential reads, random reads and timestamp lookups. */
 export async function checkContent(run: CompactedRun): Promise<LogContent> {
-  const { world, log, writer, random } = run;
-  const content = await readContent(world, log);
-  assert.deepEqual(content.records, writer.left());
+  const { fixture, log, writer, random } = run;
+  const content = await readContent(fixture, log);
+  assert.deepEqual(content.records, writer.surviving());
   assert.deepEqual(
     content.committed,
-    writer.batches.flatMap((batch) => (batch.aborted ? [] : batch.left)),
+    writer.batches.flatMap((batch) => (batch.aborted ? [] : batch.surviving)),
   );
-  assert.deepEqual(tableOf(content.committed), writer.table());
-  for (const [producerId, { lastDataOffset }] of writer.witness.lastOfProducers) {
+  assert.deepEqual(toTable(content.committed), writer.table());
+  for (const [producerId, { lastDataOffset }] of writer.observer.lastRecords) {
     const last = content.batches.findLast((batch) => batch.producerId === producerId && !batch.control);
     assert.equal(last?.lastOffset, lastDataOffset, `the last batch of producer ${producerId}`);
     assert(last.baseSequence >= 0);
@@ -365,10 +365,10 @@ export async function checkContent(run: CompactedRun): Promise<LogContent> {
   for (let i = 0; i < 10; i++) {
     const offset = random.integer(log.endOffset);
     const limits = { maxBytes: 1, atLeastOneBatch: true, upToOffset: Infinity };
-    const slice = await world.run(Promise.resolve(log.read(offset, limits)));
-    assert.equal(basesOf(slice)[0], content.batches.find((batch) => batch.lastOffset >= offset)?.baseOffset);
+    const slice = await fixture.run(Promise.resolve(log.read(offset, limits)));
+    assert.equal(sliceBaseOffsets(slice)[0], content.batches.find((batch) => batch.lastOffset >= offset)?.baseOffset);
     const timestamp = 1000 + offset;
-    const found = await world.run(log.findByTimestamp(timestamp));
+    const found = await fixture.run(log.findByTimestamp(timestamp));
     const expected = content.batches.find((batch) => batch.maxTimestamp >= timestamp);
     assert.equal(found?.baseOffset, expected?.baseOffset, `the first batch at or after timestamp ${timestamp}`);
   }

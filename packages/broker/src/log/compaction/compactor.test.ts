@@ -2,21 +2,21 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
 import { LogError } from '../partition-log.ts';
-import { Compactor, type CompactedLog } from './compactor.ts';
+import { Compactor, type CompactableLog } from './compactor.ts';
 
 const BACKOFF_MS = 1000;
 
 /** Returns how often a log is checked in ten rounds if the first check fails with this cause. */
-async function looksAfter(cause: string): Promise<number> {
+async function countChecksAfter(cause: string): Promise<number> {
   const scheduler = SimulatedScheduler.fromSeed(1);
-  let looks = 0;
-  const log: CompactedLog = {
+  let checks = 0;
+  const log: CompactableLog = {
     name: 'a-0',
     config: { compacts: true },
     closed: false,
     async dirtiness() {
-      looks += 1;
-      if (looks > 1) return { isDue: false, ratio: 0 };
+      checks += 1;
+      if (checks > 1) return { isDue: false, ratio: 0 };
       throw new LogError('IO', 'read failed', { cause: Object.assign(new Error(), { code: cause }) });
     },
     compact: () => assert.fail('no compaction is due'),
@@ -25,10 +25,10 @@ async function looksAfter(cause: string): Promise<number> {
   const compactor = new Compactor({ clock: scheduler.clock, logger: undefined, logs: () => [log], cleaner });
   await scheduler.runFor(10.5 * BACKOFF_MS);
   await scheduler.run(compactor.stop());
-  return looks;
+  return checks;
 }
 
 it('skips an unreadable log permanently, but retries after a database outage', async () => {
-  assert.equal(await looksAfter('NOT_FOUND'), 1);
-  assert.equal(await looksAfter('UNAVAILABLE'), 10);
+  assert.equal(await countChecksAfter('NOT_FOUND'), 1);
+  assert.equal(await countChecksAfter('UNAVAILABLE'), 10);
 });

@@ -6,12 +6,12 @@
 import { expiryNow, type Clock, type Timer } from '@moldau/runtime';
 
 import { isOutage } from '../is-outage.ts';
-import type { LogLogger } from '../log-logger.ts';
+import type { StorageLogger } from '../log-logger.ts';
 import { LogError, type CompactionResult, type LogConfig } from '../partition-log.ts';
-import type { CleanerSettings } from './cleaner-settings.ts';
+import type { CleanerConfig } from './cleaner-settings.ts';
 
 /** The view of a log that the compactor needs. */
-export interface CompactedLog {
+export interface CompactableLog {
   /** Used in log messages. */
   readonly name: string;
   readonly config: Pick<LogConfig, 'compacts'>;
@@ -27,24 +27,24 @@ export interface Dirtiness {
   readonly ratio: number;
 }
 
-export interface CompactorParts {
+export interface CompactorDeps {
   readonly clock: Clock;
-  readonly logger: LogLogger | undefined;
-  logs(): Iterable<CompactedLog>;
-  cleaner(): CleanerSettings;
+  readonly logger: StorageLogger | undefined;
+  logs(): Iterable<CompactableLog>;
+  cleaner(): CleanerConfig;
 }
 
 export class Compactor {
-  readonly #parts: CompactorParts;
+  readonly #deps: CompactorDeps;
   /** Logs whose compaction has failed. */
-  readonly #uncleanable = new WeakSet<CompactedLog>();
+  readonly #uncleanable = new WeakSet<CompactableLog>();
   #timer: Timer | undefined;
   #running: Promise<void> | undefined;
   #stopped = false;
 
-  constructor(parts: CompactorParts) {
-    this.#parts = parts;
-    this.#later();
+  constructor(deps: CompactorDeps) {
+    this.#deps = deps;
+    this.#schedule();
   }
 
   /** Stops scheduling and waits for the running compaction, which aborts soon after its log is closed. */
@@ -54,73 +54,73 @@ export class Compactor {
     await this.#running;
   }
 
-  #later(): void {
-    this.#timer = this.#parts.clock.setTimer(this.#parts.cleaner().backoffMs, () => {
+  #schedule(): void {
+    this.#timer = this.#deps.clock.setTimer(this.#deps.cleaner().backoffMs, () => {
       this.#running = this.#run().finally(() => {
         this.#running = undefined;
-        if (!this.#stopped) this.#later();
+        if (!this.#stopped) this.#schedule();
       });
     });
   }
 
   async #run(): Promise<void> {
     // Logs that failed or made no progress are not retried in this round.
-    const skipped = new Set<CompactedLog>();
-    while (!this.#stopped && this.#parts.cleaner().enabled) {
+    const skipped = new Set<CompactableLog>();
+    while (!this.#stopped && this.#deps.cleaner().enabled) {
       const dirtiest = await this.#dirtiest(skipped);
       if (dirtiest === undefined || this.#stopped) return;
       const log = dirtiest;
       try {
-        const begun = this.#parts.clock.monotonic();
-        const result = await log.compact(expiryNow(this.#parts.clock));
+        const startMs = this.#deps.clock.monotonic();
+        const result = await log.compact(expiryNow(this.#deps.clock));
         if (!result.compacted) skipped.add(log);
-        else this.#tell(log, result, this.#parts.clock.monotonic() - begun);
+        else this.#logResult(log, result, this.#deps.clock.monotonic() - startMs);
       } catch (error) {
         skipped.add(log);
-        if (this.#failed(log, error as Error)) return;
+        if (this.#handleError(log, error as Error)) return;
       }
     }
   }
 
-  async #dirtiest(skipped: ReadonlySet<CompactedLog>): Promise<CompactedLog | undefined> {
-    let dirtiest: CompactedLog | undefined;
-    let most = -1;
-    for (const log of this.#parts.logs()) {
+  async #dirtiest(skipped: ReadonlySet<CompactableLog>): Promise<CompactableLog | undefined> {
+    let dirtiest: CompactableLog | undefined;
+    let maxRatio = -1;
+    for (const log of this.#deps.logs()) {
       if (this.#stopped) return undefined;
       if (!log.config.compacts || log.closed || skipped.has(log) || this.#uncleanable.has(log)) continue;
       try {
-        const { isDue, ratio } = await log.dirtiness(expiryNow(this.#parts.clock));
-        if (!isDue || ratio <= most) continue;
+        const { isDue, ratio } = await log.dirtiness(expiryNow(this.#deps.clock));
+        if (!isDue || ratio <= maxRatio) continue;
         dirtiest = log;
-        most = ratio;
+        maxRatio = ratio;
       } catch (error) {
-        if (this.#failed(log, error as Error)) return undefined;
+        if (this.#handleError(log, error as Error)) return undefined;
       }
     }
     return dirtiest;
   }
 
   /** Handles a compaction error. Returns true if the round must end. */
-  #failed(log: CompactedLog, error: Error): boolean {
+  #handleError(log: CompactableLog, error: Error): boolean {
     const code = error instanceof LogError ? error.code : 'IO';
     if (log.closed) return false;
     // The engine has already logged the cause.
     if (code === 'FAILED' || code === 'CLOSED' || isOutage(error)) return true;
     if (code === 'NO_SPACE') {
-      this.#parts.logger?.warn(
+      this.#deps.logger?.warn(
         { event: 'compaction.no_space', partition: log.name, err: error }, 'not enough space for compaction, will retry',
       );
       return false;
     }
     this.#uncleanable.add(log);
-    this.#parts.logger?.warn(
+    this.#deps.logger?.warn(
       { event: 'compaction.failed', partition: log.name, err: error },
       'compaction failed, partition will not be compacted until restart',
     );
     return false;
   }
 
-  #tell(log: CompactedLog, result: CompactionResult, tookMs: number): void {
-    this.#parts.logger?.info?.({ event: 'compaction.completed', partition: log.name, ...result, tookMs }, 'log compacted');
+  #logResult(log: CompactableLog, result: CompactionResult, tookMs: number): void {
+    this.#deps.logger?.info?.({ event: 'compaction.completed', partition: log.name, ...result, tookMs }, 'log compacted');
   }
 }

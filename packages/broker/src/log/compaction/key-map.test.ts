@@ -5,13 +5,13 @@ import fc from 'fast-check';
 
 import { KEY_MAP_SLOT_BYTES, KeyMap } from './key-map.ts';
 
-const MANY = 1000 * KEY_MAP_SLOT_BYTES;
+const LARGE_MAP_BYTES = 1000 * KEY_MAP_SLOT_BYTES;
 
 describe('KeyMap', () => {
   it('returns the latest offset of every key, like a Map', () => {
     fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 3 }), { maxLength: 200 }), (keys) => {
-        const map = new KeyMap(MANY, 0.9);
+        const map = new KeyMap(LARGE_MAP_BYTES, 0.9);
         const model = new Map<string, number>();
         for (const [offset, key] of keys.entries()) {
           assert(map.put(key, offset));
@@ -35,15 +35,15 @@ describe('KeyMap', () => {
   });
 
   it('uses 24 bytes per slot and allocates no more than maxKeys needs', () => {
-    const stated = new KeyMap(2400, 0.5);
-    assert.deepEqual([stated.memoryBytes, stated.capacity], [2400, 50]);
+    const limited = new KeyMap(2400, 0.5);
+    assert.deepEqual([limited.memoryBytes, limited.capacity], [2400, 50]);
     const small = new KeyMap(128 * 1024 * 1024, 0.9, 10);
     assert(small.memoryBytes <= 14 * KEY_MAP_SLOT_BYTES);
     for (let i = 0; i < 10; i++) assert(small.put(Buffer.from(`key-${i}`), i));
   });
 
   it('supports offsets up to 2^53 and the empty key', () => {
-    const map = new KeyMap(MANY, 1);
+    const map = new KeyMap(LARGE_MAP_BYTES, 1);
     assert(map.put(new Uint8Array(0), Number.MAX_SAFE_INTEGER - 1));
     assert.equal(map.get(new Uint8Array(0)), Number.MAX_SAFE_INTEGER - 1);
   });

@@ -6,9 +6,9 @@ import type { Clock } from '@moldau/runtime';
 /** Longer slices would show up in request latency. */
 const SLICE_MS = 1;
 /** `shouldYield` reads the clock only once per this many records. */
-const RECORDS_PER_LOOK = 64;
+const RECORDS_PER_CLOCK_READ = 64;
 
-export class Slices {
+export class TimeSlicer {
   readonly #clock: Clock;
   readonly #bytesPerSecond: () => number;
   #endsAt: number;
@@ -25,30 +25,30 @@ export class Slices {
   }
 
   /** True if the slice has ended. Cheap enough to check for every record. */
-  get due(): boolean {
+  get shouldYield(): boolean {
     this.#records += 1;
-    if (this.#records < RECORDS_PER_LOOK) return false;
-    return this.over;
+    if (this.#records < RECORDS_PER_CLOCK_READ) return false;
+    return this.expired;
   }
 
   /** Like `shouldYield`, but always reads the clock. Check this for every batch. */
-  get over(): boolean {
+  get expired(): boolean {
     this.#records = 0;
     return this.#clock.monotonic() >= this.#endsAt;
   }
 
   /** Yields to the event loop and starts a new slice. */
-  async rest(): Promise<void> {
-    await this.#pause(0);
+  async yield(): Promise<void> {
+    await this.#sleep(0);
   }
 
   /** Accounts for `bytes` of I/O and sleeps as long as the rate limit requires. */
-  async used(bytes: number): Promise<void> {
+  async throttle(bytes: number): Promise<void> {
     this.#bytes += bytes;
     const dueMs = (this.#bytes / this.#bytesPerSecond()) * 1000;
     const earlyMs = dueMs - (this.#clock.monotonic() - this.#since);
     // Shorter sleeps are not worth a timer.
-    if (earlyMs >= 1) await this.#pause(earlyMs);
+    if (earlyMs >= 1) await this.#sleep(earlyMs);
     if (this.#bytes > 64 * 1024 * 1024 || dueMs === 0) this.#restart();
   }
 
@@ -57,7 +57,7 @@ export class Slices {
     this.#since = this.#clock.monotonic();
   }
 
-  async #pause(ms: number): Promise<void> {
+  async #sleep(ms: number): Promise<void> {
     await new Promise<void>((resolve) => this.#clock.setTimer(ms, resolve));
     this.#records = 0;
     this.#endsAt = this.#clock.monotonic() + SLICE_MS;

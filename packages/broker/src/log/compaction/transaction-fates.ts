@@ -13,23 +13,23 @@ import {
 } from '@moldau/protocol/records/batch-header.ts';
 
 import type { AbortedTransaction } from '../aborted-transaction.ts';
-import { loggedMarker } from '../logged-marker.ts';
+import { readMarker } from '../logged-marker.ts';
 
 interface OpenAborted {
   readonly transaction: AbortedTransaction;
   /** True once a batch of the transaction has been seen. */
-  met: boolean;
+  seen: boolean;
 }
 
-export class TransactionFates {
+export class TransactionOutcomes {
   /** The aborted transactions, sorted by first offset. */
-  readonly #ahead: AbortedTransaction[];
-  #nextAhead = 0;
+  readonly #upcoming: AbortedTransaction[];
+  #nextUpcoming = 0;
   readonly #openAborted = new Map<number, OpenAborted>();
   readonly #openCommitted = new Set<number>();
 
   constructor(aborted: readonly AbortedTransaction[]) {
-    this.#ahead = [...aborted].sort((a, b) => a.firstOffset - b.firstOffset);
+    this.#upcoming = [...aborted].sort((a, b) => a.firstOffset - b.firstOffset);
   }
 
   /** Processes a data batch. Returns true if it belongs to an aborted transaction. */
@@ -42,7 +42,7 @@ export class TransactionFates {
       this.#openCommitted.add(producerId);
       return false;
     }
-    aborted.met = true;
+    aborted.seen = true;
     return true;
   }
 
@@ -57,12 +57,12 @@ export class TransactionFates {
     this.#beginUpTo(batchLastOffset(bytes, at));
     // Emptied by an earlier compaction.
     if (batchRecordCount(bytes, at) === 0) return { removable: true, aborted: undefined };
-    const marker = loggedMarker(bytes, at);
+    const marker = readMarker(bytes, at);
     const producerId = batchProducerId(bytes, at);
     if (marker?.committed === false) {
       const open = this.#openAborted.get(producerId);
       this.#openAborted.delete(producerId);
-      return open?.met === true
+      return open?.seen === true
         ? { removable: false, aborted: open.transaction }
         : { removable: true, aborted: undefined };
     }
@@ -72,12 +72,12 @@ export class TransactionFates {
   }
 
   #beginUpTo(offset: number): void {
-    for (; this.#nextAhead < this.#ahead.length; this.#nextAhead++) {
-      const transaction = this.#ahead[this.#nextAhead]!;
+    for (; this.#nextUpcoming < this.#upcoming.length; this.#nextUpcoming++) {
+      const transaction = this.#upcoming[this.#nextUpcoming]!;
       if (transaction.firstOffset > offset) return;
       const open = this.#openAborted.get(transaction.producerId);
       if (open === undefined || open.transaction.lastOffset < transaction.firstOffset)
-        this.#openAborted.set(transaction.producerId, { transaction, met: false });
+        this.#openAborted.set(transaction.producerId, { transaction, seen: false });
     }
   }
 }

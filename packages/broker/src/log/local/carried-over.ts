@@ -14,8 +14,8 @@ import type { AppendedBatch, LogObserver } from '../partition-log.ts';
 import { Tail } from '../tail.ts';
 import type { CheckpointMember } from './checkpointer.ts';
 import type { LocalPartitionLog } from './partition/local-partition-log.ts';
-import { takeUp } from './partition/recover-partition.ts';
-import { WAL_FOLDER, walFileName, type WalFile } from './wal/wal-files.ts';
+import { addDurableBatch } from './partition/recover-partition.ts';
+import { WAL_DIRECTORY, walFileName, type WalFile } from './wal/wal-files.ts';
 import { FrameWriter } from './wal/wal-frame.ts';
 
 interface CarriedBatch {
@@ -23,7 +23,7 @@ interface CarriedBatch {
   readonly beginsSegment: boolean;
 }
 
-export class CarriedOver implements CheckpointMember {
+export class CarriedOverBatches implements CheckpointMember {
   readonly tail = new Tail();
   readonly #sequence: number;
   /** By partition key. */
@@ -32,7 +32,7 @@ export class CarriedOver implements CheckpointMember {
   /** @param sequence the sequence number of the frame */
   constructor(sequence: number, logs: ReadonlyMap<string, LocalPartitionLog>) {
     this.#sequence = sequence;
-    this.#batches = new Map(logs.entries().map(([key, log]) => [key, batchesOf(log)]));
+    this.#batches = new Map(logs.entries().map(([key, log]) => [key, unflushedBatches(log)]));
   }
 
   /** Keeps the frame needed while some logs are still unopened. Open logs report their own position. */
@@ -41,26 +41,26 @@ export class CarriedOver implements CheckpointMember {
   }
 
   /** Hands a newly opened log its batches. */
-  give(key: string, log: LocalPartitionLog, observer: LogObserver): void {
+  applyTo(key: string, log: LocalPartitionLog, observer: LogObserver): void {
     for (const { batch, beginsSegment } of this.#batches.get(key) ?? []) {
       observer.replay(batch.bytes, 0);
-      takeUp(log, batch, beginsSegment, this.#sequence);
+      addDurableBatch(log, batch, beginsSegment, this.#sequence);
     }
     this.#batches.delete(key);
   }
 
   /** Drops the batches of a removed partition. */
-  forget(key: string): void {
+  drop(key: string): void {
     this.#batches.delete(key);
   }
 
   // Only open logs can be flushed to segments.
   async flush(): Promise<void> {}
-  async settle(): Promise<void> {}
-  checkpointed(): void {}
+  async sync(): Promise<void> {}
+  onCheckpointed(): void {}
 }
 
-function batchesOf({ tail, state }: LocalPartitionLog): CarriedBatch[] {
+function unflushedBatches({ tail, state }: LocalPartitionLog): CarriedBatch[] {
   const batches: CarriedBatch[] = [];
   for (let i = tail.written; i < tail.end; i++) {
     const batch = tail.at(i);
@@ -73,9 +73,9 @@ function batchesOf({ tail, state }: LocalPartitionLog): CarriedBatch[] {
  * Durably writes the logs' unflushed batches as the first frame of a new WAL file.
  * @throws DiskError
  */
-export async function logAnew(
+export async function writeCarryOverFrame(
   disk: Disk,
-  storeFolder: string,
+  storeDirectory: string,
   logs: Iterable<LocalPartitionLog>,
   { sequence, epoch, fileNumber }: { sequence: number; epoch: number; fileNumber: number },
 ): Promise<WalFile> {
@@ -85,14 +85,14 @@ export async function logAnew(
   frame.begin(sequence, 0, epoch);
   for (const log of logs) {
     frame.batches(log);
-    for (const { batch, beginsSegment } of batchesOf(log)) frame.batch(batch, beginsSegment);
+    for (const { batch, beginsSegment } of unflushedBatches(log)) frame.batch(batch, beginsSegment);
   }
   const { buffers, byteLength } = frame.finish();
-  const folder = `${storeFolder}/${WAL_FOLDER}`;
-  await makeDurableDirectory(disk, folder);
-  const path = `${folder}/${walFileName(fileNumber)}`;
+  const directory = `${storeDirectory}/${WAL_DIRECTORY}`;
+  await makeDurableDirectory(disk, directory);
+  const path = `${directory}/${walFileName(fileNumber)}`;
   const file = await disk.open(path, { mode: 'create' });
   await file.writeDurably(buffers, 0);
-  await disk.syncDirectory(folder);
+  await disk.syncDirectory(directory);
   return { path, file, capacity: byteLength, epoch, end: byteLength, lastSequence: sequence };
 }

@@ -18,7 +18,7 @@ import { crc32c } from '@moldau/protocol/crc32c.ts';
 import { LogError, type PartitionId } from '../partition-log.ts';
 import type { EpochEntry } from '../leader-epochs.ts';
 import type { SegmentProgressState } from './segment/segment-progress.ts';
-import { readWhole, replaceWhole, writeHint } from '@moldau/runtime/small-files.ts';
+import { readFileIfExists, replaceFileAtomically, writeFileUnsynced } from '@moldau/runtime/small-files.ts';
 
 export interface PartitionCheckpoint {
   readonly id: PartitionId;
@@ -81,9 +81,9 @@ const FIRST_LINE = /^moldau-log-checkpoint 1 ([0-9a-f]{8})$/;
  * Returns undefined if there is no checkpoint, as in a new store.
  * @throws LogError `CORRUPT`
  */
-export async function readCheckpoint(disk: Disk, folder: string): Promise<Checkpoint | undefined> {
-  const path = `${folder}/${CHECKPOINT_FILE}`;
-  const content = await readWhole(disk, path);
+export async function readCheckpoint(disk: Disk, directory: string): Promise<Checkpoint | undefined> {
+  const path = `${directory}/${CHECKPOINT_FILE}`;
+  const content = await readFileIfExists(disk, path);
   if (content === undefined) return undefined;
   const lineEnd = content.indexOf(10);
   const crc = FIRST_LINE.exec(Buffer.from(content.subarray(0, Math.max(0, lineEnd))).toString('latin1'))?.[1];
@@ -97,28 +97,28 @@ export async function readCheckpoint(disk: Disk, folder: string): Promise<Checkp
 }
 
 /** The checkpoint is durable when this resolves. */
-export async function writeCheckpoint(disk: Disk, folder: string, checkpoint: Checkpoint): Promise<void> {
+export async function writeCheckpoint(disk: Disk, directory: string, checkpoint: Checkpoint): Promise<void> {
   const body = Buffer.from(`${JSON.stringify(checkpoint)}\n`);
   // New partition directories must be durable before a checkpoint refers to them.
-  await disk.syncDirectory(folder);
+  await disk.syncDirectory(directory);
   const crc = crc32c(body).toString(16).padStart(8, '0');
-  await replaceWhole(
+  await replaceFileAtomically(
     disk,
-    `${folder}/${CHECKPOINT_FILE}`,
+    `${directory}/${CHECKPOINT_FILE}`,
     Buffer.concat([Buffer.from(`moldau-log-checkpoint 1 ${crc}\n`), body]),
   );
   const stored = checkpoint.partitions.filter((partition) => partition.active !== undefined);
-  await writeHint(
+  await writeFileUnsynced(
     disk,
-    `${folder}/log-start-offset-checkpoint`,
+    `${directory}/log-start-offset-checkpoint`,
     offsetsFile(stored, (partition) => partition.startOffset),
   );
-  await writeHint(
+  await writeFileUnsynced(
     disk,
-    `${folder}/recovery-point-offset-checkpoint`,
+    `${directory}/recovery-point-offset-checkpoint`,
     offsetsFile(stored, (partition) => partition.endOffset),
   );
-  await disk.syncDirectory(folder);
+  await disk.syncDirectory(directory);
 }
 
 function offsetsFile(

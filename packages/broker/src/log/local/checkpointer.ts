@@ -12,12 +12,12 @@ import type { Disk } from '@moldau/runtime';
 import type { LogError } from '../partition-log.ts';
 import { writeCheckpoint, type PartitionCheckpoint, type RemovedPartition } from './checkpoint-file.ts';
 import type { GroupCommit } from './wal/group-commit.ts';
-import type { LocalLogSettings } from './settings.ts';
+import type { LocalLogConfig } from './settings.ts';
 import type { TailMemory, TailOwner } from '../tail-memory.ts';
 import type { WalFiles } from './wal/wal-files.ts';
 
 /** The size of the thread pool, less one thread for commits. */
-const SETTLE_PARALLEL = 3;
+const SYNC_CONCURRENCY = 3;
 
 /** The view of a partition that the checkpointer needs. */
 export interface CheckpointMember extends TailOwner {
@@ -26,15 +26,15 @@ export interface CheckpointMember extends TailOwner {
   /** Writes the committed batches to the segments. */
   flush(): Promise<void>;
   /** Flushes and fsyncs the segments. If `snapshot` is true, also writes a producer snapshot. */
-  settle(snapshot: boolean): Promise<void>;
+  sync(snapshot: boolean): Promise<void>;
   /** Called once a checkpoint that includes the synced state is durable. */
-  checkpointed(): void;
+  onCheckpointed(): void;
 }
 
-export interface CheckpointerParts {
+export interface CheckpointerDeps {
   readonly disk: Disk;
-  readonly folder: string;
-  readonly settings: LocalLogSettings;
+  readonly directory: string;
+  readonly config: LocalLogConfig;
   readonly memory: TailMemory<CheckpointMember>;
   readonly commit: GroupCommit;
   readonly wal: WalFiles;
@@ -47,54 +47,54 @@ export interface CheckpointerParts {
    */
   failure(): LogError | undefined;
   /** Returns an error if the engine has failed or the disk is full. Background work pauses meanwhile. */
-  refusal(): LogError | undefined;
+  writeError(): LogError | undefined;
 }
 
 export class Checkpointer {
-  readonly #parts: CheckpointerParts;
-  readonly #dirty = new Set<CheckpointMember>();
+  readonly #deps: CheckpointerDeps;
+  readonly #markDirty = new Set<CheckpointMember>();
   /** Callers that are waiting for a checkpoint, by the partition that it must cover. */
-  #wanted = new Map<
+  #waitersByLog = new Map<
     CheckpointMember | undefined,
     { resolve: () => void; reject: (error: unknown) => void }[]
   >();
   #flushing: Promise<void> | undefined;
   #running: Promise<void> | undefined;
-  #again = false;
+  #rerun = false;
   #stopped = false;
   #inTime: () => boolean = () => true;
   #removed: RemovedPartition[] = [];
   /** True if the checkpoint file is out of date, for example because a partition was removed. */
   changed = false;
 
-  constructor(parts: CheckpointerParts) {
-    this.#parts = parts;
+  constructor(deps: CheckpointerDeps) {
+    this.#deps = deps;
   }
 
-  dirty(log: CheckpointMember): void {
-    this.#dirty.add(log);
+  markDirty(log: CheckpointMember): void {
+    this.#markDirty.add(log);
   }
 
   /** Records that a partition was removed, so that recovery ignores its remaining WAL frames. */
-  forget(log: CheckpointMember, key: string): void {
-    this.#dirty.delete(log);
-    this.#removed.push({ key, sequence: this.#parts.commit.nextSequence });
+  recordRemoval(log: CheckpointMember, key: string): void {
+    this.#markDirty.delete(log);
+    this.#removed.push({ key, sequence: this.#deps.commit.nextSequence });
     this.changed = true;
   }
 
   /** Resolves once a checkpoint records all partition removals so far. */
-  covered(): Promise<void> {
-    return this.changed ? this.checkpointed(undefined) : Promise.resolve();
+  awaitRemovalsCheckpointed(): Promise<void> {
+    return this.changed ? this.awaitCheckpoint(undefined) : Promise.resolve();
   }
 
   /** Call after each commit. */
   committed(): void {
     if (this.#stopped) return;
-    const { settings, wal, commit } = this.#parts;
+    const { config, wal, commit } = this.#deps;
     if (this.#flushIsDue) this.flush();
-    const much =
-      wal.sealedBytes >= settings.walCheckpointBytes || commit.directBytes >= settings.directCheckpointBytes;
-    if (much || wal.full) this.start();
+    const isLargeEnough =
+      wal.sealedBytes >= config.walCheckpointBytes || commit.directBytes >= config.directCheckpointBytes;
+    if (isLargeEnough || wal.full) this.start();
   }
 
   /** Flushes tails to segments until the unwritten bytes are below half of `flushBytes`. */
@@ -107,10 +107,10 @@ export class Checkpointer {
   }
 
   get #flushIsDue(): boolean {
-    const { memory, settings } = this.#parts;
+    const { memory, config } = this.#deps;
     return (
-      this.#parts.refusal() === undefined &&
-      memory.unwrittenBytes > settings.flushBytes &&
+      this.#deps.writeError() === undefined &&
+      memory.unwrittenBytes > config.flushBytes &&
       memory.oldestUnwritten !== undefined
     );
   }
@@ -119,17 +119,17 @@ export class Checkpointer {
   start(): void {
     if (this.#stopped) return;
     if (this.#running !== undefined) {
-      this.#again = true;
+      this.#rerun = true;
       return;
     }
     this.#running = this.#run(false)
       .catch(() => {})
       .finally(() => {
         this.#running = undefined;
-        if (this.#parts.failure() !== undefined) {
+        if (this.#deps.failure() !== undefined) {
           this.#rejectWaiters();
-        } else if (this.#again || this.#wanted.size > 0) {
-          this.#again = false;
+        } else if (this.#rerun || this.#waitersByLog.size > 0) {
+          this.#rerun = false;
           this.start();
         }
       });
@@ -139,11 +139,11 @@ export class Checkpointer {
    * Resolves once a checkpoint that covers all current data of `log` is durable. Without a log, any new
    * checkpoint suffices.
    */
-  checkpointed(log: CheckpointMember | undefined): Promise<void> {
+  awaitCheckpoint(log: CheckpointMember | undefined): Promise<void> {
     return new Promise((resolve, reject) => {
-      const waiters = this.#wanted.get(log) ?? [];
+      const waiters = this.#waitersByLog.get(log) ?? [];
       waiters.push({ resolve, reject });
-      this.#wanted.set(log, waiters);
+      this.#waitersByLog.set(log, waiters);
       if (this.#running === undefined) this.start();
     });
   }
@@ -165,83 +165,83 @@ export class Checkpointer {
   }
 
   async #flush(): Promise<void> {
-    const { memory, settings } = this.#parts;
+    const { memory, config } = this.#deps;
     try {
-      while (memory.unwrittenBytes > settings.flushBytes / 2) {
+      while (memory.unwrittenBytes > config.flushBytes / 2) {
         const log = memory.oldestUnwritten;
         if (log === undefined) return;
         await log.flush();
       }
     } catch (error) {
-      this.#parts.writeFailed(error);
+      this.#deps.writeFailed(error);
     }
   }
 
   async #run(everything: boolean): Promise<void> {
-    const { commit, wal, disk, folder, settings } = this.#parts;
-    const wanted = this.#wanted;
-    this.#wanted = new Map();
+    const { commit, wal, disk, directory, config } = this.#deps;
+    const waitersByLog = this.#waitersByLog;
+    this.#waitersByLog = new Map();
     try {
-      this.#refuseAfterFailure();
+      this.#throwIfFailed();
       // After many direct writes, cover all partitions. Otherwise cover only those that pin full WAL files.
-      const direct = commit.directBytes >= settings.directCheckpointBytes;
+      const direct = commit.directBytes >= config.directCheckpointBytes;
       const before = direct ? commit.nextSequence : wal.sealedUpTo;
       commit.directBytes = 0;
       const logs = new Set<CheckpointMember>();
-      for (const log of wanted.keys()) if (log !== undefined) logs.add(log);
-      for (const log of this.#dirty) {
+      for (const log of waitersByLog.keys()) if (log !== undefined) logs.add(log);
+      for (const log of this.#markDirty) {
         if (everything || (log.dirtyFrom !== 0 && log.dirtyFrom <= before)) logs.add(log);
       }
-      const due = everything || wanted.size > 0 || logs.size > 0 || this.changed || wal.sealedBytes > 0;
-      const settled = [...logs];
-      await this.#settle([...settled]);
-      this.#refuseAfterFailure();
+      const due = everything || waitersByLog.size > 0 || logs.size > 0 || this.changed || wal.sealedBytes > 0;
+      const synced = [...logs];
+      await this.#syncLogs([...synced]);
+      this.#throwIfFailed();
       if (due) {
         if (everything) wal.seal();
         let walSequence = commit.nextSequence;
-        for (const log of this.#dirty) {
-          if (log.dirtyFrom === 0) this.#dirty.delete(log);
+        for (const log of this.#markDirty) {
+          if (log.dirtyFrom === 0) this.#markDirty.delete(log);
           else walSequence = Math.min(walSequence, log.dirtyFrom);
         }
         this.changed = false;
         this.#removed = this.#removed.filter((removed) => removed.sequence > walSequence);
-        await wal.makeFolder();
-        await writeCheckpoint(disk, folder, {
+        await wal.ensureDirectory();
+        await writeCheckpoint(disk, directory, {
           walSequence,
           walEpoch: wal.epochFloor(walSequence),
-          partitions: this.#parts.partitions(),
+          partitions: this.#deps.partitions(),
           removed: this.#removed,
         });
-        for (const log of settled) log.checkpointed();
+        for (const log of synced) log.onCheckpointed();
         wal.release(walSequence);
       }
-      for (const waiters of wanted.values()) for (const waiter of waiters) waiter.resolve();
+      for (const waiters of waitersByLog.values()) for (const waiter of waiters) waiter.resolve();
     } catch (error) {
-      const reason = this.#parts.failure() ?? this.#parts.writeFailed(error);
-      for (const waiters of wanted.values()) for (const waiter of waiters) waiter.reject(reason);
+      const reason = this.#deps.failure() ?? this.#deps.writeFailed(error);
+      for (const waiters of waitersByLog.values()) for (const waiter of waiters) waiter.reject(reason);
       this.changed = true;
       throw reason;
     }
   }
 
   #rejectWaiters(): void {
-    const wanted = this.#wanted;
-    this.#wanted = new Map();
-    for (const waiters of wanted.values()) for (const waiter of waiters) waiter.reject(this.#parts.failure());
+    const waitersByLog = this.#waitersByLog;
+    this.#waitersByLog = new Map();
+    for (const waiters of waitersByLog.values()) for (const waiter of waiters) waiter.reject(this.#deps.failure());
   }
 
-  #refuseAfterFailure(): void {
-    const failure = this.#parts.failure();
+  #throwIfFailed(): void {
+    const failure = this.#deps.failure();
     if (failure !== undefined) throw failure;
   }
 
-  async #settle(logs: CheckpointMember[]): Promise<void> {
-    const goesOn = (): boolean => this.#inTime() && this.#parts.failure() === undefined;
-    const lane = async (): Promise<void> => {
-      for (let log = logs.pop(); log !== undefined && goesOn(); log = logs.pop()) {
-        await log.settle(true);
+  async #syncLogs(logs: CheckpointMember[]): Promise<void> {
+    const shouldContinue = (): boolean => this.#inTime() && this.#deps.failure() === undefined;
+    const worker = async (): Promise<void> => {
+      for (let log = logs.pop(); log !== undefined && shouldContinue(); log = logs.pop()) {
+        await log.sync(true);
       }
     };
-    await Promise.all(Array.from({ length: SETTLE_PARALLEL }, lane));
+    await Promise.all(Array.from({ length: SYNC_CONCURRENCY }, worker));
   }
 }

@@ -7,57 +7,57 @@
 import { DiskError, type Clock, type Disk, type Timer } from '@moldau/runtime';
 
 import { LogError } from '../partition-log.ts';
-import type { LocalLogSettings } from './settings.ts';
+import type { LocalLogConfig } from './settings.ts';
 
 export class DiskState {
   readonly #disk: Disk;
   readonly #clock: Clock;
-  readonly #folder: string;
-  readonly #settings: LocalLogSettings;
-  #refusal: LogError | undefined;
+  readonly #directory: string;
+  readonly #config: LocalLogConfig;
+  #writeError: LogError | undefined;
   #probe: Timer | undefined;
   #closed = false;
   /** Called once when the disk enters the failed state. */
   onFailed: (error: LogError) => void = () => {};
   onFull: (error: LogError) => void = () => {};
-  onRoom: () => void = () => {};
+  onSpaceAvailable: () => void = () => {};
 
-  constructor(disk: Disk, clock: Clock, folder: string, settings: LocalLogSettings) {
+  constructor(disk: Disk, clock: Clock, directory: string, config: LocalLogConfig) {
     this.#disk = disk;
     this.#clock = clock;
-    this.#folder = folder;
-    this.#settings = settings;
+    this.#directory = directory;
+    this.#config = config;
   }
 
   /** The reason that appends are rejected, or undefined if the disk is healthy. */
-  get refusal(): LogError | undefined {
-    return this.#refusal;
+  get writeError(): LogError | undefined {
+    return this.#writeError;
   }
 
   get failed(): boolean {
-    return this.#refusal?.code === 'FAILED';
+    return this.#writeError?.code === 'FAILED';
   }
 
   /** Classifies a failed write or fsync and updates the state. Returns the error to pass to waiters. */
   writeFailed(error: unknown): LogError {
-    if (this.#refusal?.code === 'FAILED') return this.#refusal;
+    if (this.#writeError?.code === 'FAILED') return this.#writeError;
     // Corruption takes only the affected partition offline.
     if (error instanceof LogError && (error.code === 'NO_SPACE' || error.code === 'DAMAGED')) return error;
-    if (error instanceof DiskError && error.code === 'NO_SPACE') return this.#full(error);
-    const refusal = new LogError(
+    if (error instanceof DiskError && error.code === 'NO_SPACE') return this.#enterFullState(error);
+    const writeError = new LogError(
       'FAILED',
-      `Writing to ${this.#folder} failed: ${(error as Error).message}. Unacknowledged writes were ` + 'discarded. Restart the broker to recover.',
+      `Writing to ${this.#directory} failed: ${(error as Error).message}. Unacknowledged writes were ` + 'discarded. Restart the broker to recover.',
       { cause: error },
     );
-    this.#refusal = refusal;
+    this.#writeError = writeError;
     this.#probe?.cancel();
-    this.onFailed(refusal);
-    return refusal;
+    this.onFailed(writeError);
+    return writeError;
   }
 
   /** Enters the full state at startup. */
-  beginFull(): void {
-    this.#full(new DiskError('NO_SPACE', this.#folder, 'no free space at startup'));
+  markFullAtStartup(): void {
+    this.#enterFullState(new DiskError('NO_SPACE', this.#directory, 'no free space at startup'));
   }
 
   close(): void {
@@ -65,35 +65,35 @@ export class DiskState {
     this.#probe?.cancel();
   }
 
-  #full(cause: DiskError): LogError {
-    if (this.#refusal !== undefined) return this.#refusal;
-    const refusal = new LogError('NO_SPACE', `The disk that holds ${this.#folder} is full: ${cause.message}`, {
+  #enterFullState(cause: DiskError): LogError {
+    if (this.#writeError !== undefined) return this.#writeError;
+    const writeError = new LogError('NO_SPACE', `The disk that holds ${this.#directory} is full: ${cause.message}`, {
       cause,
     });
-    this.#refusal = refusal;
-    this.#probeLater();
-    this.onFull(refusal);
-    return refusal;
+    this.#writeError = writeError;
+    this.#scheduleProbe();
+    this.onFull(writeError);
+    return writeError;
   }
 
-  #probeLater(): void {
+  #scheduleProbe(): void {
     if (this.#closed) return;
-    this.#probe = this.#clock.setTimer(this.#settings.diskFullProbeMs, () => void this.#look());
+    this.#probe = this.#clock.setTimer(this.#config.diskFullProbeMs, () => void this.#checkSpace());
   }
 
-  async #look(): Promise<void> {
+  async #checkSpace(): Promise<void> {
     let free = 0;
     try {
-      free = (await this.#disk.space(this.#folder)).free;
+      free = (await this.#disk.space(this.#directory)).free;
     } catch {
       // The next probe retries.
     }
-    if (this.#refusal?.code !== 'NO_SPACE') return;
-    if (free >= this.#settings.diskFullReserveBytes) {
-      this.#refusal = undefined;
-      this.onRoom();
+    if (this.#writeError?.code !== 'NO_SPACE') return;
+    if (free >= this.#config.diskFullReserveBytes) {
+      this.#writeError = undefined;
+      this.onSpaceAvailable();
     } else {
-      this.#probeLater();
+      this.#scheduleProbe();
     }
   }
 }

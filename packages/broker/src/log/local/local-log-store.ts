@@ -22,20 +22,20 @@ import {
   type PartitionId,
   type PartitionLog,
 } from '../partition-log.ts';
-import type { CarriedOver } from './carried-over.ts';
+import type { CarriedOverBatches } from './carried-over.ts';
 import type { PartitionCheckpoint } from './checkpoint-file.ts';
 import { Checkpointer, type CheckpointMember } from './checkpointer.ts';
-import { DEFAULT_CLEANER_SETTINGS, type CleanerSettings } from '../compaction/cleaner-settings.ts';
+import { DEFAULT_CLEANER_CONFIG, type CleanerConfig } from '../compaction/cleaner-settings.ts';
 import { Compactor } from '../compaction/compactor.ts';
 import { DiskState } from './disk-state.ts';
 import { GroupCommit } from './wal/group-commit.ts';
 import { LocalPartitionLog } from './partition/local-partition-log.ts';
-import type { LogLogger } from '../log-logger.ts';
+import type { StorageLogger } from '../log-logger.ts';
 import type { LogContext } from './log-context.ts';
-import { OpenFiles } from './segment/open-files.ts';
-import { partitionFolderName, removedFolderName } from './partition/partition-files.ts';
+import { FilePool } from './segment/open-files.ts';
+import { partitionDirectoryName, removedDirectoryName } from './partition/partition-files.ts';
 import {
-  NO_CONFIG,
+  RECOVERY_CONFIG,
   emptyCheckpoint,
   partitionKey,
   recoverStore,
@@ -43,25 +43,25 @@ import {
 } from './store-recovery.ts';
 import { ReadCache } from './segment/read-cache.ts';
 import { replayInto } from './partition/replay.ts';
-import { DEFAULT_LOCAL_LOG_SETTINGS, type LocalLogSettings } from './settings.ts';
-import { takeFolderAway } from './partition/remove-partition.ts';
+import { DEFAULT_LOCAL_LOG_CONFIG, type LocalLogConfig } from './settings.ts';
+import { removePartitionDirectory } from './partition/remove-partition.ts';
 import { SpaceReserve } from './space-reserve.ts';
 import { TailMemory } from '../tail-memory.ts';
-import { TopicNames } from './topic-names.ts';
+import { TopicNameIndex } from './topic-names.ts';
 import { WalFiles } from './wal/wal-files.ts';
 
 /** The delay between startup and the background check of partition files. */
-const LOOK_OVER_AFTER_MS = 1000;
+const FILE_CHECK_DELAY_MS = 1000;
 
 export interface LocalLogOptions {
   readonly disk: Disk;
   readonly clock: Clock;
   /** The store's directory. Created if missing. */
-  readonly folder: string;
-  readonly settings?: Partial<LocalLogSettings>;
+  readonly directory: string;
+  readonly config?: Partial<LocalLogConfig>;
   /** Returns the log cleaner config. Called on each use, so changes take effect immediately. */
-  readonly cleaner?: () => Partial<CleanerSettings>;
-  readonly logger?: LogLogger;
+  readonly cleaner?: () => Partial<CleanerConfig>;
+  readonly logger?: StorageLogger;
   /** Called once if a write or fsync fails. The broker must stop and recover by restarting. */
   readonly onFatal: (reason: LogError) => void;
 }
@@ -71,31 +71,31 @@ export interface LocalLogOptions {
  * @throws LogError `CORRUPT` or `IO`
  */
 export async function openLocalLogStore(options: LocalLogOptions): Promise<LocalLogStore> {
-  const settings = { ...DEFAULT_LOCAL_LOG_SETTINGS, ...options.settings };
-  const reserve = new SpaceReserve(options.disk, options.clock, options.folder, settings);
+  const config = { ...DEFAULT_LOCAL_LOG_CONFIG, ...options.config };
+  const reserve = new SpaceReserve(options.disk, options.clock, options.directory, config);
   const recover = async () => {
     // Create the directory now, because DescribeLogDirs may query its disk before the first append.
-    await makeDurableDirectory(options.disk, options.folder);
+    await makeDurableDirectory(options.disk, options.directory);
     await reserve.release();
-    const recovered = await recoverStore({ ...options, settings });
+    const recovered = await recoverStore({ ...options, config });
     const isNew = recovered.nextSequence === 1;
-    return { recovered, isFull: !isNew && (await reserve.isMissed()) };
+    return { recovered, isFull: !isNew && (await reserve.isMissingOnFullDisk()) };
   };
   const { recovered, isFull } = await recover().catch((error: unknown) => {
     throw error instanceof LogError
       ? error
-      : new LogError('IO', `Cannot recover the log in ${options.folder}: ${(error as Error).message}`, {
+      : new LogError('IO', `Cannot recover the log in ${options.directory}: ${(error as Error).message}`, {
           cause: error,
         });
   });
-  return new LocalLogStore(options, settings, recovered, reserve, isFull);
+  return new LocalLogStore(options, config, recovered, reserve, isFull);
 }
 
 export class LocalLogStore implements LogStore {
   readonly #options: LocalLogOptions;
-  readonly #settings: LocalLogSettings;
+  readonly #config: LocalLogConfig;
   readonly #memory: TailMemory<CheckpointMember>;
-  readonly #files: OpenFiles;
+  readonly #files: FilePool;
   readonly #wal: WalFiles;
   readonly #commit: GroupCommit;
   readonly #disk: DiskState;
@@ -105,75 +105,75 @@ export class LocalLogStore implements LogStore {
   /** The latest checkpoint entry of each partition that is not open. */
   readonly #stored: Map<string, PartitionCheckpoint>;
   readonly #open = new Map<string, LocalPartitionLog>();
-  readonly #carried: CarriedOver | undefined;
-  readonly #names: TopicNames;
+  readonly #carried: CarriedOverBatches | undefined;
+  readonly #names: TopicNameIndex;
   #nextWalNumber = 1;
   #retention: Timer | undefined;
-  #lookOver: Timer | undefined;
+  #fileCheckTimer: Timer | undefined;
   readonly #compactor: Compactor;
   #closing: Promise<void> | undefined;
 
   constructor(
     options: LocalLogOptions,
-    settings: LocalLogSettings,
+    config: LocalLogConfig,
     recovered: RecoveredStore,
     reserve: SpaceReserve,
     isFull: boolean,
   ) {
-    const { disk, clock, folder } = options;
+    const { disk, clock, directory } = options;
     this.#options = options;
-    this.#settings = settings;
+    this.#config = config;
     this.#stored = recovered.partitions;
     this.#carried = recovered.carried;
-    this.#names = new TopicNames(this.#stored.values().map(({ id }) => id));
+    this.#names = new TopicNameIndex(this.#stored.values().map(({ id }) => id));
     this.#reserve = reserve;
-    this.#memory = new TailMemory(settings);
-    this.#files = new OpenFiles(disk, settings.maxOpenFiles);
-    this.#wal = new WalFiles(disk, folder, settings, {
+    this.#memory = new TailMemory(config);
+    this.#files = new FilePool(disk, config.maxOpenFiles);
+    this.#wal = new WalFiles(disk, directory, config, {
       nextEpoch: recovered.nextEpoch,
       nextFileNumber: recovered.nextFileNumber,
       free: recovered.files,
       sealed: recovered.sealed,
     });
-    this.#commit = new GroupCommit(clock, this.#wal, settings, {
+    this.#commit = new GroupCommit(clock, this.#wal, config, {
       nextSequence: recovered.nextSequence,
       durableSequence: recovered.nextSequence - 1,
     });
-    this.#disk = new DiskState(disk, clock, folder, settings);
+    this.#disk = new DiskState(disk, clock, directory, config);
     const writeFailed = (error: unknown): LogError => this.#disk.writeFailed(error);
     this.#checkpointer = new Checkpointer({
       disk,
-      folder,
-      settings,
+      directory,
+      config,
       memory: this.#memory,
       commit: this.#commit,
       wal: this.#wal,
       partitions: () => this.#checkpoints(),
       writeFailed,
-      failure: () => (this.#disk.failed ? this.#disk.refusal : undefined),
-      refusal: () => this.#disk.refusal,
+      failure: () => (this.#disk.failed ? this.#disk.writeError : undefined),
+      writeError: () => this.#disk.writeError,
     });
     this.#context = {
       disk,
       clock,
-      folder,
-      settings,
+      directory,
+      config,
       files: this.#files,
       memory: this.#memory,
-      cache: new ReadCache(settings),
+      cache: new ReadCache(config),
       commit: this.#commit,
       logger: options.logger,
-      cleaner: () => ({ ...DEFAULT_CLEANER_SETTINGS, ...options.cleaner?.() }),
-      refusal: () => this.#refusal(),
-      dirty: (log) => this.#checkpointer.dirty(log),
-      checkpointed: (log) => this.#checkpointer.checkpointed(log),
+      cleaner: () => ({ ...DEFAULT_CLEANER_CONFIG, ...options.cleaner?.() }),
+      appendError: () => this.#appendError(),
+      markDirty: (log) => this.#checkpointer.markDirty(log),
+      awaitCheckpoint: (log) => this.#checkpointer.awaitCheckpoint(log),
       writeFailed,
     };
-    this.#wire();
-    if (this.#carried !== undefined) this.#checkpointer.dirty(this.#carried);
-    if (isFull) this.#disk.beginFull();
-    this.#retentionLater();
-    this.#lookOverSoon();
+    this.#connectCallbacks();
+    if (this.#carried !== undefined) this.#checkpointer.markDirty(this.#carried);
+    if (isFull) this.#disk.markFullAtStartup();
+    this.#scheduleRetention();
+    this.#scheduleFileCheck();
     this.#compactor = new Compactor({
       clock,
       logger: options.logger,
@@ -208,21 +208,21 @@ export class LocalLogStore implements LogStore {
   }
 
   async open(id: PartitionId, config: LogConfig, observer: LogObserver): Promise<PartitionLog> {
-    this.#refuseWhenClosed();
+    this.#throwIfClosed();
     const key = partitionKey(id);
-    if (this.#open.has(key)) throw new LogError('FAILED', `The log ${partitionFolderName(id)} is already open.`);
-    await this.#names.take(id, () => this.#removeNamesakes(id));
+    if (this.#open.has(key)) throw new LogError('FAILED', `The log ${partitionDirectoryName(id)} is already open.`);
+    await this.#names.register(id, () => this.#removeStaleTopicPartitions(id));
     const checkpoint = this.#stored.get(key) ?? emptyCheckpoint(id);
     const log = new LocalPartitionLog(this.#context, this.#nextWalNumber++, checkpoint, config);
-    if (log.damage !== undefined) {
-      this.#options.logger?.error?.({ event: 'storage.partition_offline', partition: log.state.folder, err: log.damage }, 'partition is offline');
+    if (log.offlineError !== undefined) {
+      this.#options.logger?.error?.({ event: 'storage.partition_offline', partition: log.state.directory, err: log.offlineError }, 'partition is offline');
     } else {
       try {
         await replayInto(log.state, observer);
-        this.#carried?.give(key, log, observer);
+        this.#carried?.applyTo(key, log, observer);
       } catch (error) {
         // Take only this partition offline.
-        log.state.takeOut(error as Error);
+        log.state.takeOffline(error as Error);
       }
     }
     log.state.observer = observer;
@@ -232,7 +232,7 @@ export class LocalLogStore implements LogStore {
   }
 
   async remove(id: PartitionId): Promise<void> {
-    this.#refuseWhenClosed();
+    this.#throwIfClosed();
     const key = partitionKey(id);
     const log =
       this.#open.get(key) ??
@@ -240,7 +240,7 @@ export class LocalLogStore implements LogStore {
         this.#context,
         this.#nextWalNumber++,
         this.#stored.get(key) ?? emptyCheckpoint(id),
-        NO_CONFIG,
+        RECOVERY_CONFIG,
       );
     try {
       log.close();
@@ -248,35 +248,35 @@ export class LocalLogStore implements LogStore {
       // the log.
       while (log.tail.taken > log.tail.durable && !this.#disk.failed) await this.#commit.next();
       // The remaining batches will never be committed, so fail their waiters now.
-      log.discard(new LogError('CLOSED', `The log ${log.state.folder} was removed.`));
+      log.discard(new LogError('CLOSED', `The log ${log.state.directory} was removed.`));
       await log.detach();
       log.release();
-      await takeFolderAway(this.#options.disk, this.#options.folder, id);
+      await removePartitionDirectory(this.#options.disk, this.#options.directory, id);
     } catch (error) {
       throw this.#disk.writeFailed(error);
     } finally {
       this.#open.delete(key);
       this.#stored.delete(key);
-      this.#carried?.forget(key);
-      this.#names.give(id);
+      this.#carried?.drop(key);
+      this.#names.unregister(id);
     }
-    this.#checkpointer.forget(log, key);
+    this.#checkpointer.recordRemoval(log, key);
     // The WAL may still have frames of this partition. Until a checkpoint records the removal, an empty
     // marker directory makes recovery ignore them. If deleting the marker fails, the next startup deletes it.
     this.#checkpointer
-      .covered()
-      .then(() => this.#options.disk.removeTree(`${this.#options.folder}/${removedFolderName(id)}`))
+      .awaitRemovalsCheckpointed()
+      .then(() => this.#options.disk.removeTree(`${this.#options.directory}/${removedDirectoryName(id)}`))
       .catch(() => {});
   }
 
-  async stored(): Promise<readonly PartitionId[]> {
+  async listPartitions(): Promise<readonly PartitionId[]> {
     const ids = [...this.#stored.values()].map((checkpoint) => checkpoint.id);
     for (const log of this.#open.values()) if (log.endOffset > 0) ids.push(log.id);
     return ids;
   }
 
   space(): Promise<{ readonly free: number; readonly total: number }> {
-    return this.#options.disk.space(this.#options.folder);
+    return this.#options.disk.space(this.#options.directory);
   }
 
   close(): Promise<void> {
@@ -286,18 +286,18 @@ export class LocalLogStore implements LogStore {
 
   async #close(): Promise<void> {
     this.#retention?.cancel();
-    this.#lookOver?.cancel();
+    this.#fileCheckTimer?.cancel();
     this.#disk.close();
     while (!this.#commit.idle && !this.#disk.failed) await this.#commit.next();
     // Confirm the last frame as durable, in case there is no time to flush it to segments.
-    await this.#commit.mark();
+    await this.#commit.writeIdleMark();
     this.#commit.stop();
     for (const log of this.#open.values()) log.close();
     await this.#compactor.stop();
     if (this.#disk.failed || (this.#commit.untouched && !this.#checkpointer.changed)) {
       await this.#checkpointer.stop();
     } else {
-      const end = this.#options.clock.monotonic() + this.#settings.closeBudgetMs;
+      const end = this.#options.clock.monotonic() + this.#config.closeTimeoutMs;
       const inTime = (): boolean => this.#options.clock.monotonic() < end;
       await this.#checkpointer.finish(inTime);
       // Missing index entries are rebuilt from the segment later.
@@ -308,22 +308,22 @@ export class LocalLogStore implements LogStore {
     await this.#wal.close();
   }
 
-  #wire(): void {
+  #connectCallbacks(): void {
     this.#commit.onCommitted = () => {
-      this.#reserve.keep();
+      this.#reserve.ensure();
       this.#checkpointer.committed();
     };
     this.#commit.onFailure = (error) => {
       const reason = this.#disk.writeFailed(error);
       for (const log of this.#open.values()) log.discard(reason);
-      this.#commit.forgetWaiting();
+      this.#commit.clearPending();
     };
     this.#wal.onSealed = () => this.#checkpointer.committed();
     this.#disk.onFull = (reason) =>
-      this.#options.logger?.warn({ event: 'storage.disk_full', folder: this.#options.folder, err: reason }, 'disk is full, rejecting appends');
-    this.#disk.onRoom = () => {
+      this.#options.logger?.warn({ event: 'storage.disk_full', directory: this.#options.directory, err: reason }, 'disk is full, rejecting appends');
+    this.#disk.onSpaceAvailable = () => {
       this.#options.logger?.warn(
-        { event: 'storage.disk_space_available', folder: this.#options.folder },
+        { event: 'storage.disk_space_available', directory: this.#options.directory },
         'disk space is available again, accepting appends',
       );
       this.#checkpointer.start();
@@ -336,20 +336,20 @@ export class LocalLogStore implements LogStore {
     };
   }
 
-  #refusal(): LogError | undefined {
-    if (this.#disk.refusal !== undefined) return this.#disk.refusal;
+  #appendError(): LogError | undefined {
+    if (this.#disk.writeError !== undefined) return this.#disk.writeError;
     return this.#memory.exhausted
       ? new LogError(
           'NO_SPACE',
-          `${this.#memory.unwrittenBytes} bytes are waiting to be written to ${this.#options.folder}: ` + 'the disk is too slow',
+          `${this.#memory.unwrittenBytes} bytes are waiting to be written to ${this.#options.directory}: ` + 'the disk is too slow',
         )
       : undefined;
   }
 
-  #refuseWhenClosed(): void {
+  #throwIfClosed(): void {
     if (this.#closing !== undefined)
-      throw new LogError('CLOSED', `The log store in ${this.#options.folder} is closed.`);
-    if (this.#disk.failed) throw this.#disk.refusal!;
+      throw new LogError('CLOSED', `The log store in ${this.#options.directory} is closed.`);
+    if (this.#disk.failed) throw this.#disk.writeError!;
   }
 
   #checkpoints(): PartitionCheckpoint[] {
@@ -361,15 +361,15 @@ export class LocalLogStore implements LogStore {
     return checkpoints;
   }
 
-  async #removeNamesakes({ topic, topicId }: PartitionId): Promise<void> {
+  async #removeStaleTopicPartitions({ topic, topicId }: PartitionId): Promise<void> {
     const ids = [...this.#stored.values().map(({ id }) => id), ...this.#open.values().map(({ id }) => id)];
     for (const id of ids) if (id.topic === topic && id.topicId !== topicId) await this.remove(id);
   }
 
-  #retentionLater(): void {
-    this.#retention = this.#options.clock.setTimer(this.#settings.retentionCheckIntervalMs, () => {
+  #scheduleRetention(): void {
+    this.#retention = this.#options.clock.setTimer(this.#config.retentionCheckIntervalMs, () => {
       void this.#applyRetention().finally(() => {
-        if (this.#closing === undefined) this.#retentionLater();
+        if (this.#closing === undefined) this.#scheduleRetention();
       });
     });
   }
@@ -378,15 +378,15 @@ export class LocalLogStore implements LogStore {
    * Startup skips partitions that need no recovery. Check their files in the background once the broker is
    * serving.
    */
-  #lookOverSoon(): void {
-    this.#lookOver = this.#options.clock.setTimer(LOOK_OVER_AFTER_MS, () => void this.#lookOverAll());
+  #scheduleFileCheck(): void {
+    this.#fileCheckTimer = this.#options.clock.setTimer(FILE_CHECK_DELAY_MS, () => void this.#checkAllFiles());
   }
 
-  async #lookOverAll(): Promise<void> {
+  async #checkAllFiles(): Promise<void> {
     for (const log of this.#open.values()) {
       if (this.#closing !== undefined) return;
-      await log.lookOver().catch((error: unknown) => {
-        const details = { event: 'storage.partition_check_failed', partition: log.state.folder, err: error };
+      await log.checkFiles().catch((error: unknown) => {
+        const details = { event: 'storage.partition_check_failed', partition: log.state.directory, err: error };
         this.#options.logger?.warn(details, 'partition file check failed');
       });
     }
@@ -399,7 +399,7 @@ export class LocalLogStore implements LogStore {
         await log.applyRetention(now);
       } catch (error) {
         this.#options.logger?.warn(
-          { event: 'storage.retention_failed', partition: log.state.folder, err: error }, 'log retention failed',
+          { event: 'storage.retention_failed', partition: log.state.directory, err: error }, 'log retention failed',
         );
       }
     });

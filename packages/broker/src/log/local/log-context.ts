@@ -1,14 +1,14 @@
 // The components shared by all logs of a local store.
 import type { Clock, Disk } from '@moldau/runtime';
 
-import type { LogLogger } from '../log-logger.ts';
+import type { StorageLogger } from '../log-logger.ts';
 import type { LogError } from '../partition-log.ts';
-import type { CleanerSettings } from '../compaction/cleaner-settings.ts';
+import type { CleanerConfig } from '../compaction/cleaner-settings.ts';
 import type { CheckpointMember } from './checkpointer.ts';
 import type { CommitMember } from './wal/group-commit.ts';
-import type { OpenFiles } from './segment/open-files.ts';
+import type { FilePool } from './segment/open-files.ts';
 import type { ReadCache } from './segment/read-cache.ts';
-import type { LocalLogSettings } from './settings.ts';
+import type { LocalLogConfig } from './settings.ts';
 import type { TailMemory } from '../tail-memory.ts';
 
 /** The view of a log that commits and checkpoints need. */
@@ -17,9 +17,9 @@ export type LogMember = CommitMember & CheckpointMember;
 export interface LogContext {
   readonly disk: Disk;
   readonly clock: Clock;
-  readonly folder: string;
-  readonly settings: LocalLogSettings;
-  readonly files: OpenFiles;
+  readonly directory: string;
+  readonly config: LocalLogConfig;
+  readonly files: FilePool;
   readonly memory: TailMemory<CheckpointMember>;
   readonly cache: ReadCache;
   readonly commit: {
@@ -28,15 +28,15 @@ export interface LogContext {
     /** The sequence number of the next frame to become durable. */
     readonly nextSequence: number;
   };
-  readonly logger: LogLogger | undefined;
+  readonly logger: StorageLogger | undefined;
   /** Returns the current log cleaner config. */
-  cleaner(): CleanerSettings;
+  cleaner(): CleanerConfig;
   /** Returns an error if appends must be rejected because the disk is full or the engine has failed. */
-  refusal(): LogError | undefined;
+  appendError(): LogError | undefined;
   /** Records that the partition has data that no checkpoint covers. */
-  dirty(log: CheckpointMember): void;
+  markDirty(log: CheckpointMember): void;
   /** Resolves once a checkpoint that covers all current data of `log` is durable. */
-  checkpointed(log: CheckpointMember): Promise<void>;
+  awaitCheckpoint(log: CheckpointMember): Promise<void>;
   /** Reports a failed background write. The store then either waits for disk space or fails. */
   writeFailed(error: unknown): LogError;
 }

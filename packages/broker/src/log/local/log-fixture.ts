@@ -3,29 +3,29 @@ import type { Disk, DiskFile } from '@moldau/runtime';
 import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
 import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
 
-import { KB, TEST_CONFIG, TOPIC_ID, Witness } from '../log-fixture.ts';
+import { KB, TEST_CONFIG, TOPIC_ID, RecordingObserver } from '../log-fixture.ts';
 import type { LogConfig, LogError, PartitionLog } from '../partition-log.ts';
-import type { CleanerSettings } from '../compaction/cleaner-settings.ts';
+import type { CleanerConfig } from '../compaction/cleaner-settings.ts';
 import { openLocalLogStore, type LocalLogStore } from './local-log-store.ts';
-import type { LocalLogSettings } from './settings.ts';
+import type { LocalLogConfig } from './settings.ts';
 
 export {
   KB,
   OTHER_TOPIC_ID,
   TEST_CONFIG,
   TOPIC_ID,
-  Witness,
+  RecordingObserver,
   appendMany,
-  basesOf,
+  sliceBaseOffsets,
   batchAt,
   range,
   readAll,
-  type BatchShape,
+  type BatchOptions,
 } from '../log-fixture.ts';
 
-export const FOLDER = '/data/log';
+export const DIRECTORY = '/data/log';
 
-export class LogWorld {
+export class LocalLogFixture {
   readonly scheduler: SimulatedScheduler;
   disk: SimulatedDisk;
   store!: LocalLogStore;
@@ -35,38 +35,38 @@ export class LogWorld {
   /** Logged messages. */
   readonly warnings: string[] = [];
   readonly errors: string[] = [];
-  cleaner: Partial<CleanerSettings>;
+  cleaner: Partial<CleanerConfig>;
   readonly fatal: LogError[] = [];
-  readonly witnesses: Witness[] = [];
-  readonly #settings: Partial<LocalLogSettings>;
+  readonly observers: RecordingObserver[] = [];
+  readonly #config: Partial<LocalLogConfig>;
 
-  private constructor(seed: number, settings: Partial<LocalLogSettings>, cleaner: Partial<CleanerSettings>) {
+  private constructor(seed: number, config: Partial<LocalLogConfig>, cleaner: Partial<CleanerConfig>) {
     this.cleaner = cleaner;
     this.scheduler = SimulatedScheduler.fromSeed(seed);
     this.disk = new SimulatedDisk({ scheduler: this.scheduler });
-    this.#settings = { walFileBytes: 256 * KB, ...settings };
+    this.#config = { walFileBytes: 256 * KB, ...config };
   }
 
   static async start(
-    settings: Partial<LocalLogSettings> = {},
+    config: Partial<LocalLogConfig> = {},
     seed = 1,
-    cleaner: Partial<CleanerSettings> = {},
-  ): Promise<LogWorld> {
-    const world = new LogWorld(seed, settings, cleaner);
-    await world.openStore();
-    return world;
+    cleaner: Partial<CleanerConfig> = {},
+  ): Promise<LocalLogFixture> {
+    const fixture = new LocalLogFixture(seed, config, cleaner);
+    await fixture.openStore();
+    return fixture;
   }
 
   async openStore(): Promise<void> {
     this.store = await this.run(
       openLocalLogStore({
-        disk: recording(this.disk, (call) => {
+        disk: recordingDisk(this.disk, (call) => {
           this.calls.push(call);
           this.onCall();
         }),
         clock: this.scheduler.clock,
-        folder: FOLDER,
-        settings: this.#settings,
+        directory: DIRECTORY,
+        config: this.#config,
         cleaner: () => this.cleaner,
         logger: {
           warn: ({ err }, message) => this.warnings.push(err instanceof Error ? `${message}: ${err.message}` : message),
@@ -78,9 +78,9 @@ export class LogWorld {
   }
 
   async open(partition = 0, config: LogConfig = TEST_CONFIG, topicId = TOPIC_ID): Promise<PartitionLog> {
-    const witness = new Witness();
-    this.witnesses[partition] = witness;
-    return this.run(this.store.open({ topic: 'topic', topicId, partition }, config, witness));
+    const observer = new RecordingObserver();
+    this.observers[partition] = observer;
+    return this.run(this.store.open({ topic: 'topic', topicId, partition }, config, observer));
   }
 
   run<T>(work: Promise<T>): Promise<T> {
@@ -88,7 +88,7 @@ export class LogWorld {
   }
 
   /** Advances simulated time. The default is enough for one commit. */
-  settle(ms = 4): Promise<void> {
+  runFor(ms = 4): Promise<void> {
     return this.scheduler.runFor(ms);
   }
 
@@ -115,11 +115,11 @@ export class LogWorld {
 
   /** Counts the recorded disk operations that start with `call`. */
   count(call: string): number {
-    return this.calls.filter((made) => made.startsWith(call)).length;
+    return this.calls.filter((recorded) => recorded.startsWith(call)).length;
   }
 
   async content(path: string): Promise<Buffer> {
-    const file = await this.run(this.disk.open(`${FOLDER}/${path}`, { mode: 'read' }));
+    const file = await this.run(this.disk.open(`${DIRECTORY}/${path}`, { mode: 'read' }));
     const bytes = Buffer.alloc(await this.run(file.size()));
     await this.run(file.read(bytes, 0));
     await this.run(file.close());
@@ -127,42 +127,42 @@ export class LogWorld {
   }
 
   async overwrite(path: string, position: number, bytes: Uint8Array): Promise<void> {
-    const file = await this.run(this.disk.open(`${FOLDER}/${path}`, { mode: 'write' }));
+    const file = await this.run(this.disk.open(`${DIRECTORY}/${path}`, { mode: 'write' }));
     await this.run(file.writeDurably([bytes], position));
     await this.run(file.close());
   }
 
-  async names(folder = ''): Promise<string[]> {
-    const path = `${FOLDER}/${folder}`.replace(/\/$/, '');
+  async names(directory = ''): Promise<string[]> {
+    const path = `${DIRECTORY}/${directory}`.replace(/\/$/, '');
     if (!(await this.run(this.disk.exists(path)))) return [];
     return (await this.run(this.disk.list(path))).map((entry) => entry.name).sort();
   }
 }
 
 /** Wraps a disk to record every operation. */
-function recording(disk: Disk, called: (call: string) => void): Disk {
+function recordingDisk(disk: Disk, onCall: (call: string) => void): Disk {
   return new Proxy(disk, {
     get(target, property) {
       const value = Reflect.get(target, property) as unknown;
       if (typeof value !== 'function') return value;
       return (...args: unknown[]) => {
-        called(`${String(property)} ${String(args[0])}`);
+        onCall(`${String(property)} ${String(args[0])}`);
         const result = (value as (...args: unknown[]) => unknown).apply(target, args);
         return property === 'open'
-          ? (result as Promise<DiskFile>).then((file) => recordingFile(file, called))
+          ? (result as Promise<DiskFile>).then((file) => recordingFile(file, onCall))
           : result;
       };
     },
   });
 }
 
-function recordingFile(file: DiskFile, called: (call: string) => void): DiskFile {
+function recordingFile(file: DiskFile, onCall: (call: string) => void): DiskFile {
   return new Proxy(file, {
     get(target, property) {
       const value = Reflect.get(target, property) as unknown;
       if (typeof value !== 'function') return value;
       return (...args: unknown[]) => {
-        called(`${String(property)} ${file.path}`);
+        onCall(`${String(property)} ${file.path}`);
         return (value as (...args: unknown[]) => unknown).apply(target, args);
       };
     },

@@ -6,7 +6,7 @@
  */
 export type Durability = 'fsync' | 'os';
 
-export interface LocalLogSettings {
+export interface LocalLogConfig {
   readonly durability: Durability;
   /** The size of a preallocated WAL file. A larger frame gets a file of its own size. */
   readonly walFileBytes: number;
@@ -49,9 +49,9 @@ export interface LocalLogSettings {
    * Crash recovery flushes at most this many partitions to segments. If more are affected, their batches stay
    * in the WAL.
    */
-  readonly settledAtStart: number;
+  readonly maxFlushedAtStartup: number;
   /** The maximum time that shutdown spends flushing. Unflushed batches stay in the WAL. */
-  readonly closeBudgetMs: number;
+  readonly closeTimeoutMs: number;
   /** The size of the read cache. */
   readonly readCacheBytes: number;
   /** The minimum size of a segment read. */
@@ -72,7 +72,7 @@ export interface LocalLogSettings {
 
 const MB = 1024 * 1024;
 
-export const DEFAULT_LOCAL_LOG_SETTINGS: LocalLogSettings = {
+export const DEFAULT_LOCAL_LOG_CONFIG: LocalLogConfig = {
   durability: 'fsync',
   walFileBytes: 32 * MB,
   walMaxBytes: 1024 * MB,
@@ -87,8 +87,8 @@ export const DEFAULT_LOCAL_LOG_SETTINGS: LocalLogSettings = {
   directMaxPartitions: 4,
   directCheckpointBytes: 256 * MB,
   idleMarkMs: 50,
-  settledAtStart: 100,
-  closeBudgetMs: 2_000,
+  maxFlushedAtStartup: 100,
+  closeTimeoutMs: 2_000,
   readCacheBytes: 16 * MB,
   readAheadBytes: 1 * MB,
   verifyReads: true,

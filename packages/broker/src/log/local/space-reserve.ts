@@ -8,10 +8,10 @@
 // therefore never needs more space than is available.
 import type { Clock, Disk, Timer } from '@moldau/runtime';
 
-import type { LocalLogSettings } from './settings.ts';
+import type { LocalLogConfig } from './settings.ts';
 
 /** Delays the allocation, so that it does not compete with startup or the start of a benchmark. */
-const MAKE_AFTER_MS = 5000;
+const CREATE_DELAY_MS = 5000;
 /** The file grows by this much per step. */
 const STEP_BYTES = 1024 * 1024;
 /** The pause between steps, which leaves the disk to producers. */
@@ -20,41 +20,41 @@ const STEP_PAUSE_MS = 250;
 export class SpaceReserve {
   readonly #disk: Disk;
   readonly #clock: Clock;
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #path: string;
-  readonly #settings: LocalLogSettings;
+  readonly #config: LocalLogConfig;
   #timer: Timer | undefined;
   #growing: Promise<void> | undefined;
   #closed = false;
   /** True if the reserve exists or is being created. */
-  #kept = false;
+  #reserved = false;
 
-  constructor(disk: Disk, clock: Clock, folder: string, settings: LocalLogSettings) {
+  constructor(disk: Disk, clock: Clock, directory: string, config: LocalLogConfig) {
     this.#disk = disk;
     this.#clock = clock;
-    this.#folder = folder;
-    this.#path = `${folder}/reserve`;
-    this.#settings = settings;
+    this.#directory = directory;
+    this.#path = `${directory}/reserve`;
+    this.#config = config;
   }
 
   /** Call before recovery. Deletes the reserve if free space is low. */
   async release(): Promise<void> {
-    const { free } = await this.#disk.space(this.#folder);
-    if (free >= this.#settings.reserveBytes) return;
-    for (const path of [this.#path, this.#aside]) await this.#disk.remove(path);
+    const { free } = await this.#disk.space(this.#directory);
+    if (free >= this.#config.reserveBytes) return;
+    for (const path of [this.#path, this.#tempPath]) await this.#disk.remove(path);
   }
 
   /** Call after recovery. Returns true if there is no reserve and too little space to create one. */
-  async isMissed(): Promise<boolean> {
-    this.#kept = await this.#disk.exists(this.#path);
-    return !this.#kept && (await this.#disk.space(this.#folder)).free < this.#settings.diskFullReserveBytes;
+  async isMissingOnFullDisk(): Promise<boolean> {
+    this.#reserved = await this.#disk.exists(this.#path);
+    return !this.#reserved && (await this.#disk.space(this.#directory)).free < this.#config.diskFullReserveBytes;
   }
 
   /** Call after each commit. Starts creating the reserve if necessary. */
-  keep(): void {
-    if (this.#kept || this.#settings.reserveBytes === 0) return;
-    this.#kept = true;
-    this.#growLater(MAKE_AFTER_MS, STEP_BYTES);
+  ensure(): void {
+    if (this.#reserved || this.#config.reserveBytes === 0) return;
+    this.#reserved = true;
+    this.#scheduleGrow(CREATE_DELAY_MS, STEP_BYTES);
   }
 
   async close(): Promise<void> {
@@ -63,34 +63,34 @@ export class SpaceReserve {
     await this.#growing;
   }
 
-  #growLater(afterMs: number, size: number): void {
+  #scheduleGrow(afterMs: number, size: number): void {
     if (this.#closed) return;
     this.#timer = this.#clock.setTimer(afterMs, () => {
       this.#growing = this.#grow(size).catch(async () => {
         // The disk is full or failing. Leave the space to records, and retry after the next commit.
-        await this.#disk.remove(this.#aside).catch(() => {});
-        this.#kept = false;
+        await this.#disk.remove(this.#tempPath).catch(() => {});
+        this.#reserved = false;
       });
     });
   }
 
   async #grow(size: number): Promise<void> {
-    const { reserveBytes } = this.#settings;
-    const file = await this.#disk.open(this.#aside, { mode: 'create' });
+    const { reserveBytes } = this.#config;
+    const file = await this.#disk.open(this.#tempPath, { mode: 'create' });
     try {
       await file.allocate(Math.min(size, reserveBytes));
     } finally {
       await file.close();
     }
     if (size < reserveBytes) {
-      this.#growLater(STEP_PAUSE_MS, size + STEP_BYTES);
+      this.#scheduleGrow(STEP_PAUSE_MS, size + STEP_BYTES);
       return;
     }
-    await this.#disk.rename(this.#aside, this.#path);
-    await this.#disk.syncDirectory(this.#folder);
+    await this.#disk.rename(this.#tempPath, this.#path);
+    await this.#disk.syncDirectory(this.#directory);
   }
 
-  get #aside(): string {
+  get #tempPath(): string {
     return `${this.#path}.tmp`;
   }
 }

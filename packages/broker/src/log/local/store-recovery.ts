@@ -15,15 +15,15 @@ import type { Clock, Disk } from '@moldau/runtime';
 import { batchMaxTimestamp } from '@moldau/protocol/records/batch-header.ts';
 
 import { LogError, type LogConfig, type PartitionId } from '../partition-log.ts';
-import { isBatchOf } from './segment/batch-check.ts';
+import { matchesFrameEntry } from './segment/batch-check.ts';
 import { readCheckpoint, writeCheckpoint, type PartitionCheckpoint } from './checkpoint-file.ts';
-import { CarriedOver, logAnew } from './carried-over.ts';
-import { isDamage } from './partition/damage.ts';
+import { CarriedOverBatches, writeCarryOverFrame } from './carried-over.ts';
+import { isCorruption } from './partition/damage.ts';
 import { LocalPartitionLog } from './partition/local-partition-log.ts';
 import type { LogContext } from './log-context.ts';
-import { DEFAULT_CLEANER_SETTINGS } from '../compaction/cleaner-settings.ts';
-import { OpenFiles } from './segment/open-files.ts';
-import { offsetName, parseRemovedFolderName, partitionFolderName } from './partition/partition-files.ts';
+import { DEFAULT_CLEANER_CONFIG } from '../compaction/cleaner-settings.ts';
+import { FilePool } from './segment/open-files.ts';
+import { offsetName, parseRemovedDirectoryName, partitionDirectoryName } from './partition/partition-files.ts';
 import { ReadCache } from './segment/read-cache.ts';
 import {
   beginRecovery,
@@ -32,15 +32,15 @@ import {
   resumeAt,
   rewriteSegment,
 } from './partition/recover-partition.ts';
-import type { LocalLogSettings } from './settings.ts';
-import { sideBySide } from '../side-by-side.ts';
+import type { LocalLogConfig } from './settings.ts';
+import { forEachConcurrent } from '../side-by-side.ts';
 import { TailMemory } from '../tail-memory.ts';
-import { WAL_FOLDER, type WalFile } from './wal/wal-files.ts';
+import { WAL_DIRECTORY, type WalFile } from './wal/wal-files.ts';
 import type { FrameSection } from './wal/wal-frame.ts';
 import { scanWal, type ScannedFrame, type SegmentSection } from './wal/wal-scan.ts';
 
 /** Flushing is mostly waiting for the disk, so several partitions are flushed concurrently. */
-const WRITTEN_AT_ONCE = 16;
+const FLUSH_CONCURRENCY = 16;
 
 export interface RecoveredStore {
   readonly partitions: Map<string, PartitionCheckpoint>;
@@ -48,7 +48,7 @@ export interface RecoveredStore {
   readonly files: WalFile[];
   /** WAL files that hold carried-over batches. */
   readonly sealed: WalFile[];
-  readonly carried: CarriedOver | undefined;
+  readonly carried: CarriedOverBatches | undefined;
   readonly nextSequence: number;
   readonly nextEpoch: number;
   readonly nextFileNumber: number;
@@ -61,12 +61,12 @@ export interface RecoveredStore {
 export interface RecoveryOptions {
   readonly disk: Disk;
   readonly clock: Clock;
-  readonly folder: string;
-  readonly settings: LocalLogSettings;
+  readonly directory: string;
+  readonly config: LocalLogConfig;
 }
 
 /** The config used before the topic's config is known. No value in it affects recovery. */
-export const NO_CONFIG: LogConfig = {
+export const RECOVERY_CONFIG: LogConfig = {
   segmentBytes: Infinity,
   segmentMs: Infinity,
   segmentJitterMs: 0,
@@ -89,63 +89,63 @@ export function partitionKey(id: PartitionId): string {
 
 /** @throws DiskError, or LogError `CORRUPT`, in which case nothing was changed */
 export async function recoverStore(options: RecoveryOptions): Promise<RecoveredStore> {
-  const { disk, folder } = options;
-  const checkpoint = await readCheckpoint(disk, folder);
-  const removedFolders = await removedPartitions(disk, folder);
+  const { disk, directory } = options;
+  const checkpoint = await readCheckpoint(disk, directory);
+  const removedDirectories = await removedPartitions(disk, directory);
   const removed = new Set([
-    ...removedFolders.keys(),
+    ...removedDirectories.keys(),
     ...(checkpoint?.removed ?? []).map((partition) => partition.key),
   ]);
   const recovery = new StoreRecovery(options, checkpoint?.partitions ?? [], removed);
   const scanned = await scanWal({
     disk,
-    storeFolder: folder,
-    walFolder: `${folder}/${WAL_FOLDER}`,
+    storeDirectory: directory,
+    walDirectory: `${directory}/${WAL_DIRECTORY}`,
     fromSequence: checkpoint?.walSequence ?? 1,
     fromEpoch: checkpoint?.walEpoch ?? 1,
     checkSegment: (section, id) => recovery.checkSegment(section, id),
     segmentLost: (section, reason) => recovery.segmentLost(section, reason),
-    onFrame: (frame) => recovery.take(frame),
+    onFrame: (frame) => recovery.replayFrame(frame),
   });
   const carried = await recovery.finish();
   const { partitions, frames } = recovery;
   const { nextSequence: walSequence, nextEpoch: walEpoch, nextFileNumber } = scanned;
   const sealed: WalFile[] = [];
   if (carried.size > 0) {
-    const place = { sequence: walSequence, epoch: walEpoch, fileNumber: nextFileNumber };
-    sealed.push(await logAnew(disk, folder, carried.values(), place));
+    const position = { sequence: walSequence, epoch: walEpoch, fileNumber: nextFileNumber };
+    sealed.push(await writeCarryOverFrame(disk, directory, carried.values(), position));
   }
-  if (frames > 0 || scanned.torn || removedFolders.size > 0) {
-    await writeCheckpoint(disk, folder, {
+  if (frames > 0 || scanned.torn || removedDirectories.size > 0) {
+    await writeCheckpoint(disk, directory, {
       walSequence,
       walEpoch,
       partitions: [...partitions.values()],
       removed: [],
     });
   }
-  for (const path of removedFolders.values()) await disk.removeTree(path);
-  const more = sealed.length;
+  for (const path of removedDirectories.values()) await disk.removeTree(path);
+  const addedFiles = sealed.length;
   return {
     ...scanned,
-    files: await withoutSmall(disk, scanned.files, options.settings.walFileBytes),
-    nextSequence: walSequence + more,
-    nextEpoch: walEpoch + more,
-    nextFileNumber: nextFileNumber + more,
+    files: await dropUndersizedFiles(disk, scanned.files, options.config.walFileBytes),
+    nextSequence: walSequence + addedFiles,
+    nextEpoch: walEpoch + addedFiles,
+    nextFileNumber: nextFileNumber + addedFiles,
     partitions,
     frames,
     sealed,
-    carried: more === 0 ? undefined : new CarriedOver(walSequence, carried),
+    carried: addedFiles === 0 ? undefined : new CarriedOverBatches(walSequence, carried),
   };
 }
 
 /** Deletes undersized files, such as an earlier carry-over file, because they would never be reused. */
-async function withoutSmall(disk: Disk, files: readonly WalFile[], leastBytes: number): Promise<WalFile[]> {
+async function dropUndersizedFiles(disk: Disk, files: readonly WalFile[], minBytes: number): Promise<WalFile[]> {
   for (const { capacity, file, path } of files) {
-    if (capacity >= leastBytes) continue;
+    if (capacity >= minBytes) continue;
     await file.close();
     await disk.remove(path);
   }
-  return files.filter(({ capacity }) => capacity >= leastBytes);
+  return files.filter(({ capacity }) => capacity >= minBytes);
 }
 
 class StoreRecovery {
@@ -177,35 +177,35 @@ class StoreRecovery {
       if (!removed.has(key)) this.partitions.set(key, partition);
     }
     this.#removed = removed;
-    const { disk, clock, folder, settings } = options;
+    const { disk, clock, directory, config } = options;
     this.#context = {
       disk,
       clock,
-      folder,
-      settings,
-      files: new OpenFiles(disk, settings.maxOpenFiles),
-      memory: new TailMemory(settings),
-      cache: new ReadCache(settings),
+      directory,
+      config,
+      files: new FilePool(disk, config.maxOpenFiles),
+      memory: new TailMemory(config),
+      cache: new ReadCache(config),
       commit: { nextSequence: 1, add: () => {} },
       logger: undefined,
-      cleaner: () => DEFAULT_CLEANER_SETTINGS,
-      refusal: () => undefined,
-      dirty: () => {},
-      checkpointed: () => Promise.resolve(),
+      cleaner: () => DEFAULT_CLEANER_CONFIG,
+      appendError: () => undefined,
+      markDirty: () => {},
+      awaitCheckpoint: () => Promise.resolve(),
       writeFailed: (error) => new LogError('FAILED', String(error)),
     };
   }
 
-  async take({ header, body, partitions }: ScannedFrame): Promise<void> {
+  async replayFrame({ header, body, partitions }: ScannedFrame): Promise<void> {
     let at = 0;
     this.frames += 1;
     this.#lastSections = [];
     for (const section of header.sections) {
-      const id = partitions.get(section.number);
+      const id = partitions.get(section.walNumber);
       if (id === undefined) {
         throw new LogError(
           'CORRUPT',
-          `WAL frame ${header.sequence} refers to partition ${section.number}, which no frame defines.`,
+          `WAL frame ${header.sequence} refers to partition ${section.walNumber}, which no frame defines.`,
         );
       }
       const end =
@@ -215,9 +215,9 @@ class StoreRecovery {
       }
       at = end;
     }
-    const { memory, settings } = this.#context;
-    if (memory.unwrittenBytes <= settings.flushBytes) return;
-    await sideBySide(this.#unwritten, WRITTEN_AT_ONCE, (log) => log.flush());
+    const { memory, config } = this.#context;
+    if (memory.unwrittenBytes <= config.flushBytes) return;
+    await forEachConcurrent(this.#unwritten, FLUSH_CONCURRENCY, (log) => log.flush());
     this.#unwritten.clear();
   }
 
@@ -226,12 +226,12 @@ class StoreRecovery {
    * undefined.
    */
   async checkSegment(section: SegmentSection, id: PartitionId | undefined): Promise<string | undefined> {
-    if (id === undefined) return `partition ${section.number} is not defined`;
+    if (id === undefined) return `partition ${section.walNumber} is not defined`;
     if (this.#removed.has(partitionKey(id))) return undefined;
     // A checkpoint covers these batches, and compaction may have replaced the segment since.
     const covered = this.partitions.get(partitionKey(id))?.endOffset ?? 0;
     if (section.batches.every((batch) => batch.lastOffset < covered)) return undefined;
-    const path = `${this.#options.folder}/${partitionFolderName(id)}/${offsetName(section.segmentBase)}.log`;
+    const path = `${this.#options.directory}/${partitionDirectoryName(id)}/${offsetName(section.segmentBase)}.log`;
     if (!(await this.#options.disk.exists(path))) return `${path} is missing`;
     const file = await this.#options.disk.open(path, { mode: 'read' });
     const timestamps: number[] = [];
@@ -240,7 +240,7 @@ class StoreRecovery {
       let position = section.position;
       for (const batch of section.batches) {
         const bytes = new Uint8Array(batch.length);
-        if ((await file.read(bytes, position)) < bytes.length || !isBatchOf(bytes, 0, batch)) {
+        if ((await file.read(bytes, position)) < bytes.length || !matchesFrameEntry(bytes, 0, batch)) {
           return `the batch with offsets ${batch.baseOffset} to ${batch.lastOffset} in ${path} at byte ` + `${position} is corrupt`;
         }
         timestamps.push(batchMaxTimestamp(bytes, 0));
@@ -262,13 +262,13 @@ class StoreRecovery {
    */
   async finish(): Promise<ReadonlyMap<string, LocalPartitionLog>> {
     for (const { log, section } of this.#lastSections)
-      if (log.damage === undefined) await rewriteSegment(log.state, section);
+      if (log.offlineError === undefined) await rewriteSegment(log.state, section);
     const carried = new Map(this.#logs.entries().filter(([, log]) => this.#mayBeCarried(log)));
-    if (carried.size <= this.#context.settings.settledAtStart) carried.clear();
+    if (carried.size <= this.#context.config.maxFlushedAtStartup) carried.clear();
     for (const [key, log] of carried) this.partitions.set(key, log.state.checkpoint);
-    const settled = this.#logs.entries().filter(([key]) => !carried.has(key));
-    await sideBySide(settled, WRITTEN_AT_ONCE, async ([key, log]) => {
-      await log.settle(false);
+    const toSync = this.#logs.entries().filter(([key]) => !carried.has(key));
+    await forEachConcurrent(toSync, FLUSH_CONCURRENCY, async ([key, log]) => {
+      await log.sync(false);
       this.partitions.set(key, log.state.checkpoint);
       await log.writeAllIndexes();
       log.release();
@@ -280,7 +280,7 @@ class StoreRecovery {
   /** Returns true if the log's state consists only of its checkpoint and its in-memory batches. */
   #mayBeCarried(log: LocalPartitionLog): boolean {
     const { tail } = log;
-    return log.damage === undefined && !this.#changed.has(log) && tail.written === 0 && tail.end > 0;
+    return log.offlineError === undefined && !this.#changed.has(log) && tail.written === 0 && tail.end > 0;
   }
 
   async #apply(id: PartitionId, section: FrameSection, body: Uint8Array, sequence: number): Promise<void> {
@@ -295,8 +295,8 @@ class StoreRecovery {
           at += entry.length;
           if (entry.lastOffset < log.endOffset) continue;
           if (entry.baseOffset !== log.endOffset) {
-            const what = `${log.state.folder} ends at offset ${log.endOffset}, but WAL frame ${sequence} continues at ` + `${entry.baseOffset}. The offsets in between are missing.`;
-            log.state.takeOut(new LogError('CORRUPT', what));
+            const message = `${log.state.directory} ends at offset ${log.endOffset}, but WAL frame ${sequence} continues at ` + `${entry.baseOffset}. The offsets in between are missing.`;
+            log.state.takeOffline(new LogError('CORRUPT', message));
             resumeAt(log.state, entry.baseOffset);
           }
           recoverBatch(
@@ -319,16 +319,16 @@ class StoreRecovery {
 
   async #recoverSegment(log: LocalPartitionLog, section: SegmentSection, sequence: number): Promise<void> {
     const lost = this.#lost.get(section);
-    if (lost !== undefined) log.state.takeOut(new LogError('CORRUPT', `${lost}.`));
+    if (lost !== undefined) log.state.takeOffline(new LogError('CORRUPT', `${lost}.`));
     try {
-      if (log.damage === undefined)
+      if (log.offlineError === undefined)
         await recoverSegment(log, section, this.#timestamps.get(section) ?? [], sequence);
     } catch (error) {
-      if (!isDamage(error)) throw error;
-      log.state.takeOut(error);
+      if (!isCorruption(error)) throw error;
+      log.state.takeOffline(error);
     }
     this.#timestamps.delete(section);
-    if (log.damage === undefined) this.#lastSections.push({ log, section });
+    if (log.offlineError === undefined) this.#lastSections.push({ log, section });
     else resumeAt(log.state, (section.batches.at(-1)?.lastOffset ?? -1) + 1);
   }
 
@@ -340,7 +340,7 @@ class StoreRecovery {
         this.#context,
         this.#logs.size,
         this.partitions.get(key) ?? emptyCheckpoint(id),
-        NO_CONFIG,
+        RECOVERY_CONFIG,
       );
       beginRecovery(log.state);
       this.#logs.set(key, log);
@@ -365,12 +365,12 @@ export function emptyCheckpoint(id: PartitionId): PartitionCheckpoint {
  * Finds partitions whose removal was not checkpointed before a crash. Maps each partition key to its marker
  * directory.
  */
-async function removedPartitions(disk: Disk, folder: string): Promise<Map<string, string>> {
+async function removedPartitions(disk: Disk, directory: string): Promise<Map<string, string>> {
   const removed = new Map<string, string>();
-  if (!(await disk.exists(folder))) return removed;
-  for (const entry of await disk.list(folder)) {
-    const parsed = parseRemovedFolderName(entry.name);
-    if (parsed !== undefined) removed.set(partitionKey({ topic: '', ...parsed }), `${folder}/${entry.name}`);
+  if (!(await disk.exists(directory))) return removed;
+  for (const entry of await disk.list(directory)) {
+    const parsed = parseRemovedDirectoryName(entry.name);
+    if (parsed !== undefined) removed.set(partitionKey({ topic: '', ...parsed }), `${directory}/${entry.name}`);
   }
   return removed;
 }

@@ -7,13 +7,13 @@ interface Owner {
   /** Undefined if partitions of several topic IDs may exist. */
   readonly topicId: string | undefined;
   /** Resolves once the partitions of other topic IDs have been removed. */
-  readonly alone: Promise<void>;
+  readonly cleanup: Promise<void>;
   readonly partitions: Set<number>;
 }
 
 const DONE = Promise.resolve();
 
-export class TopicNames {
+export class TopicNameIndex {
   readonly #owners = new Map<string, Owner>();
 
   constructor(stored: Iterable<PartitionId>) {
@@ -27,29 +27,29 @@ export class TopicNames {
    * Registers a partition that is being opened.
    * @param removeOthers called once if partitions of another topic ID may exist
    */
-  take(id: PartitionId, removeOthers: () => Promise<void>): Promise<void> {
+  register(id: PartitionId, removeOthers: () => Promise<void>): Promise<void> {
     const known = this.#owners.get(id.topic);
     if (known?.topicId === id.topicId) {
       known.partitions.add(id.partition);
-      return known.alone;
+      return known.cleanup;
     }
-    const alone = known === undefined ? DONE : removeOthers();
-    this.#set(id, id.topicId, alone);
+    const cleanup = known === undefined ? DONE : removeOthers();
+    this.#set(id, id.topicId, cleanup);
     // If the removal fails, the next call retries it.
-    alone.catch(() => this.#set(id, undefined));
-    return alone;
+    cleanup.catch(() => this.#set(id, undefined));
+    return cleanup;
   }
 
   /** Unregisters a removed partition. */
-  give({ topic, topicId, partition }: PartitionId): void {
+  unregister({ topic, topicId, partition }: PartitionId): void {
     const known = this.#owners.get(topic);
     if (known?.topicId !== topicId) return;
     known.partitions.delete(partition);
     if (known.partitions.size === 0) this.#owners.delete(topic);
   }
 
-  #set({ topic, partition }: PartitionId, topicId: string | undefined, alone = DONE): void {
+  #set({ topic, partition }: PartitionId, topicId: string | undefined, cleanup = DONE): void {
     const partitions = this.#owners.get(topic)?.partitions ?? new Set();
-    this.#owners.set(topic, { topicId, alone, partitions: partitions.add(partition) });
+    this.#owners.set(topic, { topicId, cleanup, partitions: partitions.add(partition) });
   }
 }

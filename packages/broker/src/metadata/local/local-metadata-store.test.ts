@@ -6,7 +6,7 @@ import { createTopic, describeMetadataStore, topicNames } from '../../testing/me
 import { MetadataError, type MetadataStore } from '../metadata-store.ts';
 import { openLocalMetadataStore, type LocalMetadataStoreOptions } from './local-metadata-store.ts';
 
-const FOLDER = '/data/metadata';
+const DIRECTORY = '/data/metadata';
 
 async function newDisk(seed = 0): Promise<SimulatedDisk> {
   const disk = new SimulatedDisk({ random: new SeededRandom(seed) });
@@ -18,12 +18,12 @@ async function newDisk(seed = 0): Promise<SimulatedDisk> {
 const open = (
   disk: SimulatedDisk,
   options: Partial<LocalMetadataStoreOptions> = {},
-): Promise<MetadataStore> => openLocalMetadataStore({ disk, folder: FOLDER, ...options });
+): Promise<MetadataStore> => openLocalMetadataStore({ disk, directory: DIRECTORY, ...options });
 
 async function onlyFile(disk: SimulatedDisk): Promise<string> {
-  const [entry, ...others] = await disk.list(FOLDER);
+  const [entry, ...others] = await disk.list(DIRECTORY);
   assert.equal(others.length, 0);
-  return `${FOLDER}/${entry?.name}`;
+  return `${DIRECTORY}/${entry?.name}`;
 }
 
 const isUnavailable = (error: unknown): boolean =>
@@ -44,7 +44,7 @@ describe('the files of the local metadata store', () => {
     }
     const { image } = store;
     await store.close();
-    const files = (await disk.list(FOLDER)).map((entry) => entry.name);
+    const files = (await disk.list(DIRECTORY)).map((entry) => entry.name);
     assert.equal(files.length, 2, files.join());
     assert.ok(!files.includes('00000000000000000000.metadata'));
     assert.deepEqual((await open(disk)).image, image);
@@ -55,7 +55,7 @@ describe('the files of the local metadata store', () => {
     const store = await open(disk, { snapshotAfterBytes: 500 });
     await Promise.all(Array.from({ length: 2000 }, (_, i) => createTopic(store, `${i}`.padStart(200, 't'))));
     await store.close();
-    assert.equal((await disk.list(FOLDER)).length, 2);
+    assert.equal((await disk.list(DIRECTORY)).length, 2);
     assert.deepEqual(topicNames(await open(disk)), topicNames(store));
   });
 });
@@ -127,21 +127,21 @@ describe('recovery of the local metadata store', () => {
     for (let seed = 0; seed < 300; seed += 1) {
       const disk = await newDisk(seed);
       const random = new SeededRandom(seed);
-      const answered = new Set<string>();
+      const acknowledged = new Set<string>();
       let current = disk;
       for (let round = 0; round < 4; round += 1) {
         const store = await open(current, { snapshotAfterBytes: 700 });
-        for (const name of answered) {
+        for (const name of acknowledged) {
           assert.ok(store.image.topics.has(name), `seed ${seed}, round ${round}: ${name} is lost`);
         }
         const rounds = random.integer(6);
         for (let i = 0; i < rounds; i += 1) {
           const group = Array.from({ length: 1 + random.integer(3) }, (_, j) => `t${round}-${i}-${j}`);
-          const answers = group.map((name) =>
-            createTopic(store, name, 1 + random.integer(20)).then(() => answered.add(name)),
+          const pending = group.map((name) =>
+            createTopic(store, name, 1 + random.integer(20)).then(() => acknowledged.add(name)),
           );
           if (i < rounds - 1) {
-            await Promise.all(answers);
+            await Promise.all(pending);
           } else {
             // The last group is still in flight at the crash.
             for (let steps = random.integer(12); steps > 0; steps -= 1) {
@@ -168,8 +168,8 @@ describe('recovery of the local metadata store', () => {
     const path = await onlyFile(disk);
     const file = await disk.open(path, { mode: 'write' });
     const size = await file.size();
-    const marked = size - 24;
-    for (let position = 0; position < marked; position += 1) {
+    const markPosition = size - 24;
+    for (let position = 0; position < markPosition; position += 1) {
       const byte = new Uint8Array(1);
       await file.read(byte, position);
       const flipped = Uint8Array.of((byte[0] as number) ^ (1 << (position % 8)));
@@ -199,11 +199,11 @@ describe('recovery of the local metadata store', () => {
     const long = await open(disk);
     await createTopic(long, 'long', 50);
     await long.close();
-    const whole = new Uint8Array((await file.size()) - 24 - durable);
-    await file.read(whole, durable);
-    for (let length = 0; length < whole.length; length += 7) {
+    const frame = new Uint8Array((await file.size()) - 24 - durable);
+    await file.read(frame, durable);
+    for (let length = 0; length < frame.length; length += 7) {
       await file.truncate(durable);
-      await file.write([whole.subarray(0, length)], durable);
+      await file.write([frame.subarray(0, length)], durable);
       const recovered = await open(disk);
       assert.deepEqual(topicNames(recovered), ['a'], `after ${length} bytes`);
       await createTopic(recovered, 'next');

@@ -27,8 +27,8 @@ import type { MetadataChange } from '../../image/change.ts';
 import type { MetadataImage } from '../../image/image.ts';
 import { MetadataError } from '../metadata-store.ts';
 import type { MetadataListener, MetadataStore } from '../metadata-store.ts';
-import { DEFAULT_MAX_BYTES, decideAll, fullError, proposalOf, type Proposal } from '../decide-proposals.ts';
-import { PublishedImage, topicsOf } from '../published-image.ts';
+import { DEFAULT_MAX_BYTES, evaluateProposals, metadataFullError, createProposal, type Proposal } from '../decide-proposals.ts';
+import { ImagePublisher, getChangedTopics } from '../published-image.ts';
 import {
   createMetadataFile,
   encodeChanges,
@@ -46,7 +46,7 @@ export interface MetadataLogger {
 export interface LocalMetadataStoreOptions {
   readonly disk: Disk;
   /** The directory of the metadata log, created if missing. The caller must hold the data directory lock. */
-  readonly folder: string;
+  readonly directory: string;
   readonly logger?: MetadataLogger;
   /** Called once if changes can no longer be made durable. The process should exit and recover. */
   readonly onFatal?: (error: Error) => void;
@@ -68,24 +68,24 @@ export interface LocalMetadataStoreOptions {
  * @throws DiskError on an I/O error
  */
 export async function openLocalMetadataStore(options: LocalMetadataStoreOptions): Promise<MetadataStore> {
-  const { disk, folder, logger } = options;
-  await makeDurableDirectory(disk, folder);
-  const { files, unfinished } = await listMetadataFiles(disk, folder);
+  const { disk, directory, logger } = options;
+  await makeDurableDirectory(disk, directory);
+  const { files, unfinished } = await listMetadataFiles(disk, directory);
   const [newest] = files;
   if (newest === undefined) {
     const image = emptyImage();
-    const { file, end } = await createMetadataFile(disk, folder, image);
+    const { file, end } = await createMetadataFile(disk, directory, image);
     return new LocalMetadataStore(options, file, { image, end, snapshotEnd: end });
   }
   // An earlier release created the previous file, which is kept as a fallback, readable by all users.
   for (const name of files.slice(1))
-    await (await disk.open(`${folder}/${name}`, { mode: 'read', ownerOnly: true })).close();
-  const file = await disk.open(`${folder}/${newest}`, { mode: 'write', ownerOnly: true });
+    await (await disk.open(`${directory}/${name}`, { mode: 'read', ownerOnly: true })).close();
+  const file = await disk.open(`${directory}/${newest}`, { mode: 'write', ownerOnly: true });
   try {
     const recovered = await recoverMetadataFile(file);
-    if (recovered.torn > 0) {
+    if (recovered.tornBytes > 0) {
       logger?.info(
-        { event: 'metadata.log_truncated', file: file.path, position: recovered.end, bytes: recovered.torn },
+        { event: 'metadata.log_truncated', file: file.path, position: recovered.end, bytes: recovered.tornBytes },
         'truncated an incomplete write at the end of the metadata log',
       );
       await file.truncate(recovered.end);
@@ -96,9 +96,9 @@ export async function openLocalMetadataStore(options: LocalMetadataStoreOptions)
     // before anyone can observe it. Sync the directory too, so that the next recovery finds the same newest
     // file.
     await file.sync();
-    await disk.syncDirectory(folder);
+    await disk.syncDirectory(directory);
     for (const name of unfinished) {
-      await disk.remove(`${folder}/${name}`);
+      await disk.remove(`${directory}/${name}`);
     }
     return new LocalMetadataStore(options, file, recovered);
   } catch (error) {
@@ -111,7 +111,7 @@ const DEFAULT_SNAPSHOT_AFTER_BYTES = 1 << 20;
 
 class LocalMetadataStore implements MetadataStore {
   readonly #options: LocalMetadataStoreOptions;
-  readonly #published: PublishedImage;
+  readonly #publisher: ImagePublisher;
   #file: DiskFile;
   #end: number;
   #snapshotEnd: number;
@@ -119,8 +119,8 @@ class LocalMetadataStore implements MetadataStore {
   #queue: Proposal[] = [];
   #running: Promise<void> | undefined;
   #closed = false;
-  #dead: MetadataError | undefined;
-  #fatalTold = false;
+  #fatalError: MetadataError | undefined;
+  #fatalReported = false;
 
   constructor(
     options: LocalMetadataStoreOptions,
@@ -129,7 +129,7 @@ class LocalMetadataStore implements MetadataStore {
   ) {
     this.#options = options;
     this.#file = file;
-    this.#published = new PublishedImage(state.image, (error) => this.#die(error));
+    this.#publisher = new ImagePublisher(state.image, (error) => this.#failPermanently(error));
     this.#end = state.end;
     this.#snapshotEnd = state.snapshotEnd;
     this.#snapshotAt = this.#nextSnapshotAt();
@@ -140,26 +140,26 @@ class LocalMetadataStore implements MetadataStore {
   }
 
   get image(): MetadataImage {
-    return this.#published.current;
+    return this.#publisher.current;
   }
 
-  propose<Answer>(
+  propose<Response>(
     decide: (image: MetadataImage) => {
       readonly changes: readonly MetadataChange[];
-      readonly answer: Answer;
+      readonly response: Response;
     },
-  ): Promise<Answer> {
+  ): Promise<Response> {
     if (this.#closed) {
       return Promise.reject(new MetadataError('CLOSED', 'The metadata store is closed.'));
     }
-    const { proposal, settled } = proposalOf(decide);
+    const { proposal, result } = createProposal(decide);
     this.#queue.push(proposal);
     this.#running ??= this.#run();
-    return settled;
+    return result;
   }
 
   subscribe(listener: MetadataListener): () => void {
-    return this.#published.subscribe(listener);
+    return this.#publisher.subscribe(listener);
   }
 
   async close(): Promise<void> {
@@ -179,7 +179,7 @@ class LocalMetadataStore implements MetadataStore {
       const group = this.#queue;
       this.#queue = [];
       await this.#commit(group);
-      if (this.#end >= this.#snapshotAt && this.#dead === undefined) {
+      if (this.#end >= this.#snapshotAt && this.#fatalError === undefined) {
         await this.#roll();
       }
     }
@@ -187,43 +187,43 @@ class LocalMetadataStore implements MetadataStore {
   }
 
   async #commit(group: readonly Proposal[]): Promise<void> {
-    if (this.#dead !== undefined) {
+    if (this.#fatalError !== undefined) {
       for (const proposal of group) {
-        proposal.fail(this.#dead);
+        proposal.fail(this.#fatalError);
       }
       return;
     }
-    const room = (this.#options.maxBytes ?? DEFAULT_MAX_BYTES) - this.#end;
-    const { settled, changes, texts, image, tooMuch } = decideAll(group, this.image, room);
+    const availableBytes = (this.#options.maxBytes ?? DEFAULT_MAX_BYTES) - this.#end;
+    const { accepted, changes, encoded, image, overLimit } = evaluateProposals(group, this.image, availableBytes);
     if (changes.length > 0) {
       try {
-        await this.#append(encodeChanges(texts, image.version), image.version);
+        await this.#append(encodeChanges(encoded, image.version), image.version);
       } catch (error) {
         const failure = this.#failure(error);
-        for (const proposal of [...settled, ...tooMuch]) {
+        for (const proposal of [...accepted, ...overLimit]) {
           proposal.fail(failure);
         }
         return;
       }
-      this.#published.publish(image, topicsOf(changes));
+      this.#publisher.publish(image, getChangedTopics(changes));
     }
-    for (const proposal of settled) {
-      proposal.answer();
+    for (const proposal of accepted) {
+      proposal.complete();
     }
-    if (tooMuch.length === 0) return;
-    if (await this.#leaveOutTheOld()) this.#queue.unshift(...tooMuch);
-    else for (const proposal of tooMuch) proposal.fail(fullError());
+    if (overLimit.length === 0) return;
+    if (await this.#compact()) this.#queue.unshift(...overLimit);
+    else for (const proposal of overLimit) proposal.fail(metadataFullError());
   }
 
   /**
    * Rolls to a new snapshot if a significant part of the file may be obsolete. Returns true if that freed
    * space.
    */
-  async #leaveOutTheOld(): Promise<boolean> {
-    const before = this.#end;
-    if (before - this.#snapshotEnd < Math.max(this.#snapshotAfterBytes, this.#snapshotEnd / 8)) return false;
+  async #compact(): Promise<boolean> {
+    const previous = this.#end;
+    if (previous - this.#snapshotEnd < Math.max(this.#snapshotAfterBytes, this.#snapshotEnd / 8)) return false;
     await this.#roll();
-    return this.#end < before;
+    return this.#end < previous;
   }
 
   async #append(frame: Uint8Array, version: number): Promise<void> {
@@ -243,11 +243,11 @@ class LocalMetadataStore implements MetadataStore {
 
   /** Continues the log in a new file that starts with a snapshot of the current image. */
   async #roll(): Promise<void> {
-    const { disk, folder, logger } = this.#options;
-    const before = this.#file;
+    const { disk, directory, logger } = this.#options;
+    const previous = this.#file;
     let renaming = false;
     try {
-      const { file, end } = await createMetadataFile(disk, folder, this.image, () => {
+      const { file, end } = await createMetadataFile(disk, directory, this.image, () => {
         renaming = true;
       });
       this.#file = file;
@@ -257,25 +257,25 @@ class LocalMetadataStore implements MetadataStore {
     } catch (error) {
       if (!renaming && error instanceof DiskError && error.code === 'NO_SPACE') {
         logger?.warn(
-          { event: 'metadata.snapshot_failed', err: error, folder },
+          { event: 'metadata.snapshot_failed', err: error, directory },
           'no disk space for a metadata snapshot, will retry',
         );
         this.#snapshotAt = this.#end + this.#snapshotAfterBytes;
         return;
       }
       // It is now unknown which of the two files a restart would find, so neither may be written.
-      this.#die(error);
+      this.#failPermanently(error);
       return;
     }
     try {
-      await before.close();
-      const { files } = await listMetadataFiles(disk, folder);
+      await previous.close();
+      const { files } = await listMetadataFiles(disk, directory);
       for (const name of files.slice(2)) {
-        await disk.remove(`${folder}/${name}`);
+        await disk.remove(`${directory}/${name}`);
       }
     } catch (error) {
       logger?.warn(
-        { event: 'metadata.cleanup_failed', err: error, folder },
+        { event: 'metadata.cleanup_failed', err: error, directory },
         'deleting old metadata files failed, will retry',
       );
     }
@@ -299,21 +299,21 @@ class LocalMetadataStore implements MetadataStore {
         },
       );
     }
-    return this.#die(error instanceof SyncFailure ? error.cause : error);
+    return this.#failPermanently(error instanceof SyncFailure ? error.cause : error);
   }
 
-  #die(cause: unknown): MetadataError {
+  #failPermanently(cause: unknown): MetadataError {
     const reason = cause instanceof Error ? cause.message : String(cause);
-    this.#dead ??= new MetadataError(
+    this.#fatalError ??= new MetadataError(
       'UNAVAILABLE',
       `The metadata log can no longer be written (${reason}). Restart the broker to recover the durable state.`,
       { cause },
     );
-    if (!this.#fatalTold) {
-      this.#fatalTold = true;
-      this.#options.onFatal?.(this.#dead);
+    if (!this.#fatalReported) {
+      this.#fatalReported = true;
+      this.#options.onFatal?.(this.#fatalError);
     }
-    return this.#dead;
+    return this.#fatalError;
   }
 }
 

@@ -15,17 +15,17 @@ test(
     chmodSync(directory, 0o755);
     const files = (): string[] => readdirSync(directory).map((name) => join(directory, name));
     const modesAfterStart = async (): Promise<number[]> => {
-      await (await openLocalMetadataStore({ disk: new NodeDisk(), folder: directory })).close();
+      await (await openLocalMetadataStore({ disk: new NodeDisk(), directory })).close();
       return files().map((file) => statSync(file).mode & 0o777);
     };
     assert.deepEqual(await modesAfterStart(), [0o600]);
     const store = await openLocalMetadataStore({
       disk: new NodeDisk(),
-      folder: directory,
+      directory,
       snapshotAfterBytes: 1,
     });
     const changes = [{ kind: 'cluster-created', clusterId: 'x'.repeat(5000) }] as const;
-    await store.propose(() => ({ changes, answer: 0 }));
+    await store.propose(() => ({ changes, response: 0 }));
     await store.close();
     for (const file of files()) chmodSync(file, 0o644);
     assert.deepEqual(await modesAfterStart(), [0o600, 0o600], 'the current file and the previous one');

@@ -17,7 +17,7 @@ import type { MetadataChange } from '../../image/change.ts';
 import type { MetadataImage } from '../../image/image.ts';
 import { ImageDraft } from '../../image/apply-change.ts';
 import { MetadataError } from '../metadata-store.ts';
-import { decodeSnapshot, snapshotInPieces } from '../image-snapshot.ts';
+import { decodeSnapshot, encodeSnapshotChunks } from '../image-snapshot.ts';
 import {
   FILE_HEADER_BYTES,
   FRAME_HEADER_BYTES,
@@ -29,8 +29,8 @@ import {
   findFrame,
 } from './metadata-frame.ts';
 
-const NAME = /^(\d{20})\.metadata$/;
-const ASIDE_SUFFIX = '.new';
+const FILE_NAME_PATTERN = /^(\d{20})\.metadata$/;
+const TEMP_SUFFIX = '.new';
 
 /** A file is named after the version of its snapshot, so names sort by age. */
 export function metadataFileName(version: number): string {
@@ -40,15 +40,15 @@ export function metadataFileName(version: number): string {
 /** Lists the metadata files, newest first, and any leftover temporary files. */
 export async function listMetadataFiles(
   disk: Disk,
-  folder: string,
+  directory: string,
 ): Promise<{ files: string[]; unfinished: string[] }> {
-  const names = (await disk.list(folder)).filter((entry) => entry.kind === 'file').map((entry) => entry.name);
+  const names = (await disk.list(directory)).filter((entry) => entry.kind === 'file').map((entry) => entry.name);
   return {
     files: names
-      .filter((name) => NAME.test(name))
+      .filter((name) => FILE_NAME_PATTERN.test(name))
       .sort()
       .reverse(),
-    unfinished: names.filter((name) => name.endsWith(`.metadata${ASIDE_SUFFIX}`)),
+    unfinished: names.filter((name) => name.endsWith(`.metadata${TEMP_SUFFIX}`)),
   };
 }
 
@@ -59,7 +59,7 @@ export interface RecoveredFile {
   /** The end position of the snapshot. */
   readonly snapshotEnd: number;
   /** Number of trailing bytes, after `end` and any mark, that were never durable and must be truncated. */
-  readonly torn: number;
+  readonly tornBytes: number;
   /**
    * The last frame, if no mark proves it durable. Its fsync may have failed, in which case the page cache
    * holds bytes that are not on the device and that no later fsync will write. The caller must rewrite it.
@@ -73,30 +73,30 @@ export interface RecoveredFile {
  */
 export async function recoverMetadataFile(file: DiskFile): Promise<RecoveredFile> {
   const bytes = await readAll(file);
-  const corrupt: Corrupt = (position, problem, cause) =>
+  const corrupt: CorruptErrorFactory = (position, problem, cause) =>
     new MetadataError(
       'CORRUPT',
       `The metadata log ${file.path} is corrupt at byte ${position}: ${problem}. Nothing was ` + 'changed. Restore the file from a backup, and keep this one for analysis.',
       { cause },
     );
-  const { draft, snapshotEnd } = readFirst(bytes, corrupt);
+  const { draft, snapshotEnd } = readHeaderAndSnapshot(bytes, corrupt);
   const { end, lastFrame, markEnd } = readChanges(bytes, snapshotEnd, draft, corrupt);
   const isProven = markEnd !== undefined || end === snapshotEnd;
   return {
     image: draft.finish(),
     end,
     snapshotEnd,
-    torn: bytes.length - (markEnd ?? end),
+    tornBytes: bytes.length - (markEnd ?? end),
     unproven: isProven ? undefined : { bytes: bytes.subarray(lastFrame, end), position: lastFrame },
   };
 }
 
-type Corrupt = (position: number, problem: string, cause?: unknown) => MetadataError;
+type CorruptErrorFactory = (position: number, problem: string, cause?: unknown) => MetadataError;
 
 /** Reads the file header and the snapshot. */
-function readFirst(
+function readHeaderAndSnapshot(
   bytes: Buffer,
-  corrupt: Corrupt,
+  corrupt: CorruptErrorFactory,
 ): { readonly draft: ImageDraft; readonly snapshotEnd: number } {
   const header = decodeFileHeader(bytes);
   if ('problem' in header) throw corrupt(0, header.problem);
@@ -106,7 +106,7 @@ function readFirst(
     throw corrupt(FILE_HEADER_BYTES, `expected the snapshot of version ${header.sequence}`);
   }
   const draft = new ImageDraft(
-    attempt(
+    wrapErrors(
       () => decodeSnapshot(first.payload),
       (error) => corrupt(FILE_HEADER_BYTES, `the snapshot cannot be read (${error.message})`, error),
     ),
@@ -125,7 +125,7 @@ function readChanges(
   bytes: Buffer,
   from: number,
   draft: ImageDraft,
-  corrupt: Corrupt,
+  corrupt: CorruptErrorFactory,
 ): { readonly end: number; readonly lastFrame: number; readonly markEnd: number | undefined } {
   let at = from;
   let lastFrame = from;
@@ -148,7 +148,7 @@ function readChanges(
       );
     }
     if (frame.kind === 'snapshot') throw corrupt(position, 'unexpected second snapshot');
-    attempt(
+    wrapErrors(
       () => applyFrame(draft, frame.payload),
       (error) => corrupt(position, `the changes cannot be applied (${error.message})`, error),
     );
@@ -177,27 +177,27 @@ export function encodeChanges(changes: readonly string[], sequence: number): Uin
  */
 export async function createMetadataFile(
   disk: Disk,
-  folder: string,
+  directory: string,
   image: MetadataImage,
-  committed?: () => void,
+  beforeRename?: () => void,
 ): Promise<{ file: DiskFile; end: number }> {
-  const path = `${folder}/${metadataFileName(image.version)}`;
-  const aside = `${path}${ASIDE_SUFFIX}`;
-  await disk.remove(aside);
+  const path = `${directory}/${metadataFileName(image.version)}`;
+  const tempPath = `${path}${TEMP_SUFFIX}`;
+  await disk.remove(tempPath);
   let end: number;
   // The metadata contains SCRAM credentials and password configs.
-  const made = await disk.open(aside, { mode: 'create', ownerOnly: true });
+  const tempFile = await disk.open(tempPath, { mode: 'create', ownerOnly: true });
   try {
-    end = await writeSnapshot(made, image);
-    await made.close();
+    end = await writeSnapshot(tempFile, image);
+    await tempFile.close();
   } catch (error) {
-    await made.close().catch(() => undefined);
-    await disk.remove(aside).catch(() => undefined);
+    await tempFile.close().catch(() => undefined);
+    await disk.remove(tempPath).catch(() => undefined);
     throw error;
   }
-  committed?.();
-  await disk.rename(aside, path);
-  await disk.syncDirectory(folder);
+  beforeRename?.();
+  await disk.rename(tempPath, path);
+  await disk.syncDirectory(directory);
   const file = await disk.open(path, { mode: 'write' });
   return { file, end };
 }
@@ -207,15 +207,15 @@ export async function createMetadataFile(
  * it is durable.
  */
 async function writeSnapshot(file: DiskFile, image: MetadataImage): Promise<number> {
-  const pieces: Uint8Array[] = [];
+  const chunks: Uint8Array[] = [];
   let end = FILE_HEADER_BYTES + FRAME_HEADER_BYTES;
-  for (const piece of snapshotInPieces(image)) {
-    await file.write([piece], end);
-    pieces.push(piece);
-    end += piece.length;
+  for (const chunk of encodeSnapshotChunks(image)) {
+    await file.write([chunk], end);
+    chunks.push(chunk);
+    end += chunk.length;
   }
   await file.write(
-    [encodeFileHeader(image.version), encodeFrameHeader('snapshot', image.version, pieces)],
+    [encodeFileHeader(image.version), encodeFrameHeader('snapshot', image.version, chunks)],
     0,
   );
   await file.sync();
@@ -232,11 +232,11 @@ function applyFrame(draft: ImageDraft, payload: Uint8Array): void {
   }
 }
 
-function attempt<Result>(action: () => Result, failure: (error: Error) => MetadataError): Result {
+function wrapErrors<Result>(action: () => Result, toError: (error: Error) => MetadataError): Result {
   try {
     return action();
   } catch (error) {
-    throw failure(error instanceof Error ? error : new Error(String(error)));
+    throw toError(error instanceof Error ? error : new Error(String(error)));
   }
 }
 

@@ -28,14 +28,14 @@ export const FRAME_HEADER_BYTES = 24;
 const FILE_MAGIC = Buffer.from('MOLDMETA', 'latin1');
 const FRAME_MAGIC = Buffer.from([0xff, 0x4d, 0x46, 0x01]);
 
-const KINDS = ['snapshot', 'changes', 'mark'] as const;
+const FRAME_KINDS = ['snapshot', 'changes', 'mark'] as const;
 
 /**
  * - `snapshot`: a complete image.
  * - `changes`: one group commit.
  * - `mark`: records that everything up to its sequence is durable. It has no payload.
  */
-export type FrameKind = (typeof KINDS)[number];
+export type FrameKind = (typeof FRAME_KINDS)[number];
 
 export interface Frame {
   readonly kind: FrameKind;
@@ -87,13 +87,13 @@ export function encodeFrameHeader(
   payload: readonly Uint8Array[],
 ): Uint8Array {
   const header = Buffer.alloc(FRAME_HEADER_BYTES);
-  const length = payload.reduce((sum, piece) => sum + piece.length, 0);
+  const length = payload.reduce((sum, chunk) => sum + chunk.length, 0);
   FRAME_MAGIC.copy(header, 0);
   header.writeUInt32BE(length, 8);
-  header.writeUInt8(KINDS.indexOf(kind) + 1, 12);
+  header.writeUInt8(FRAME_KINDS.indexOf(kind) + 1, 12);
   header.writeBigUInt64BE(BigInt(sequence), 16);
   const checksum = payload.reduce(
-    (before, piece) => crc32c(piece, 0, piece.length, before),
+    (crc, chunk) => crc32c(chunk, 0, chunk.length, crc),
     crc32c(header, 8),
   );
   header.writeUInt32BE(checksum, 4);
@@ -116,7 +116,7 @@ export function decodeFrame(bytes: Buffer, at: number): Frame | { readonly probl
   if (crc32c(bytes.subarray(at + 8, end)) !== bytes.readUInt32BE(at + 4)) {
     return { problem: 'the checksum of the frame does not match' };
   }
-  const kind = KINDS[bytes.readUInt8(at + 12) - 1];
+  const kind = FRAME_KINDS[bytes.readUInt8(at + 12) - 1];
   if (kind === undefined) {
     return { problem: `the frame has an unknown kind (${bytes.readUInt8(at + 12)})` };
   }

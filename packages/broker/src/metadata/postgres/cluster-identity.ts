@@ -7,16 +7,16 @@
 //
 // Invariant: the directory id is durable before it is sent to the cluster.
 import type { Disk, Random } from '@moldau/runtime';
-import { makeDurableDirectory, readWhole, replaceWhole } from '@moldau/runtime/small-files.ts';
+import { makeDurableDirectory, readFileIfExists, replaceFileAtomically } from '@moldau/runtime/small-files.ts';
 import { newUuid } from '../new-id.ts';
-import type { Link } from './metadata-tables.ts';
+import type { ChainPosition } from './metadata-tables.ts';
 import type { KnownSession } from './sessions.ts';
 
 export interface ClusterIdentity {
   /** The cluster id, or '' before the directory has joined a cluster. */
   readonly cluster: string;
   readonly folder: string;
-  readonly seen: Link;
+  readonly seen: ChainPosition;
   readonly session?: KnownSession | undefined;
   /** The generation of the last takeover when `seen` was written. Absent in files of earlier versions. */
   readonly takeover?: number;
@@ -24,21 +24,21 @@ export interface ClusterIdentity {
 
 export class IdentityFile {
   readonly #disk: Disk;
-  readonly #folder: string;
+  readonly #directory: string;
 
-  constructor(disk: Disk, folder: string) {
+  constructor(disk: Disk, directory: string) {
     this.#disk = disk;
-    this.#folder = folder;
+    this.#directory = directory;
   }
 
   get path(): string {
-    return `${this.#folder}/cluster.json`;
+    return `${this.#directory}/cluster.json`;
   }
 
   /** Reads the identity, or creates a new one. @throws DiskError, SyntaxError (rejects) */
   async read(random: Random): Promise<ClusterIdentity> {
-    await makeDurableDirectory(this.#disk, this.#folder);
-    const bytes = await readWhole(this.#disk, this.path);
+    await makeDurableDirectory(this.#disk, this.#directory);
+    const bytes = await readFileIfExists(this.#disk, this.path);
     if (bytes !== undefined) return JSON.parse(Buffer.from(bytes).toString()) as ClusterIdentity;
     const identity = { cluster: '', folder: newUuid(random), seen: { version: 0, id: '' } };
     await this.write(identity);
@@ -46,7 +46,7 @@ export class IdentityFile {
   }
 
   async write(identity: ClusterIdentity): Promise<void> {
-    await replaceWhole(this.#disk, this.path, Buffer.from(`${JSON.stringify(identity)}\n`));
-    await this.#disk.syncDirectory(this.#folder);
+    await replaceFileAtomically(this.#disk, this.path, Buffer.from(`${JSON.stringify(identity)}\n`));
+    await this.#disk.syncDirectory(this.#directory);
   }
 }

@@ -19,27 +19,27 @@ import { DatabaseError, type OrderedQueries } from '../../database/database.ts';
 import { MIGRATIONS } from '../../database/schema.ts';
 import type { BrokerImage, MetadataImage } from '../../image/image.ts';
 import type { MetadataChange } from '../../image/change.ts';
-import { brokersForRun } from '../brokers-for-run.ts';
+import { planMembershipChange } from '../brokers-for-run.ts';
 import { MetadataError } from '../metadata-store.ts';
 import { newUuid } from '../new-id.ts';
-import { ClusterError, inUse, lostHistory, outdated, type Cluster, type ClusterOptions } from './cluster.ts';
-import { LeaseOutage } from './lease-outage.ts';
-import { OwnLease } from './own-lease.ts';
+import { ClusterError, brokerIdsInUseError, lostHistoryError, outdatedError, type Cluster, type ClusterOptions } from './cluster.ts';
+import { LeaseOutageLogger } from './lease-outage.ts';
+import { LocalLease } from './own-lease.ts';
 import type { PostgresMetadataStore } from './postgres-metadata-store.ts';
 import * as sessions from './sessions.ts';
-import type { OtherSession } from './sessions.ts';
+import type { SessionInfo } from './sessions.ts';
 
-const RENEWALS = 6;
+const RENEWALS_PER_LEASE = 6;
 
 /** Delay between two steps of moving leadership to a new broker. */
-const SHARE_STEP_MS = 400;
+const REBALANCE_STEP_MS = 400;
 /** Partitions moved per step, or a quarter of the remaining ones if that is more. */
-const MOVES_AT_ONCE = 6;
+const MOVES_PER_STEP = 6;
 
-export interface Membership {
+export interface ClusterMemberDeps {
   readonly metadata: PostgresMetadataStore;
   /** The id of the data directory. */
-  readonly folder: string;
+  readonly directory: string;
   readonly host: string;
   /** Called after each renewal. */
   readonly onRenewed: () => void;
@@ -48,7 +48,7 @@ export interface Membership {
 export class ClusterMember implements Cluster {
   readonly metadata: PostgresMetadataStore;
   readonly #options: ClusterOptions;
-  readonly #membership: Membership;
+  readonly #deps: ClusterMemberDeps;
   #brokerIds: readonly number[] = [];
   #brokers: readonly BrokerImage[] = [];
   #session = '';
@@ -58,28 +58,28 @@ export class ClusterMember implements Cluster {
   /** Start of the current gap-free run of renewals. `#renewedAt` is the time of the latest one. */
   #steadySince = 0;
   #renewedAt = -Infinity;
-  readonly #outage: LeaseOutage;
+  readonly #outage: LeaseOutageLogger;
   #timer: Timer | undefined;
   /** A dedicated connection for renewals. */
-  readonly #own: OrderedQueries;
+  readonly #renewalConnection: OrderedQueries;
   #renewing: Promise<void> = Promise.resolve();
   /** The background task in progress, if any. */
   #task: Promise<void> | undefined;
   /** True if the session was evicted and the brokers have not rejoined yet. */
-  #isOut = false;
+  #evicted = false;
   /** True if the brokers are serving but leadership has not been rebalanced to them yet. */
-  #wantsShare = false;
-  readonly #lease: OwnLease;
+  #needsRebalance = false;
+  readonly #lease: LocalLease;
   #unopened: () => readonly string[] = () => [];
   #ended = false;
 
-  constructor(options: ClusterOptions, membership: Membership) {
+  constructor(options: ClusterOptions, deps: ClusterMemberDeps) {
     this.#options = options;
-    this.#membership = membership;
-    this.#own = options.database.ordered();
-    this.#outage = new LeaseOutage(options);
-    this.#lease = new OwnLease(options.clock, options.leaseMs);
-    this.metadata = membership.metadata;
+    this.#deps = deps;
+    this.#renewalConnection = options.database.ordered();
+    this.#outage = new LeaseOutageLogger(options);
+    this.#lease = new LocalLease(options.clock, options.leaseMs);
+    this.metadata = deps.metadata;
     // Use getters, because the id and the secret change each time the process rejoins.
     const current = (): { id: string; secret: string } => ({ id: this.#session, secret: this.#secret });
     this.members = {
@@ -90,7 +90,7 @@ export class ClusterMember implements Cluster {
         return current().secret;
       },
       // If the lookup fails, the peer is treated as unknown and will retry.
-      secretOf: (id) => sessions.secretOf(options.database, id).catch(noneWhileAway),
+      findSecret: (id) => sessions.findSessionSecret(options.database, id).catch(ignoreDatabaseError),
     };
   }
 
@@ -108,7 +108,7 @@ export class ClusterMember implements Cluster {
    */
   async begin(): Promise<void> {
     await this.#register(true);
-    this.#renewLater();
+    this.#scheduleRenewal();
   }
 
   async join(brokers: readonly BrokerImage[]): Promise<void> {
@@ -117,39 +117,39 @@ export class ClusterMember implements Cluster {
   }
 
   async ready(): Promise<void> {
-    this.#wantsShare = true;
+    this.#needsRebalance = true;
     // On failure, other brokers keep leading and the next renewal retries.
-    await this.#takeShare().catch((error: unknown) => this.#failed(error));
+    await this.#rebalanceLeaders().catch((error: unknown) => this.#handleError(error));
   }
 
   /**
    * Moves leadership to this process gradually, starting with one partition. A process that has just started
    * is slow, and clients would otherwise wait for all partitions to open.
    */
-  async #takeShare(): Promise<void> {
-    const { clock, settings } = this.#options;
-    const options = { rebalance: settings.autoLeaderRebalanceEnable, newcomers: this.#brokerIds };
-    for (let step = 1, left = true; left && !this.#ended; step *= 2) {
-      left = await this.metadata.propose((image) => {
-        const changes = brokersForRun(image, [...image.brokers.values()], options);
+  async #rebalanceLeaders(): Promise<void> {
+    const { clock, config } = this.#options;
+    const options = { rebalance: config.autoLeaderRebalanceEnable, newcomers: this.#brokerIds };
+    for (let step = 1, remaining = true; remaining && !this.#ended; step *= 2) {
+      remaining = await this.metadata.propose((image) => {
+        const changes = planMembershipChange(image, [...image.brokers.values()], options);
         const moves = changes.filter((change) => movesLeader(image, change));
-        const now = Math.min(step, Math.max(MOVES_AT_ONCE, Math.ceil(moves.length / 4)));
-        const stay = new Set(moves.slice(now));
+        const moveCount = Math.min(step, Math.max(MOVES_PER_STEP, Math.ceil(moves.length / 4)));
+        const deferred = new Set(moves.slice(moveCount));
         return {
-          changes: changes.filter((change) => change.kind !== 'brokers-set' && !stay.has(change)),
-          answer: stay.size > 0,
+          changes: changes.filter((change) => change.kind !== 'brokers-set' && !deferred.has(change)),
+          response: deferred.size > 0,
         };
       });
-      if (left) await new Promise<void>((resolve) => clock.setTimer(SHARE_STEP_MS, resolve));
+      if (remaining) await new Promise<void>((resolve) => clock.setTimer(REBALANCE_STEP_MS, resolve));
     }
-    this.#wantsShare = false;
+    this.#needsRebalance = false;
   }
 
   async leave(): Promise<void> {
     if (this.#ended) return;
     await this.#stop();
     try {
-      await this.#end({ id: this.#session, brokerIds: this.#brokerIds }, false);
+      await this.#endSession({ id: this.#session, brokerIds: this.#brokerIds }, false);
     } catch (error) {
       if (!(error instanceof MetadataError)) throw error;
       this.#options.logger.warn(
@@ -163,15 +163,15 @@ export class ClusterMember implements Cluster {
     // Startup failed. Leave now, so that others need not wait for the lease to expire.
     if (this.#brokers.length === 0) await this.leave();
     await this.#stop();
-    this.#own.close();
+    this.#renewalConnection.close();
     await this.metadata.close();
   }
 
-  onSilence(callback: (silent: boolean) => void): void {
-    this.#lease.onSilence = callback;
+  onClusterUnreachable(callback: (silent: boolean) => void): void {
+    this.#lease.onLapseChange = callback;
   }
 
-  showUnopened(partitions: () => readonly string[]): void {
+  reportUnopened(partitions: () => readonly string[]): void {
     this.#unopened = partitions;
   }
 
@@ -187,55 +187,55 @@ export class ClusterMember implements Cluster {
     await this.#task;
   }
 
-  #renewLater(): void {
+  #scheduleRenewal(): void {
     if (this.#ended) return;
     const { clock, leaseMs } = this.#options;
-    this.#timer = clock.setTimer(leaseMs / RENEWALS, () => {
-      this.#renewing = this.#renew().finally(() => this.#renewLater());
+    this.#timer = clock.setTimer(leaseMs / RENEWALS_PER_LEASE, () => {
+      this.#renewing = this.#renew().finally(() => this.#scheduleRenewal());
     });
   }
 
   /** Never rejects. */
   async #renew(): Promise<void> {
     const { clock, database, leaseMs } = this.#options;
-    const askedAt = clock.monotonic();
+    const requestedAt = clock.monotonic();
     const session = this.#session;
-    const state = { seen: this.metadata.link.version, unopened: this.#unopened() };
+    const state = { seen: this.metadata.position.version, unopened: this.#unopened() };
     try {
-      const renewed = await sessions.renewSession(this.#own, session, leaseMs, state, leaseMs / 2);
-      this.#outage.worked();
-      this.metadata.endsAt(renewed);
+      const renewed = await sessions.renewSession(this.#renewalConnection, session, leaseMs, state, leaseMs / 2);
+      this.#outage.onSuccess();
+      this.metadata.observeHead(renewed);
       const isSteady = this.#isSteady();
       // A newer session has started in the meantime and has its own lease.
       if (session !== this.#session) return;
-      if (renewed.renewals === null) this.#do(() => this.#joinAnew());
+      if (renewed.renewals === null) this.#runInBackground(() => this.#rejoin());
       else {
-        if (renewed.renewals <= this.#renewals) throw lostHistory(database.name, 'the last lease');
+        if (renewed.renewals <= this.#renewals) throw lostHistoryError(database.name, 'the last lease');
         this.#renewals = renewed.renewals;
-        this.#lease.runsFrom(askedAt);
-        if (this.#isOut) this.#do(() => this.#joinAnew());
-        else if (this.#lease.isSilent) this.#do(() => this.#hearAgain());
-        else if (this.#wantsShare) this.#do(() => this.#takeShare());
-        else if (renewed.othersOver && isSteady) this.#do(() => this.#endOthers());
+        this.#lease.extendFrom(requestedAt);
+        if (this.#evicted) this.#runInBackground(() => this.#rejoin());
+        else if (this.#lease.isLapsed) this.#runInBackground(() => this.#resumeAfterOutage());
+        else if (this.#needsRebalance) this.#runInBackground(() => this.#rebalanceLeaders());
+        else if (renewed.othersOver && isSteady) this.#runInBackground(() => this.#evictExpiredSessions());
       }
-      this.#membership.onRenewed();
+      this.#deps.onRenewed();
     } catch (error) {
-      this.#failed(error);
+      this.#handleError(error);
     }
   }
 
   /** Runs one background task at a time. A skipped task is triggered again by the next renewal. */
-  #do(work: () => Promise<void>): void {
+  #runInBackground(work: () => Promise<void>): void {
     this.#task ??= work()
-      .catch((error: unknown) => this.#failed(error))
+      .catch((error: unknown) => this.#handleError(error))
       .finally(() => {
         this.#task = undefined;
       });
   }
 
-  #failed(error: unknown): void {
+  #handleError(error: unknown): void {
     if (error instanceof ClusterError) this.#options.onFatal(error);
-    else this.#outage.failed(error);
+    else this.#outage.onFailure(error);
   }
 
   /** Returns true if renewals have succeeded without a gap for a full lease period. */
@@ -247,9 +247,9 @@ export class ClusterMember implements Cluster {
     return now - this.#steadySince >= leaseMs;
   }
 
-  async #endOthers(): Promise<void> {
-    for (const other of await sessions.sessionsThatAreOver(this.#options.database)) {
-      if (!(await this.#end(other, true))) continue;
+  async #evictExpiredSessions(): Promise<void> {
+    for (const other of await sessions.findExpiredSessions(this.#options.database)) {
+      if (!(await this.#endSession(other, true))) continue;
       const { host, brokerIds } = other;
       this.#options.logger.warn(
         { event: 'cluster.lease_expired', host, brokerIds },
@@ -258,9 +258,9 @@ export class ClusterMember implements Cluster {
     }
   }
 
-  async #joinAnew(): Promise<void> {
-    if (!this.#isOut) {
-      this.#isOut = true;
+  async #rejoin(): Promise<void> {
+    if (!this.#evicted) {
+      this.#evicted = true;
       this.#options.logger.warn(
         { event: 'cluster.rejoining' }, 'own lease expired, rejoining the cluster',
       );
@@ -268,51 +268,51 @@ export class ClusterMember implements Cluster {
     if (this.#brokers.length === 0) await this.#register(false);
     else {
       await this.#join(this.#brokers);
-      this.#wantsShare = true;
+      this.#needsRebalance = true;
     }
-    this.#isOut = false;
-    await this.#hearAgain();
+    this.#evicted = false;
+    await this.#resumeAfterOutage();
     // Other brokers keep leading until this process serves clients again.
-    if (this.#wantsShare) await this.#takeShare();
+    if (this.#needsRebalance) await this.#rebalanceLeaders();
   }
 
   /** Catches up with the metadata before resuming, because leadership may have moved. */
-  async #hearAgain(): Promise<void> {
-    await this.metadata.propose(() => ({ changes: [], answer: undefined }));
-    this.#lease.heardAgain();
+  async #resumeAfterOutage(): Promise<void> {
+    await this.metadata.propose(() => ({ changes: [], response: undefined }));
+    this.#lease.markCaughtUp();
   }
 
   /**
    * The data directory's id and location. The id alone is ambiguous, because a copy of the directory has the
    * same id and may be in use.
    */
-  get #home(): string {
-    const { folder, host } = this.#membership;
-    return `${folder} ${host}:${this.#options.folder}`;
+  get #directoryIdentity(): string {
+    const { directory, host } = this.#deps;
+    return `${directory} ${host}:${this.#options.directory}`;
   }
 
   /**
    * Starts a session. @param replacePrevious immediately end earlier sessions of this data directory. Their
    * process is dead, because this one holds the directory lock.
    */
-  async #register(replaces: boolean): Promise<void> {
+  async #register(replacePrevious: boolean): Promise<void> {
     const { clock, leaseMs } = this.#options;
     const renewals = new Map<string, number>();
     for (;;) {
       const others = await this.#beginSession();
       if (others.length === 0) return;
-      const isDead = ({ ended, folder }: OtherSession): boolean =>
-        ended || (replaces && folder === this.#home);
-      for (const other of others.filter(isDead)) await this.#end(other, other.ended);
-      const unclear = others.filter((other) => !isDead(other));
-      for (const other of unclear) {
-        if (other.renewals > (renewals.get(other.id) ?? other.renewals)) throw inUse(other);
+      const isDead = ({ ended, folder: directory }: SessionInfo): boolean =>
+        ended || (replacePrevious && directory === this.#directoryIdentity);
+      for (const other of others.filter(isDead)) await this.#endSession(other, other.ended);
+      const undecided = others.filter((other) => !isDead(other));
+      for (const other of undecided) {
+        if (other.renewals > (renewals.get(other.id) ?? other.renewals)) throw brokerIdsInUseError(other);
         renewals.set(other.id, other.renewals);
       }
-      if (unclear.length === 0) continue;
+      if (undecided.length === 0) continue;
       // Wait until each remaining session either expires or is renewed.
       await new Promise<void>((resolve) => {
-        clock.setTimer(leaseMs / RENEWALS, resolve);
+        clock.setTimer(leaseMs / RENEWALS_PER_LEASE, resolve);
       });
     }
   }
@@ -321,46 +321,46 @@ export class ClusterMember implements Cluster {
    * Starts a session, unless other sessions hold the broker ids. In that case it changes nothing and returns
    * those sessions.
    */
-  async #beginSession(): Promise<readonly OtherSession[]> {
+  async #beginSession(): Promise<readonly SessionInfo[]> {
     const { clock, database, random, leaseMs, brokers, brokerIds: first, program = '' } = this.#options;
-    const { folder, host } = this.#membership;
-    const askedAt = clock.monotonic();
+    const { directory, host } = this.#deps;
+    const requestedAt = clock.monotonic();
     const id = newUuid(random);
     const secret = newUuid(random);
-    let others: readonly OtherSession[] = [];
-    const taken = new Error('the ids are taken');
+    let others: readonly SessionInfo[] = [];
+    const idsTaken = new Error('the ids are taken');
     try {
       await database.transaction(async (queries) => {
-        const brokerIds = await sessions.takeBrokerIds(queries, folder, brokers, first);
+        const brokerIds = await sessions.acquireBrokerIds(queries, directory, brokers, first);
         others = await sessions.sessionsWithIds(queries, brokerIds);
-        if (others.length > 0) throw taken;
+        if (others.length > 0) throw idsTaken;
         const schemaVersion = MIGRATIONS.length;
-        const session = { id, folder: this.#home, host, program, schemaVersion, brokerIds, secret };
-        if (!(await sessions.beginSession(queries, session, leaseMs))) throw outdated();
+        const session = { id, folder: this.#directoryIdentity, host, program, schemaVersion, brokerIds, secret };
+        if (!(await sessions.beginSession(queries, session, leaseMs))) throw outdatedError();
         this.#brokerIds = brokerIds;
       });
     } catch (error) {
-      if (error !== taken) throw error;
+      if (error !== idsTaken) throw error;
       return others;
     }
     this.#session = id;
     this.#secret = secret;
     this.#renewals = 0;
-    this.#lease.runsFrom(askedAt);
+    this.#lease.extendFrom(requestedAt);
     return [];
   }
 
   async #join(brokers: readonly BrokerImage[]): Promise<void> {
-    const gone = new Error('the session has ended');
+    const sessionEnded = new Error('the session has ended');
     try {
       await this.metadata.propose(
         (image) => this.#withBrokers(image, this.#brokerIds, brokers),
         async (queries) => {
-          if (!(await sessions.holdSession(queries, this.#session))) throw gone;
+          if (!(await sessions.lockSession(queries, this.#session))) throw sessionEnded;
         },
       );
     } catch (error) {
-      if (error !== gone) throw error;
+      if (error !== sessionEnded) throw error;
       await this.#register(false);
       await this.#join(brokers);
     }
@@ -370,18 +370,18 @@ export class ClusterMember implements Cluster {
    * Ends a session and removes its brokers from the metadata. Returns false if nothing was changed. @param
    * onlyIfExpired end it only if its lease has expired
    */
-  async #end(session: Pick<OtherSession, 'id' | 'brokerIds'>, ifOver: boolean): Promise<boolean> {
-    const stays = new Error('the session was renewed or no longer exists');
+  async #endSession(session: Pick<SessionInfo, 'id' | 'brokerIds'>, onlyIfExpired: boolean): Promise<boolean> {
+    const notEnded = new Error('the session was renewed or no longer exists');
     try {
       await this.metadata.propose(
         (image) => this.#withBrokers(image, session.brokerIds, []),
         async (queries) => {
-          if (!(await sessions.endSession(queries, session.id, ifOver))) throw stays;
+          if (!(await sessions.endSession(queries, session.id, onlyIfExpired))) throw notEnded;
         },
       );
       return true;
     } catch (error) {
-      if (error !== stays) throw error;
+      if (error !== notEnded) throw error;
       return false;
     }
   }
@@ -391,10 +391,10 @@ export class ClusterMember implements Cluster {
     image: MetadataImage,
     ids: readonly number[],
     brokers: readonly BrokerImage[],
-  ): { readonly changes: readonly MetadataChange[]; readonly answer: undefined } {
+  ): { readonly changes: readonly MetadataChange[]; readonly response: undefined } {
     const others = [...image.brokers.values()].filter(({ id }) => !ids.includes(id));
     const all = [...others, ...brokers].toSorted((a, b) => a.id - b.id);
-    return { changes: brokersForRun(image, all, { rebalance: false }), answer: undefined };
+    return { changes: planMembershipChange(image, all, { rebalance: false }), response: undefined };
   }
 }
 
@@ -403,6 +403,6 @@ function movesLeader({ topics }: MetadataImage, change: MetadataChange): boolean
   return topics.get(change.topic)?.partitions[change.partition]?.leader !== change.state.leader;
 }
 
-function noneWhileAway(error: unknown): undefined {
+function ignoreDatabaseError(error: unknown): undefined {
   if (!(error instanceof DatabaseError)) throw error;
 }

@@ -11,7 +11,7 @@
 import type { Clock, Disk, Random } from '@moldau/runtime';
 import type { Database } from '../../database/database.ts';
 import type { BrokerImage } from '../../image/image.ts';
-import type { BrokerSettings } from '../../settings/broker-settings.ts';
+import type { BrokerConfig } from '../../settings/broker-settings.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import type { Membership } from '../../security/sasl/membership.ts';
 import type { MetadataStore } from '../metadata-store.ts';
@@ -24,11 +24,11 @@ export interface ClusterOptions {
   readonly cipher?: ConfigCipher;
   readonly disk: Disk;
   /** The data directory, which stores this process's identity. The caller must hold its lock. */
-  readonly folder: string;
+  readonly directory: string;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  readonly settings: BrokerSettings;
+  readonly config: BrokerConfig;
   /** The Moldau version, shown by `moldau cluster status`. */
   readonly program?: string;
   /** How long after its last renewal a process's partitions fail over. */
@@ -81,12 +81,12 @@ export interface Cluster {
    * Calls back with true when the lease may have expired, so that other brokers may have taken over. Calls
    * back with false once the metadata is current again.
    */
-  onSilence(callback: (silent: boolean) => void): void;
+  onClusterUnreachable(callback: (unreachable: boolean) => void): void;
   /**
    * Registers a source of the partitions that this process leads but has not opened. Each renewal stores them
    * for `moldau cluster status`.
    */
-  showUnopened(partitions: () => readonly string[]): void;
+  reportUnopened(partitions: () => readonly string[]): void;
   /** False from the moment that the lease may have expired until the process has caught up again. */
   readonly holdsLease: boolean;
 }
@@ -114,14 +114,14 @@ export class ClusterError extends Error {
  * An operator must resolve this. Records may be missing too, and continuing would contradict earlier
  * acknowledgements.
  */
-export function lostHistory(database: string, what: string): ClusterError {
+export function lostHistoryError(database: string, missing: string): ClusterError {
   return new ClusterError(
     'LOST',
-    `PostgreSQL ${database} has lost committed data: ${what} is not in it. Either a lagging ` + 'standby was promoted or an old backup was restored. Acknowledged records are probably missing ' + 'too. Stop all brokers and make the up-to-date server the primary again. If there is none, run ' + '"moldau cluster takeover" to review and accept the loss.',
+    `PostgreSQL ${database} has lost committed data: ${missing} is not in it. Either a lagging ` + 'standby was promoted or an old backup was restored. Acknowledged records are probably missing ' + 'too. Stop all brokers and make the up-to-date server the primary again. If there is none, run ' + '"moldau cluster takeover" to review and accept the loss.',
   );
 }
 
-export function inUse({
+export function brokerIdsInUseError({
   brokerIds,
   host,
 }: {
@@ -134,7 +134,7 @@ export function inUse({
   );
 }
 
-export function outdated(): ClusterError {
+export function outdatedError(): ClusterError {
   return new ClusterError(
     'OUTDATED',
     'The cluster was upgraded to a newer schema while this process was disconnected. Start the ' + 'version of Moldau that the cluster\'s other processes run.',

@@ -56,7 +56,7 @@ describe('password configs in PostgreSQL', { skip: real.missing }, () => {
           name: '1',
           configs: { [PASSWORD]: value },
         } as const;
-        await store.propose(() => ({ changes: [change], answer: 0 }));
+        await store.propose(() => ({ changes: [change], response: 0 }));
       }
       await store.close();
       return store.image.brokerConfigs.get('1')?.get(PASSWORD);

@@ -12,7 +12,7 @@ import { ObjectStoreError, type ObjectStore, type Random } from '@moldau/runtime
 import type { Queries, Statement } from '../../database/database.ts';
 import type { MetadataChange } from '../../image/change.ts';
 import type { MetadataImage } from '../../image/image.ts';
-import { definitionOf } from '../../settings/setting-values.ts';
+import { findBrokerDefinition } from '../../settings/setting-values.ts';
 import { isSensitive } from '../../settings/setting.ts';
 import { decodeSnapshot, encodeSnapshot } from '../image-snapshot.ts';
 import { MetadataError } from '../metadata-store.ts';
@@ -41,7 +41,7 @@ export function configCipher(key: Uint8Array, random: Random): ConfigCipher {
   return {
     encrypt(name, value) {
       // Kafka also treats unknown configs as sensitive.
-      const definition = definitionOf(name);
+      const definition = findBrokerDefinition(name);
       if ((definition !== undefined && !isSensitive(definition)) || value.startsWith(PREFIX)) return value;
       const nonce = random.bytes(NONCE_BYTES);
       const cipher = createCipheriv('aes-256-gcm', key, nonce).setAAD(Buffer.from(name));
@@ -82,7 +82,7 @@ export async function openConfigCipher(options: ConfigCipherOptions): Promise<Co
   if (key === undefined) {
     if (readOnly) return NO_CIPHER;
     await objects
-      .put(CONFIG_KEY_OBJECT, [random.bytes(KEY_BYTES)], { onlyNew: true })
+      .put(CONFIG_KEY_OBJECT, [random.bytes(KEY_BYTES)], { ifAbsent: true })
       .catch(ignore('EXISTS'));
     key = await objects.get(CONFIG_KEY_OBJECT);
   }

@@ -2,15 +2,15 @@
 // addresses in the metadata, so clients and brokers of the copy would otherwise be sent to the original.
 import type { Clock } from '@moldau/runtime';
 import type { Queries, Statement } from '../../database/database.ts';
-import { brokersForRun } from '../brokers-for-run.ts';
+import { planMembershipChange } from '../brokers-for-run.ts';
 import type { PostgresMetadataStore } from './postgres-metadata-store.ts';
-import { endSession, type OtherSession } from './sessions.ts';
+import { endSession, type SessionInfo } from './sessions.ts';
 
 const POLL_MS = 250;
 /** A copy's clock may be behind the original's, which makes leases look longer than they are. */
 const MAX_WAIT_MS = 60_000;
 
-type SessionRow = Omit<OtherSession, 'folder'>;
+type SessionRow = Omit<SessionInfo, 'folder'>;
 
 const SESSIONS: Statement = {
   name: '',
@@ -47,7 +47,7 @@ export async function endSessions(
   await metadata.propose(
     (image) => {
       const remaining = [...image.brokers.values()].filter(({ id }) => !ids.has(id));
-      return { changes: brokersForRun(image, remaining, { rebalance: false }), answer: undefined };
+      return { changes: planMembershipChange(image, remaining, { rebalance: false }), response: undefined };
     },
     async (queries) => {
       for (const { id } of sessions) await endSession(queries, id, false);

@@ -1,7 +1,7 @@
 // Logs once when lease renewal starts to fail, and once when it works again.
 import type { ClusterOptions } from './cluster.ts';
 
-export class LeaseOutage {
+export class LeaseOutageLogger {
   readonly #options: Pick<ClusterOptions, 'clock' | 'logger'>;
   /** When the outage began, in monotonic time. */
   #since: number | undefined;
@@ -10,7 +10,7 @@ export class LeaseOutage {
     this.#options = options;
   }
 
-  failed(error: unknown): void {
+  onFailure(error: unknown): void {
     if (this.#since !== undefined) return;
     const { clock, logger } = this.#options;
     this.#since = clock.monotonic();
@@ -20,7 +20,7 @@ export class LeaseOutage {
     );
   }
 
-  worked(): void {
+  onSuccess(): void {
     if (this.#since === undefined) return;
     const { clock, logger } = this.#options;
     const ms = Math.round(clock.monotonic() - this.#since);

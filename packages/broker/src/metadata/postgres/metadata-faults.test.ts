@@ -17,11 +17,11 @@ import { openPostgresMetadataStore, type PostgresMetadataStore } from './postgre
 const SEED = Number(process.env['METADATA_SEED'] ?? Date.now() % 100_000);
 const ROUNDS = Number(process.env['METADATA_ROUNDS'] ?? 30);
 
-const real = await testDatabase('faults');
+const postgres = await testDatabase('faults');
 const opened: { close(): Promise<void> }[] = [];
 after(async () => {
   for (const each of opened.reverse()) await each.close();
-  await real.drop();
+  await postgres.drop();
 });
 
 interface Member {
@@ -29,39 +29,39 @@ interface Member {
   readonly store: PostgresMetadataStore;
 }
 
-async function member(): Promise<Member> {
+async function createMember(): Promise<Member> {
   const clock = new NodeClock();
-  const proxy = await TcpProxy.to(real.host, real.port);
-  const url = real.url.replace(String(real.port), String(proxy.port));
+  const proxy = await TcpProxy.start(postgres.host, postgres.port);
+  const url = postgres.url.replace(String(postgres.port), String(proxy.port));
   const database = await openPostgres({ url, clock, statementMs: 1000 });
   await migrate(database);
   const onFatal = (error: Error): void => assert.fail(error);
   const common = { database, clock, random: new NodeRandom(), logger: silentLogger(), onFatal };
   // The threshold is so low that a disconnected process misses changes and must catch up from a snapshot.
-  const store = await openPostgresMetadataStore({ ...common, snapshotAfterBytes: 2000, patienceMs: 60_000 });
+  const store = await openPostgresMetadataStore({ ...common, snapshotAfterBytes: 2000, retryTimeoutMs: 60_000 });
   opened.push(proxy, database, store);
   return { proxy, store };
 }
 
 function heal(members: readonly Member[]): void {
   for (const { proxy } of members) {
-    proxy.speak();
+    proxy.resumeResponses();
     proxy.open();
-    proxy.cutAfter = () => false;
+    proxy.disconnectAfter = () => false;
   }
 }
 
 /** Clears the previous fault and injects a random one into another member's connection. */
-function strike(members: readonly Member[], self: Member, random: SeededRandom): void {
+function injectFault(members: readonly Member[], self: Member, random: SeededRandom): void {
   heal(members);
   const others = members.filter((each) => each !== self);
   const { proxy } = others[random.integer(others.length)] as Member;
   const faults = [
-    () => proxy.cut(),
-    () => proxy.hush(),
-    () => proxy.shut(),
+    () => proxy.disconnectAll(),
+    () => proxy.pauseResponses(),
+    () => proxy.block(),
     () => {
-      proxy.cutAfter = (bytes) => bytes.includes('producer-ids-allocated');
+      proxy.disconnectAfter = (bytes) => bytes.includes('producer-ids-allocated');
     },
     () => undefined,
   ];
@@ -69,7 +69,7 @@ function strike(members: readonly Member[], self: Member, random: SeededRandom):
 }
 
 /** Returns undefined if the outcome is unknown, because only a snapshot of the later history remains. */
-function told<Answer>(propose: () => Promise<Answer>): Promise<Answer | undefined> {
+function tolerateUnknownOutcome<Response>(propose: () => Promise<Response>): Promise<Response | undefined> {
   return propose().catch((error: unknown) => {
     if (error instanceof MetadataError && error.message.includes('outcome is unknown')) return undefined;
     throw error;
@@ -78,33 +78,33 @@ function told<Answer>(propose: () => Promise<Answer>): Promise<Answer | undefine
 
 it(
   `all processes agree on one history under connection faults (METADATA_SEED=${SEED})`,
-  { skip: real.missing },
+  { skip: postgres.missing },
   async () => {
     const random = new SeededRandom(SEED);
-    const members = [await member(), await member(), await member()];
+    const members = [await createMember(), await createMember(), await createMember()];
     const blocks: number[] = [];
     const work = members.map(async (self, index) => {
       const { store } = self;
       for (let round = 0; round < ROUNDS; round++) {
-        const block = await told(() =>
+        const block = await tolerateUnknownOutcome(() =>
           store.propose(({ nextProducerId }) => ({
             changes: [{ kind: 'producer-ids-allocated', next: nextProducerId + 1 }],
-            answer: nextProducerId,
+            response: nextProducerId,
           })),
         );
         if (block !== undefined) blocks.push(block);
-        strike(members, self, random);
+        injectFault(members, self, random);
         const create = (): Promise<string> => createTopicOnce(store, `t${index}-${round}`);
-        const answer = await told(create);
-        if (answer !== undefined) assert.equal(answer, 'created');
-        else while ((await told(create)) === undefined);
+        const response = await tolerateUnknownOutcome(create);
+        if (response !== undefined) assert.equal(response, 'created');
+        else while ((await tolerateUnknownOutcome(create)) === undefined);
       }
       heal(members);
     });
     await Promise.all(work);
     const images = [];
     for (const { store } of members) {
-      await store.propose(() => ({ changes: [], answer: undefined }));
+      await store.propose(() => ({ changes: [], response: undefined }));
       images.push(store.image);
     }
     assert.equal(new Set(blocks).size, blocks.length);

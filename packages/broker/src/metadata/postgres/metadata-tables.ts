@@ -13,37 +13,37 @@ import type { Queries, Statement } from '../../database/database.ts';
 import type { PartitionRow, PartitionRows } from './partition-rows.ts';
 
 /** A position in the chain. */
-export interface Link {
+export interface ChainPosition {
   readonly version: number;
   readonly id: string;
 }
 
-export const BEGINNING: Link = { version: 0, id: '' };
+export const CHAIN_START: ChainPosition = { version: 0, id: '' };
 
 /** Stored sizes, in characters. */
-export interface Sizes {
+export interface MetadataSizes {
   readonly changeSize: number;
   readonly snapshotSize: number;
 }
 
-export interface StoredChanges extends Link {
+export interface StoredChanges extends ChainPosition {
   readonly previousId: string;
   /** A JSON array of changes. */
   readonly changes: string;
 }
 
-export interface Followed {
-  readonly end: Link;
-  readonly sizes: Sizes;
+export interface ChangesPage {
+  readonly end: ChainPosition;
+  readonly sizes: MetadataSizes;
   /** The changes after the requested version, in order. Limited to one page. */
   readonly changes: readonly StoredChanges[];
 }
 
 /** The NOTIFY channel for changes. Delivery is best effort. */
-export const BELL = 'moldau_metadata';
+export const NOTIFY_CHANNEL = 'moldau_metadata';
 
 /** Maximum number of change rows per query. */
-const ROWS = 50;
+const PAGE_ROWS = 50;
 
 const FOLLOW: Statement = {
   name: 'metadata_follow',
@@ -51,7 +51,7 @@ const FOLLOW: Statement = {
     select m.version as "endVersion", m.change_id as "endId", m.change_size as "changeSize", m.snapshot_size as "snapshotSize",
       c.version, c.change_id as id, c.previous_id as "previousId", c.changes
     from metadata m left join lateral (
-      select version, change_id, previous_id, changes from changes where version > $1 order by version limit ${ROWS}
+      select version, change_id, previous_id, changes from changes where version > $1 order by version limit ${PAGE_ROWS}
     ) c on true
     order by c.version`,
 };
@@ -86,7 +86,7 @@ const APPEND: Statement = {
     ), raised as (
       update partitions p set leader_epoch = f.epoch, deleted = f.deleted from fenced f where p.id = f.id
     )
-    select change_size as "changeSize", snapshot_size as "snapshotSize", pg_notify('${BELL}', '') from moved`,
+    select change_size as "changeSize", snapshot_size as "snapshotSize", pg_notify('${NOTIFY_CHANNEL}', '') from moved`,
 };
 
 const READ_SNAPSHOT: Statement = {
@@ -128,9 +128,9 @@ const FIND: Statement = {
 const CONFIRM: Statement = { name: 'metadata_confirm', text: 'update metadata set version = version' };
 
 /** Reads the head of the chain and the changes after version `from`. */
-export async function follow(queries: Queries, from: number): Promise<Followed> {
+export async function readChanges(queries: Queries, from: number): Promise<ChangesPage> {
   const rows = await queries.query<
-    { endVersion: number; endId: string } & Sizes & (StoredChanges | { version: null })
+    { endVersion: number; endId: string } & MetadataSizes & (StoredChanges | { version: null })
   >(FOLLOW, [from]);
   const [first] = rows;
   if (first === undefined) throw new Error('the metadata table is empty');
@@ -144,27 +144,27 @@ export async function follow(queries: Queries, from: number): Promise<Followed> 
 /** Appends after `from`. Returns undefined and changes nothing if `from` is no longer the head. */
 export async function append(
   queries: Queries,
-  from: Link,
-  to: Link,
+  from: ChainPosition,
+  to: ChainPosition,
   changes: string,
   { added, raised, deleted }: PartitionRows,
   limitMs: number,
-): Promise<Sizes | undefined> {
+): Promise<MetadataSizes | undefined> {
   const fenced = [...raised, ...deleted];
-  const [sizes] = await queries.query<Sizes>({ ...APPEND, limitMs }, [
+  const [sizes] = await queries.query<MetadataSizes>({ ...APPEND, limitMs }, [
     from.version,
     from.id,
     to.version,
     to.id,
     changes,
-    ...columns(added),
-    ...columns(fenced),
+    ...toColumns(added),
+    ...toColumns(fenced),
     fenced.map((_, index) => index >= raised.length),
   ]);
   return sizes;
 }
 
-function columns(rows: readonly PartitionRow[]): [string[], number[], number[]] {
+function toColumns(rows: readonly PartitionRow[]): [string[], number[], number[]] {
   return [
     rows.map(({ topicId }) => topicId),
     rows.map(({ partition }) => partition),
@@ -173,21 +173,21 @@ function columns(rows: readonly PartitionRow[]): [string[], number[], number[]] 
 }
 
 /** Returns true if the position is part of the chain, as far as the retained changes can show. */
-export async function holds(queries: Queries, { version, id }: Link): Promise<boolean> {
+export async function containsPosition(queries: Queries, { version, id }: ChainPosition): Promise<boolean> {
   if (version === 0) return true;
   const [row] = await queries.query<{ found: boolean }>(FIND, [version, id]);
   return row?.found === true;
 }
 
-export async function readSnapshot(queries: Queries): Promise<(Link & { image: string }) | undefined> {
-  const [snapshot] = await queries.query<Link & { image: string }>(READ_SNAPSHOT);
+export async function readSnapshot(queries: Queries): Promise<(ChainPosition & { image: string }) | undefined> {
+  const [snapshot] = await queries.query<ChainPosition & { image: string }>(READ_SNAPSHOT);
   return snapshot;
 }
 
-export async function writeSnapshot(queries: Queries, at: Link, image: string): Promise<void> {
+export async function writeSnapshot(queries: Queries, at: ChainPosition, image: string): Promise<void> {
   await queries.query(WRITE_SNAPSHOT, [at.version, at.id, image]);
 }
 
-export async function confirm(queries: Queries): Promise<void> {
+export async function confirmReplicated(queries: Queries): Promise<void> {
   await queries.query(CONFIRM);
 }

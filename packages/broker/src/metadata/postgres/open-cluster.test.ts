@@ -3,13 +3,13 @@ import { after, describe, it } from 'node:test';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import { readWhole, replaceWhole } from '@moldau/runtime/small-files.ts';
+import { readFileIfExists, replaceFileAtomically } from '@moldau/runtime/small-files.ts';
 import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
 import type { Database } from '../../database/database.ts';
 import { migrate } from '../../database/migrate.ts';
 import { openPostgres } from '../../database/postgres-database.ts';
 import type { MetadataImage, PartitionImage } from '../../image/image.ts';
-import { brokerSettingsFrom } from '../../settings/broker-settings.ts';
+import { parseBrokerConfig } from '../../settings/broker-settings.ts';
 import { silentLogger } from '../../telemetry/logger.ts';
 import { TcpProxy } from '../../testing/tcp-proxy.ts';
 import { testDatabase } from '../../testing/test-database.ts';
@@ -18,29 +18,29 @@ import type { Cluster, ClusterOptions } from './cluster.ts';
 import { openCluster } from './open-cluster.ts';
 import { recordingLogger } from '../../testing/recording-logger.ts';
 
-const real = await testDatabase('cluster');
+const postgres = await testDatabase('cluster');
 const clock = new NodeClock();
 const disk = new SimulatedDisk({ random: new SeededRandom(1) });
-const { settings } = brokerSettingsFrom('', []);
+const { config } = parseBrokerConfig('', []);
 /** A lease that never expires during a test. */
-const LONG = 60_000;
+const LONG_LEASE_MS = 60_000;
 /**
  * A lease whose expiry tests wait for. It is long enough that a live process on a busy machine still renews
  * it.
  */
-const SHORT = 2_000;
+const SHORT_LEASE_MS = 2_000;
 
 const opened: { close(): Promise<void> }[] = [];
 after(async () => {
   for (const each of opened.reverse()) await each.close();
-  await real.drop();
+  await postgres.drop();
 });
 
 let schemas = 0;
 const newSchema = (): string => `c${++schemas}`;
 
-async function databaseOf(schema: string, port = real.port): Promise<Database> {
-  const url = real.url.replace(String(real.port), String(port));
+async function openDatabase(schema: string, port = postgres.port): Promise<Database> {
+  const url = postgres.url.replace(String(postgres.port), String(port));
   const database = await openPostgres({ url, clock, schema });
   opened.push(database);
   await migrate(database);
@@ -53,10 +53,10 @@ async function open(
   name: string,
   options: Partial<ClusterOptions> = {},
 ): Promise<Cluster> {
-  const common = { database, disk, clock, random: new NodeRandom(), logger: silentLogger(), settings };
+  const common = { database, disk, clock, random: new NodeRandom(), logger: silentLogger(), config };
   const onFatal = (error: Error): void => assert.fail(error);
-  const folder = `/${name}/metadata`;
-  const cluster = await openCluster({ ...common, folder, leaseMs: LONG, brokers: 1, onFatal, ...options });
+  const directory = `/${name}/metadata`;
+  const cluster = await openCluster({ ...common, directory, leaseMs: LONG_LEASE_MS, brokers: 1, onFatal, ...options });
   opened.push(cluster);
   return cluster;
 }
@@ -89,31 +89,31 @@ const createTopic = (metadata: MetadataStore, ...leaders: number[]): Promise<voi
         configs: {},
       },
     ],
-    answer: undefined,
+    response: undefined,
   }));
 
 const leaders = (image: MetadataImage): [leader: number, epoch: number][] =>
   (image.topics.get('t')?.partitions ?? []).map(({ leader, leaderEpoch }) => [leader, leaderEpoch]);
 
 /** Resolves with the first image that satisfies the predicate. */
-function imageWith(
+function waitForImage(
   metadata: MetadataStore,
-  asked: (image: MetadataImage) => boolean,
+  predicate: (image: MetadataImage) => boolean,
 ): Promise<MetadataImage> {
   return new Promise((resolve) => {
-    const look = (): void => {
-      if (!asked(metadata.image)) return;
+    const check = (): void => {
+      if (!predicate(metadata.image)) return;
       unsubscribe();
       resolve(metadata.image);
     };
-    const unsubscribe = metadata.subscribe(look);
-    look();
+    const unsubscribe = metadata.subscribe(check);
+    check();
   });
 }
 
-describe('cluster processes', { skip: real.missing }, () => {
+describe('cluster processes', { skip: postgres.missing }, () => {
   it('get broker ids that stay with their data directories', async () => {
-    const database = await databaseOf(newSchema());
+    const database = await openDatabase(newSchema());
     const [a, b] = await Promise.all([open(database, 'a'), open(database, 'b', { brokers: 2 })]);
     const ids = [a, b].map(({ brokerIds }) => brokerIds);
     assert.deepEqual(
@@ -127,25 +127,25 @@ describe('cluster processes', { skip: real.missing }, () => {
   });
 
   it('fail over immediately on a clean shutdown, and after lease expiry on a crash', async () => {
-    const database = await databaseOf(newSchema());
-    const leaseMs = SHORT;
+    const database = await openDatabase(newSchema());
+    const leaseMs = SHORT_LEASE_MS;
     const a = await start(database, 'a1', { leaseMs });
     const b = await start(database, 'b1', { leaseMs });
-    const c = await start(database, 'c1', { leaseMs: LONG });
+    const c = await start(database, 'c1', { leaseMs: LONG_LEASE_MS });
     await createTopic(a.metadata, 0, 1, 2);
     await c.leave();
-    const two = await imageWith(a.metadata, ({ brokers }) => brokers.size === 2);
+    const two = await waitForImage(a.metadata, ({ brokers }) => brokers.size === 2);
     assert.deepEqual(
       leaders(two).map(([, epoch]) => epoch),
       [0, 0, 1],
     );
     await b.close();
-    const one = await imageWith(a.metadata, ({ brokers }) => brokers.size === 1);
+    const one = await waitForImage(a.metadata, ({ brokers }) => brokers.size === 1);
     assert.ok(leaders(one).every(([leader]) => leader === 0));
   });
 
   it('resume leadership with new epochs after a restart, without waiting for the old lease', async () => {
-    const database = await databaseOf(newSchema());
+    const database = await openDatabase(newSchema());
     const before = await start(database, 'a2');
     await createTopic(before.metadata, 0);
     await before.close();
@@ -154,7 +154,7 @@ describe('cluster processes', { skip: real.missing }, () => {
   });
 
   it('get no leadership until they are ready, and are then rebalanced', async () => {
-    const database = await databaseOf(newSchema());
+    const database = await openDatabase(newSchema());
     const first = await start(database, 'a8');
     await createTopic(first.metadata, 0, 0, 0, 0);
     const second = await open(database, 'b8');
@@ -174,124 +174,124 @@ describe('cluster processes', { skip: real.missing }, () => {
   });
 
   it('reject a broker id that is in use and name the host that has it', async () => {
-    const database = await databaseOf(newSchema());
-    await start(database, 'a3', { leaseMs: SHORT, brokerIds: 7 });
-    await assert.rejects(open(database, 'b3', { leaseMs: SHORT, brokers: 2, brokerIds: 6 }), {
+    const database = await openDatabase(newSchema());
+    await start(database, 'a3', { leaseMs: SHORT_LEASE_MS, brokerIds: 7 });
+    await assert.rejects(open(database, 'b3', { leaseMs: SHORT_LEASE_MS, brokers: 2, brokerIds: 6 }), {
       code: 'IN_USE',
       message: /^The broker ids 7 belong to a process that is running on .+\. Stop that process/,
     });
   });
 
   it('are not evicted by a process that starts on a copy of their data directory', async () => {
-    const database = await databaseOf(newSchema());
-    const original = await start(database, 'a9', { leaseMs: SHORT });
-    const identity = await readWhole(disk, '/a9/metadata/cluster.json');
+    const database = await openDatabase(newSchema());
+    const original = await start(database, 'a9', { leaseMs: SHORT_LEASE_MS });
+    const identity = await readFileIfExists(disk, '/a9/metadata/cluster.json');
     await disk.makeDirectory('/copy/metadata');
-    await replaceWhole(disk, '/copy/metadata/cluster.json', identity!);
-    await assert.rejects(open(database, 'copy', { leaseMs: SHORT }), {
+    await replaceFileAtomically(disk, '/copy/metadata/cluster.json', identity!);
+    await assert.rejects(open(database, 'copy', { leaseMs: SHORT_LEASE_MS }), {
       code: 'IN_USE',
       message: /a data directory that is not a copy/,
     });
-    const { id, secret, secretOf } = original.members;
-    assert.equal(await secretOf(id), secret);
+    const { id, secret, findSecret } = original.members;
+    assert.equal(await findSecret(id), secret);
   });
 
   it('detect that they were evicted and rejoin', async () => {
     const schema = newSchema();
-    const leaseMs = SHORT;
-    const proxy = await TcpProxy.to(real.host, real.port);
+    const leaseMs = SHORT_LEASE_MS;
+    const proxy = await TcpProxy.start(postgres.host, postgres.port);
     opened.push(proxy);
-    const a = await start(await databaseOf(schema), 'a4', { leaseMs });
-    const b = await start(await databaseOf(schema, proxy.port), 'b4', { leaseMs });
+    const a = await start(await openDatabase(schema), 'a4', { leaseMs });
+    const b = await start(await openDatabase(schema, proxy.port), 'b4', { leaseMs });
     await createTopic(a.metadata, 1, 1);
-    const silence = (): Promise<boolean> =>
+    const nextReachabilityChange = (): Promise<boolean> =>
       new Promise((resolve) => {
-        b.onSilence(resolve);
+        b.onClusterUnreachable(resolve);
       });
-    const cut = silence();
-    proxy.shut();
+    const cut = nextReachabilityChange();
+    proxy.block();
     assert.equal(await cut, true);
-    assert.equal(await b.members.secretOf(a.members.id), undefined, 'peers cannot authenticate during the outage');
-    const without = await imageWith(a.metadata, ({ brokers }) => !brokers.has(1));
-    const heard = new Promise<MetadataImage>((resolve) => {
-      b.onSilence(() => resolve(b.metadata.image));
+    assert.equal(await b.members.findSecret(a.members.id), undefined, 'peers cannot authenticate during the outage');
+    const without = await waitForImage(a.metadata, ({ brokers }) => !brokers.has(1));
+    const recovered = new Promise<MetadataImage>((resolve) => {
+      b.onClusterUnreachable(() => resolve(b.metadata.image));
     });
     proxy.open();
-    const image = await heard;
+    const image = await recovered;
     assert.ok(image.version > without.version);
     assert.equal(image.brokers.get(1)?.host, 'b4');
     // It must not lead before it can serve clients again.
     if (image.brokers.has(0)) assert.ok(leaders(image).every(([leader]) => leader === 0));
     for (const [, epoch] of leaders(image)) assert.ok(epoch >= 1);
-    await imageWith(b.metadata, (later) => leaders(later).some(([leader]) => leader === 1));
+    await waitForImage(b.metadata, (later) => leaders(later).some(([leader]) => leader === 1));
   });
 
   it('join and leave exactly once even if the commit response is lost', async () => {
     const schema = newSchema();
-    const proxy = await TcpProxy.to(real.host, real.port);
+    const proxy = await TcpProxy.start(postgres.host, postgres.port);
     opened.push(proxy);
-    const a = await start(await databaseOf(schema), 'a6');
-    const b = await open(await databaseOf(schema, proxy.port), 'b6');
+    const a = await start(await openDatabase(schema), 'a6');
+    const b = await open(await openDatabase(schema, proxy.port), 'b6');
     const cutNextCommit = (): void => {
-      proxy.cutAfter = (bytes) => {
+      proxy.disconnectAfter = (bytes) => {
         const cut = bytes.includes('commit');
-        if (cut) proxy.cutAfter = () => false;
+        if (cut) proxy.disconnectAfter = () => false;
         return cut;
       };
     };
     const { runs } = a.metadata.image;
     cutNextCommit();
     await b.join([{ id: 1, host: 'b6', port: 9092, rack: null }]);
-    assert.equal((await imageWith(a.metadata, ({ brokers }) => brokers.has(1))).runs, runs + 1);
+    assert.equal((await waitForImage(a.metadata, ({ brokers }) => brokers.has(1))).runs, runs + 1);
     cutNextCommit();
     await b.leave();
-    assert.equal((await imageWith(a.metadata, ({ brokers }) => !brokers.has(1))).runs, runs + 2);
+    assert.equal((await waitForImage(a.metadata, ({ brokers }) => !brokers.has(1))).runs, runs + 2);
   });
 
   it('keep their lease while all pooled connections are busy', async () => {
     const schema = newSchema();
-    const observer = await databaseOf(schema);
-    const narrow = await openPostgres({ url: real.url, clock, schema, connections: 1 });
-    opened.push(narrow);
-    const leaseMs = SHORT;
-    const a = await start(await databaseOf(schema), 'a7', { leaseMs });
-    const { runs } = (await start(narrow, 'b7', { leaseMs })).metadata.image;
-    const enough = new AbortController();
-    const busy = narrow.transaction(async (queries) => {
-      while (!enough.signal.aborted) await queries.query({ name: '', text: 'select' });
+    const observer = await openDatabase(schema);
+    const singleConnection = await openPostgres({ url: postgres.url, clock, schema, connections: 1 });
+    opened.push(singleConnection);
+    const leaseMs = SHORT_LEASE_MS;
+    const a = await start(await openDatabase(schema), 'a7', { leaseMs });
+    const { runs } = (await start(singleConnection, 'b7', { leaseMs })).metadata.image;
+    const stop = new AbortController();
+    const busy = singleConnection.transaction(async (queries) => {
+      while (!stop.signal.aborted) await queries.query({ name: '', text: 'select' });
     });
     const renewed = { name: '', text: 'select id from sessions where renewals > 9' };
     while ((await observer.query(renewed)).length < 2);
-    enough.abort();
+    stop.abort();
     await busy;
     assert.equal(a.metadata.image.runs, runs);
   });
 
   it('evict no process after a PostgreSQL outage longer than a lease', async () => {
     const schema = newSchema();
-    const proxy = await TcpProxy.to(real.host, real.port);
+    const proxy = await TcpProxy.start(postgres.host, postgres.port);
     opened.push(proxy);
     const members = [];
-    const told: string[] = [];
-    const logger = recordingLogger(told, 'info');
+    const logLines: string[] = [];
+    const logger = recordingLogger(logLines, 'info');
     for (const name of ['a5', 'b5', 'c5']) {
       const options = name === 'a5' ? { logger } : {};
-      members.push(await start(await databaseOf(schema, proxy.port), name, { leaseMs: SHORT, ...options }));
+      members.push(await start(await openDatabase(schema, proxy.port), name, { leaseMs: SHORT_LEASE_MS, ...options }));
     }
-    const observer = await databaseOf(schema);
+    const observer = await openDatabase(schema);
     const count = async (condition: string): Promise<number> => {
       const text = `select count(*) from sessions where ${condition}`;
       return (await observer.query<{ count: number }>({ name: '', text }))[0]?.count ?? 0;
     };
     const [{ metadata }] = members as [Cluster];
     const { runs } = metadata.image;
-    proxy.shut();
+    proxy.block();
     while ((await count('lease_end < clock_timestamp()')) < 3);
     proxy.open();
     while ((await count('renewals > 9')) < 3);
     assert.equal(metadata.image.runs, runs);
-    assert.ok(told.length > 1);
-    for (const [index, line] of told.entries())
+    assert.ok(logLines.length > 1);
+    for (const [index, line] of logLines.entries())
       assert.match(
         line,
         index % 2 === 0 ? /"error".*cluster.lease_renewal_failed/ : /"info".*cluster.lease_renewed/,
@@ -299,36 +299,36 @@ describe('cluster processes', { skip: real.missing }, () => {
   });
 });
 
-describe('a process cannot join', { skip: real.missing }, () => {
+describe('a process cannot join', { skip: postgres.missing }, () => {
   it('when its data directory belongs to another cluster', async () => {
-    await open(await databaseOf(newSchema()), 'x');
-    await assert.rejects(open(await databaseOf(newSchema()), 'x'), {
+    await open(await openDatabase(newSchema()), 'x');
+    await assert.rejects(open(await openDatabase(newSchema()), 'x'), {
       code: 'FOREIGN',
       message: /\/x\/metadata/,
     });
   });
 
   it('when the cluster schema is newer than it supports', async () => {
-    const database = await databaseOf(newSchema());
+    const database = await openDatabase(newSchema());
     const cluster = await open(database, 'v');
-    const { id, secret, secretOf } = cluster.members;
-    assert.deepEqual([await secretOf(id), await secretOf('')], [secret, undefined]);
+    const { id, secret, findSecret } = cluster.members;
+    assert.deepEqual([await findSecret(id), await findSecret('')], [secret, undefined]);
     await cluster.leave();
-    assert.equal(await secretOf(id), undefined);
+    assert.equal(await findSecret(id), undefined);
     await database.query({ name: '', text: 'update migrations set needs = 1000 where version = 1' });
     await assert.rejects(open(database, 'v'), { code: 'OUTDATED' });
   });
 
   it('when PostgreSQL runs with fsync off', async () => {
-    const database = await databaseOf(newSchema());
-    const careless = { query: async () => [{ fsync: 'off' }] };
-    const unsafe = Object.assign(Object.create(database) as Database, careless);
+    const database = await openDatabase(newSchema());
+    const fsyncOff = { query: async () => [{ fsync: 'off' }] };
+    const unsafe = Object.assign(Object.create(database) as Database, fsyncOff);
     await assert.rejects(open(unsafe, 'y'), { code: 'UNSAFE', message: /fsync off/ });
   });
 
   it('when PostgreSQL has lost metadata that the process has seen', async () => {
     const schema = newSchema();
-    const database = await databaseOf(schema);
+    const database = await openDatabase(schema);
     const first = await start(database, 'z');
     await createTopic(first.metadata, 0);
     await first.leave();
@@ -344,15 +344,15 @@ describe('a process cannot join', { skip: real.missing }, () => {
 
   it('when PostgreSQL was restored from a backup after which the metadata did not change', async () => {
     /** Runs 1000 times faster, so that periodic work happens on every renewal. */
-    class HurriedClock extends NodeClock {
+    class FastClock extends NodeClock {
       override monotonic(): number {
         return super.monotonic() * 1000;
       }
     }
-    const database = await databaseOf(newSchema());
-    const before = await start(database, 'w', { leaseMs: SHORT, clock: new HurriedClock() });
+    const database = await openDatabase(newSchema());
+    const before = await start(database, 'w', { leaseMs: SHORT_LEASE_MS, clock: new FastClock() });
     const renewals = async (): Promise<number> => {
-      const file = Buffer.from((await readWhole(disk, '/w/metadata/cluster.json'))!).toString();
+      const file = Buffer.from((await readFileIfExists(disk, '/w/metadata/cluster.json'))!).toString();
       return (JSON.parse(file) as { session?: { renewals: number } }).session?.renewals ?? 0;
     };
     while ((await renewals()) < 2) await database.query({ name: '', text: 'select' });

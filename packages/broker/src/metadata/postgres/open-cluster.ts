@@ -2,18 +2,18 @@
 // cluster as before and that no committed data is missing. It then acquires the broker ids.
 import { hostname } from 'node:os';
 import type { Database } from '../../database/database.ts';
-import { newCluster } from '../new-cluster.ts';
-import { ClusterError, lostHistory, type Cluster, type ClusterOptions } from './cluster.ts';
+import { planClusterCreation } from '../new-cluster.ts';
+import { ClusterError, lostHistoryError, type Cluster, type ClusterOptions } from './cluster.ts';
 import { IdentityFile, type ClusterIdentity } from './cluster-identity.ts';
 import { ClusterMember } from './cluster-member.ts';
 import { classifySessions, endSessions } from './inherited-sessions.ts';
-import { holds } from './metadata-tables.ts';
+import { containsPosition } from './metadata-tables.ts';
 import { openPostgresMetadataStore, type PostgresMetadataStore } from './postgres-metadata-store.ts';
 import { checkServer } from './server-check.ts';
-import { wentBack, type KnownSession } from './sessions.ts';
+import { wasRolledBack, type KnownSession } from './sessions.ts';
 
 /** How often the lease state is saved, in ms. Bucket ownership detects restores of more recent backups. */
-const REMEMBER_LEASE_MS = 30_000;
+const SAVE_LEASE_INTERVAL_MS = 30_000;
 
 /**
  * The schema must already be migrated. If another session holds the broker ids, this waits until it expires
@@ -21,29 +21,29 @@ const REMEMBER_LEASE_MS = 30_000;
  * @throws ClusterError, DatabaseError, MetadataError, DiskError (rejects)
  */
 export async function openCluster(options: ClusterOptions): Promise<Cluster> {
-  const { database, disk, folder, random, settings } = options;
+  const { database, disk, directory, random, config } = options;
   await checkServer(database);
-  const file = new IdentityFile(disk, folder);
+  const file = new IdentityFile(disk, directory);
   const identity = await file.read(random);
-  const snapshotAfterBytes = settings.metadataSnapshotAfterBytes;
+  const snapshotAfterBytes = config.metadataSnapshotAfterBytes;
   const metadata = await openPostgresMetadataStore({ ...options, snapshotAfterBytes });
   try {
     const found = metadata.image.clusterId;
-    if (identity.cluster !== '' && identity.cluster !== found) throw foreign(file, identity, database, found);
+    if (identity.cluster !== '' && identity.cluster !== found) throw foreignClusterError(file, identity, database, found);
     const { takeover = 0, readOnly = false } = options;
     if (readOnly) await endSessions(metadata, (await classifySessions(database, options.clock)).inherited);
     else if (takeover <= (identity.takeover ?? 0)) await checkHistory(database, identity);
-    const cluster = await clusterIdOf(metadata, options);
+    const cluster = await getOrCreateClusterId(metadata, options);
     // The history of a copy would look like lost data if the directory were later used with the original.
-    const remember = readOnly
+    const saveIdentity = readOnly
       ? async (): Promise<void> => {}
-      : remembering(file, { ...identity, cluster, takeover }, metadata, options);
-    await remember(identity.session);
+      : createIdentitySaver(file, { ...identity, cluster, takeover }, metadata, options);
+    await saveIdentity(identity.session);
     const member: ClusterMember = new ClusterMember(options, {
       metadata,
-      folder: identity.folder,
+      directory: identity.folder,
       host: hostname(),
-      onRenewed: () => void remember(member.session),
+      onRenewed: () => void saveIdentity(member.session),
     });
     await member.begin();
     return member;
@@ -55,30 +55,30 @@ export async function openCluster(options: ClusterOptions): Promise<Cluster> {
 
 /** @throws ClusterError `LOST` if the database has less than the data directory has recorded */
 async function checkHistory(database: Database, { seen, session }: ClusterIdentity): Promise<void> {
-  if (!(await holds(database, seen)))
-    throw lostHistory(database.name, `version ${seen.version} of the metadata`);
+  if (!(await containsPosition(database, seen)))
+    throw lostHistoryError(database.name, `version ${seen.version} of the metadata`);
   // The metadata may not have changed since a backup, although records were written.
-  if (await wentBack(database, session)) throw lostHistory(database.name, 'the last lease');
+  if (await wasRolledBack(database, session)) throw lostHistoryError(database.name, 'the last lease');
 }
 
-function foreign(
+function foreignClusterError(
   file: IdentityFile,
   { cluster }: ClusterIdentity,
   { name }: Database,
   found: string,
 ): ClusterError {
-  const there = found === '' ? 'no cluster yet' : `the cluster ${found}`;
+  const actual = found === '' ? 'no cluster yet' : `the cluster ${found}`;
   return new ClusterError(
     'FOREIGN',
-    `The data directory of ${file.path} belongs to the cluster ${cluster}, but PostgreSQL ${name} ` + `has ${there}. Use a separate data directory for each cluster.`,
+    `The data directory of ${file.path} belongs to the cluster ${cluster}, but PostgreSQL ${name} ` + `has ${actual}. Use a separate data directory for each cluster.`,
   );
 }
 
 /** Returns the cluster id, creating the cluster if this is the first process. */
-function clusterIdOf(metadata: PostgresMetadataStore, { random }: ClusterOptions): Promise<string> {
+function getOrCreateClusterId(metadata: PostgresMetadataStore, { random }: ClusterOptions): Promise<string> {
   return metadata.propose((image) => {
-    const created = newCluster(image, random);
-    return { changes: created, answer: created[0]?.clusterId ?? image.clusterId };
+    const created = planClusterCreation(image, random);
+    return { changes: created, response: created[0]?.clusterId ?? image.clusterId };
   });
 }
 
@@ -86,7 +86,7 @@ function clusterIdOf(metadata: PostgresMetadataStore, { random }: ClusterOptions
  * Returns a function that saves the metadata position whenever it has changed, and the lease state
  * periodically. That function never rejects.
  */
-function remembering(
+function createIdentitySaver(
   file: IdentityFile,
   identity: ClusterIdentity,
   metadata: PostgresMetadataStore,
@@ -96,9 +96,9 @@ function remembering(
   let writtenAt = clock.monotonic();
   let writing = false;
   return async (session) => {
-    const seen = metadata.link;
+    const seen = metadata.position;
     const now = clock.monotonic();
-    if (writing || (seen.id === written.id && now - writtenAt < REMEMBER_LEASE_MS)) return;
+    if (writing || (seen.id === written.id && now - writtenAt < SAVE_LEASE_INTERVAL_MS)) return;
     writing = true;
     try {
       await file.write({ ...identity, seen, session });

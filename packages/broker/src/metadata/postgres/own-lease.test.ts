@@ -1,40 +1,40 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
-import { OwnLease } from './own-lease.ts';
+import { LocalLease } from './own-lease.ts';
 
 const LEASE_MS = 6000;
 
-function granted(): { clock: SimulatedClock; lease: OwnLease; told: boolean[] } {
+function createGrantedLease(): { clock: SimulatedClock; lease: LocalLease; events: boolean[] } {
   const clock = new SimulatedClock();
-  const lease = new OwnLease(clock, LEASE_MS);
-  const told: boolean[] = [];
-  lease.onSilence = (silent) => told.push(silent);
-  lease.runsFrom(clock.monotonic());
-  return { clock, lease, told };
+  const lease = new LocalLease(clock, LEASE_MS);
+  const events: boolean[] = [];
+  lease.onLapseChange = (lapsed) => events.push(lapsed);
+  lease.extendFrom(clock.monotonic());
+  return { clock, lease, events };
 }
 
 test('a lease expires by the clock, even before its timer fires', () => {
-  const { clock, lease, told } = granted();
+  const { clock, lease, events } = createGrantedLease();
   assert.equal(lease.isHeld, true);
-  lease.runsFrom(clock.monotonic() - LEASE_MS);
-  assert.deepEqual([lease.isHeld, told], [false, []]);
+  lease.extendFrom(clock.monotonic() - LEASE_MS);
+  assert.deepEqual([lease.isHeld, events], [false, []]);
 });
 
 test('a lapsed lease is held again only after renewal and metadata catch-up', () => {
-  const { clock, lease, told } = granted();
+  const { clock, lease, events } = createGrantedLease();
   clock.advance(LEASE_MS);
-  lease.runsFrom(clock.monotonic());
+  lease.extendFrom(clock.monotonic());
   assert.equal(lease.isHeld, false);
-  lease.heardAgain();
-  assert.deepEqual([lease.isHeld, told], [true, [true, false]]);
+  lease.markCaughtUp();
+  assert.deepEqual([lease.isHeld, events], [true, [true, false]]);
 });
 
 test('a catch-up that takes longer than the lease does not restore it', () => {
-  const { clock, lease, told } = granted();
+  const { clock, lease, events } = createGrantedLease();
   clock.advance(LEASE_MS);
-  lease.runsFrom(clock.monotonic());
+  lease.extendFrom(clock.monotonic());
   clock.advance(LEASE_MS);
-  lease.heardAgain();
-  assert.deepEqual([lease.isHeld, told], [false, [true]]);
+  lease.markCaughtUp();
+  assert.deepEqual([lease.isHeld, events], [false, [true]]);
 });

@@ -7,22 +7,22 @@
 // because commits are fenced. Only the freshness of responses does.
 import type { Clock, Timer } from '@moldau/runtime';
 
-export class OwnLease {
+export class LocalLease {
   readonly #clock: Clock;
   readonly #leaseMs: number;
   /** In monotonic time. */
-  #endsAt = -Infinity;
+  #expiresAt = -Infinity;
   #timer: Timer | undefined;
-  #silent = false;
-  onSilence: (silent: boolean) => void = () => {};
+  #lapsed = false;
+  onLapseChange: (lapsed: boolean) => void = () => {};
 
   constructor(clock: Clock, leaseMs: number) {
     this.#clock = clock;
     this.#leaseMs = leaseMs;
   }
 
-  get isSilent(): boolean {
-    return this.#silent;
+  get isLapsed(): boolean {
+    return this.#lapsed;
   }
 
   /**
@@ -30,35 +30,35 @@ export class OwnLease {
    * fire.
    */
   get isHeld(): boolean {
-    return !this.#silent && this.#clock.monotonic() < this.#endsAt;
+    return !this.#lapsed && this.#clock.monotonic() < this.#expiresAt;
   }
 
   /**
    * Records a granted lease. @param requestedAt when the request was sent, which is earlier than PostgreSQL's
    * start time
    */
-  runsFrom(askedAt: number): void {
+  extendFrom(requestedAt: number): void {
     this.stop();
-    this.#endsAt = askedAt + this.#leaseMs;
-    const leftMs = Math.max(0, this.#endsAt - this.#clock.monotonic());
-    this.#timer = this.#clock.setTimer(leftMs, () => this.#setSilent(true));
+    this.#expiresAt = requestedAt + this.#leaseMs;
+    const remainingMs = Math.max(0, this.#expiresAt - this.#clock.monotonic());
+    this.#timer = this.#clock.setTimer(remainingMs, () => this.#setLapsed(true));
   }
 
   /**
    * Records that the metadata is current again. It has no effect if the lease has expired again in the
    * meantime.
    */
-  heardAgain(): void {
-    if (this.#clock.monotonic() < this.#endsAt) this.#setSilent(false);
+  markCaughtUp(): void {
+    if (this.#clock.monotonic() < this.#expiresAt) this.#setLapsed(false);
   }
 
   stop(): void {
     this.#timer?.cancel();
   }
 
-  #setSilent(silent: boolean): void {
-    if (silent === this.#silent) return;
-    this.#silent = silent;
-    this.onSilence(silent);
+  #setLapsed(lapsed: boolean): void {
+    if (lapsed === this.#lapsed) return;
+    this.#lapsed = lapsed;
+    this.onLapseChange(lapsed);
   }
 }

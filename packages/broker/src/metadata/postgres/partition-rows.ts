@@ -19,33 +19,33 @@ export interface PartitionRows {
 }
 
 /** @param topics the names of the topics that differ in `next` */
-export function partitionRows(
+export function diffPartitionRows(
   before: MetadataImage,
   next: MetadataImage,
   topics: Iterable<string>,
 ): PartitionRows {
   const rows = { added: [] as PartitionRow[], raised: [] as PartitionRow[], deleted: [] as PartitionRow[] };
   for (const name of topics) {
-    const was = before.topics.get(name);
-    const is = next.topics.get(name);
-    const same = was?.id === is?.id;
-    if (was !== undefined && !same) addAll(rows.deleted, was, 0, 1);
-    if (is !== undefined) addAll(rows.added, is, same ? (was as TopicImage).partitions.length : 0, 0);
-    if (was !== undefined && is !== undefined && same) addRaised(rows.raised, was, is);
+    const oldTopic = before.topics.get(name);
+    const newTopic = next.topics.get(name);
+    const same = oldTopic?.id === newTopic?.id;
+    if (oldTopic !== undefined && !same) addAll(rows.deleted, oldTopic, 0, 1);
+    if (newTopic !== undefined) addAll(rows.added, newTopic, same ? (oldTopic as TopicImage).partitions.length : 0, 0);
+    if (oldTopic !== undefined && newTopic !== undefined && same) addRaised(rows.raised, oldTopic, newTopic);
   }
   return rows;
 }
 
-function addAll(rows: PartitionRow[], topic: TopicImage, from: number, raise: 0 | 1): void {
+function addAll(rows: PartitionRow[], topic: TopicImage, from: number, epochIncrement: 0 | 1): void {
   for (let partition = from; partition < topic.partitions.length; partition++) {
-    const epoch = (topic.partitions[partition]?.leaderEpoch ?? 0) + raise;
+    const epoch = (topic.partitions[partition]?.leaderEpoch ?? 0) + epochIncrement;
     rows.push({ topicId: topic.id, partition, epoch });
   }
 }
 
-function addRaised(rows: PartitionRow[], was: TopicImage, is: TopicImage): void {
-  for (const [partition, { leaderEpoch }] of was.partitions.entries()) {
-    const epoch = is.partitions[partition]?.leaderEpoch ?? leaderEpoch;
-    if (epoch !== leaderEpoch) rows.push({ topicId: is.id, partition, epoch });
+function addRaised(rows: PartitionRow[], oldTopic: TopicImage, newTopic: TopicImage): void {
+  for (const [partition, { leaderEpoch }] of oldTopic.partitions.entries()) {
+    const epoch = newTopic.partitions[partition]?.leaderEpoch ?? leaderEpoch;
+    if (epoch !== leaderEpoch) rows.push({ topicId: newTopic.id, partition, epoch });
   }
 }

@@ -24,12 +24,12 @@ import {
   type PostgresMetadataStoreOptions,
 } from './postgres-metadata-store.ts';
 
-const real = await testDatabase('metadata');
+const postgres = await testDatabase('metadata');
 const clock = new NodeClock();
 const opened: { close(): Promise<void> }[] = [];
 after(async () => {
   for (const each of opened.reverse()) await each.close();
-  await real.drop();
+  await postgres.drop();
 });
 
 let schemas = 0;
@@ -37,7 +37,7 @@ let schemas = 0;
 /** Creates an empty, migrated schema. */
 async function newDatabase(): Promise<{ schema: string; database: Database }> {
   const schema = `s${++schemas}`;
-  const database = await openPostgres({ url: real.url, clock, schema });
+  const database = await openPostgres({ url: postgres.url, clock, schema });
   opened.push(database);
   await migrate(database);
   return { schema, database };
@@ -60,24 +60,24 @@ describeMetadataStore(
     const { database } = await newDatabase();
     return (limits) => open(database, limits);
   },
-  { skip: real.missing },
+  { skip: postgres.missing },
 );
 
 /** Resolves when `store` has reached the version of `to`. */
-function caughtUp(store: PostgresMetadataStore, to: MetadataStore): Promise<void> {
+function waitForCatchUp(store: PostgresMetadataStore, to: MetadataStore): Promise<void> {
   return new Promise((resolve) => {
-    const look = (): void => {
+    const check = (): void => {
       if (store.image.version < to.image.version) return;
       unsubscribe();
       resolve();
     };
-    const unsubscribe = store.subscribe(look);
-    look();
+    const unsubscribe = store.subscribe(check);
+    check();
   });
 }
 
 /** Wraps a database so that it receives no notifications. */
-const deaf = (database: Database): Database => ({
+const withoutNotifications = (database: Database): Database => ({
   name: database.name,
   query: (statement, values) => database.query(statement, values),
   transaction: (work) => database.transaction(work),
@@ -86,15 +86,15 @@ const deaf = (database: Database): Database => ({
   close: () => database.close(),
 });
 
-const proposed = (store: MetadataStore, ...changes: MetadataChange[]): Promise<void> =>
-  store.propose(() => ({ changes, answer: undefined }));
+const propose = (store: MetadataStore, ...changes: MetadataChange[]): Promise<void> =>
+  store.propose(() => ({ changes, response: undefined }));
 
-describe('metadata shared by several processes', { skip: real.missing }, () => {
+describe('metadata shared by several processes', { skip: postgres.missing }, () => {
   it('forms one chain of changes that every process sees in order', async () => {
     const { schema, database } = await newDatabase();
     const stores = [await open(database)];
     for (let i = 0; i < 3; i++) {
-      const other = await openPostgres({ url: real.url, clock, schema });
+      const other = await openPostgres({ url: postgres.url, clock, schema });
       opened.push(other);
       stores.push(await open(other));
     }
@@ -103,17 +103,17 @@ describe('metadata shared by several processes', { skip: real.missing }, () => {
       store.subscribe((image, previous) => versions.push(previous.version, image.version));
       return versions;
     });
-    const answers = await Promise.all(
+    const outcomes = await Promise.all(
       Array.from({ length: 15 }, (_, i) =>
         Promise.all(stores.map((store) => createTopicOnce(store, `t${i}`))),
       ),
     );
-    for (const answer of answers) {
-      assert.deepEqual(answer.toSorted(), ['created', 'exists', 'exists', 'exists']);
+    for (const outcome of outcomes) {
+      assert.deepEqual(outcome.toSorted(), ['created', 'exists', 'exists', 'exists']);
     }
     const [first] = stores as [PostgresMetadataStore];
     for (const store of stores) {
-      await caughtUp(store, first);
+      await waitForCatchUp(store, first);
       assert.deepEqual(store.image, first.image);
     }
     for (const versions of seen) {
@@ -135,7 +135,7 @@ describe('metadata shared by several processes', { skip: real.missing }, () => {
       isr: [leader],
     });
     await createTopic(store, 'gone', 2);
-    await proposed(
+    await propose(
       store,
       topicCreated('a', 2),
       { kind: 'partition-changed', topic: 'a', partition: 0, state: led(1, 1) },
@@ -143,7 +143,7 @@ describe('metadata shared by several processes', { skip: real.missing }, () => {
       { kind: 'partition-changed', topic: 'gone', partition: 1, state: led(1, 4) },
       { kind: 'topic-deleted', name: 'gone', id: 'id-of-gone' },
     );
-    await proposed(
+    await propose(
       store,
       { kind: 'partition-changed', topic: 'a', partition: 0, state: led(2, 2) },
       { kind: 'partition-changed', topic: 'a', partition: 3, state: led(0, 7) },
@@ -167,37 +167,37 @@ describe('metadata shared by several processes', { skip: real.missing }, () => {
 
   it('lets a lagging process catch up from a snapshot and reports the changed topics', async () => {
     const { database } = await newDatabase();
-    const behind = await open(deaf(database));
+    const lagging = await open(withoutNotifications(database));
     const writer = await open(database, { snapshotAfterBytes: 500 });
     await createTopic(writer, 'same');
     await createTopic(writer, 'deleted');
-    behind.endsAt(writer.link);
-    await caughtUp(behind, writer);
-    await proposed(writer, { kind: 'topic-deleted', name: 'deleted', id: 'id-of-deleted' });
+    lagging.observeHead(writer.position);
+    await waitForCatchUp(lagging, writer);
+    await propose(writer, { kind: 'topic-deleted', name: 'deleted', id: 'id-of-deleted' });
     for (let i = 0; i < 20; i++) await createTopic(writer, `t${i}`);
-    const [left] = await database.query<{ count: number }>({
+    const [remaining] = await database.query<{ count: number }>({
       name: '',
       text: 'select count(*) from changes',
     });
-    assert.ok((left?.count ?? 0) < 15, `${left?.count} changes are left`);
-    const told = new Set<string>();
-    behind.subscribe((_image, _previous, topics) => topics.forEach((name) => told.add(name)));
-    behind.endsAt(writer.link);
-    await caughtUp(behind, writer);
-    assert.deepEqual(behind.image, writer.image);
-    assert.deepEqual(told, new Set(['deleted', ...Array.from({ length: 20 }, (_, i) => `t${i}`)]));
+    assert.ok((remaining?.count ?? 0) < 15, `${remaining?.count} changes are left`);
+    const notifiedTopics = new Set<string>();
+    lagging.subscribe((_image, _previous, topics) => topics.forEach((name) => notifiedTopics.add(name)));
+    lagging.observeHead(writer.position);
+    await waitForCatchUp(lagging, writer);
+    assert.deepEqual(lagging.image, writer.image);
+    assert.deepEqual(notifiedTopics, new Set(['deleted', ...Array.from({ length: 20 }, (_, i) => `t${i}`)]));
   });
 });
 
-describe('metadata over a faulty connection', { skip: real.missing }, () => {
+describe('metadata over a faulty connection', { skip: postgres.missing }, () => {
   let proxy: TcpProxy;
   const throughProxy = async (
     schema: string,
     options?: Partial<PostgresMetadataStoreOptions>,
   ): Promise<PostgresMetadataStore> => {
-    proxy = await TcpProxy.to(real.host, real.port);
+    proxy = await TcpProxy.start(postgres.host, postgres.port);
     opened.push(proxy);
-    const url = real.url.replace(String(real.port), String(proxy.port));
+    const url = postgres.url.replace(String(postgres.port), String(proxy.port));
     const database = await openPostgres({ url, clock, schema });
     opened.push(database);
     return open(database, options);
@@ -208,17 +208,17 @@ describe('metadata over a faulty connection', { skip: real.missing }, () => {
     const store = await throughProxy(schema);
     const other = await open(database);
     for (let i = 0; i < 10; i++) {
-      proxy.cutAfter = (bytes) => {
+      proxy.disconnectAfter = (bytes) => {
         const cut = bytes.includes(`"t${i}"`);
-        if (cut) proxy.cutAfter = () => false;
+        if (cut) proxy.disconnectAfter = () => false;
         return cut;
       };
       // In every second round, another process appends before the outcome of the change is known.
-      const answered = createTopicOnce(store, `t${i}`);
+      const outcome = createTopicOnce(store, `t${i}`);
       if (i % 2 === 1) await createTopic(other, `other${i}`);
-      assert.equal(await answered, 'created');
+      assert.equal(await outcome, 'created');
     }
-    await caughtUp(other, store);
+    await waitForCatchUp(other, store);
     assert.deepEqual(other.image, store.image);
     assert.equal(store.image.topics.size, 15);
   });
@@ -226,7 +226,7 @@ describe('metadata over a faulty connection', { skip: real.missing }, () => {
   it('can be changed while another process is paused in the middle of a change', async () => {
     const { schema, database } = await newDatabase();
     const store = await open(database);
-    const paused = await openPostgres({ url: real.url, clock, schema });
+    const paused = await openPostgres({ url: postgres.url, clock, schema });
     opened.push(paused);
     const { promise: woken, resolve: wake } = Promise.withResolvers<void>();
     const { promise: stopped, resolve: stop } = Promise.withResolvers<void>();
@@ -244,15 +244,15 @@ describe('metadata over a faulty connection', { skip: real.missing }, () => {
 
   it('stays readable, rejects changes after a timeout, and recovers automatically', async () => {
     const { schema, database } = await newDatabase();
-    const store = await throughProxy(schema, { patienceMs: 300 });
+    const store = await throughProxy(schema, { retryTimeoutMs: 300 });
     await createTopic(store, 'a');
-    proxy.shut();
+    proxy.block();
     await assert.rejects(createTopic(store, 'b'), { name: 'MetadataError', code: 'UNAVAILABLE' });
     assert.deepEqual(topicNames(store), ['a']);
     const other = await open(database);
     await createTopic(other, 'c');
     proxy.open();
-    await caughtUp(store, other);
+    await waitForCatchUp(store, other);
     assert.equal(await createTopicOnce(store, 'c'), 'exists');
   });
 

@@ -27,19 +27,19 @@ import type { MetadataImage } from '../../image/image.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import {
   DEFAULT_MAX_BYTES,
-  decideAll,
-  fullError,
-  proposalOf,
-  type Decided,
+  evaluateProposals,
+  metadataFullError,
+  createProposal,
+  type ProposalBatch,
   type Proposal,
 } from '../decide-proposals.ts';
 import { decodeSnapshot, encodeSnapshot } from '../image-snapshot.ts';
 import { MetadataError, type MetadataListener, type MetadataStore } from '../metadata-store.ts';
 import { newUuid } from '../new-id.ts';
-import { PublishedImage, topicsOf } from '../published-image.ts';
+import { ImagePublisher, getChangedTopics } from '../published-image.ts';
 import * as tables from './metadata-tables.ts';
-import type { Link, Sizes, StoredChanges } from './metadata-tables.ts';
-import { lostHistory } from './cluster.ts';
+import type { ChainPosition, MetadataSizes, StoredChanges } from './metadata-tables.ts';
+import { lostHistoryError } from './cluster.ts';
 import {
   CONFIG_KEY_OBJECT,
   mapChange,
@@ -48,8 +48,8 @@ import {
   undecryptedConfigs,
   type ConfigCipher,
 } from './config-cipher.ts';
-import { partitionRows } from './partition-rows.ts';
-import { topicsBetween } from './topics-between.ts';
+import { diffPartitionRows } from './partition-rows.ts';
+import { diffTopics } from './topics-between.ts';
 
 export interface PostgresMetadataStoreOptions {
   /** The schema must already be migrated. */
@@ -69,7 +69,7 @@ export interface PostgresMetadataStoreOptions {
   /** The size beyond which clients cannot add metadata. Default: 64 MiB. */
   readonly maxBytes?: number;
   /** How long proposals wait for an unreachable database, in ms. Default: 10,000. */
-  readonly patienceMs?: number;
+  readonly retryTimeoutMs?: number;
 }
 
 /**
@@ -78,25 +78,25 @@ export interface PostgresMetadataStoreOptions {
  */
 export type Condition = (queries: Queries) => Promise<void>;
 
-interface Waiting extends Proposal {
+interface QueuedProposal extends Proposal {
   readonly condition: Condition | undefined;
 }
 
-interface Sending {
+interface PendingAppend {
   readonly id: string;
   /**
    * - `sent`: the append may have been committed.
    * - `committed`: it was found in the chain.
    * - `unknown`: the chain was read from a snapshot, which cannot show whether it was committed.
    */
-  state: 'new' | 'sent' | 'arrived' | 'missed';
+  state: 'new' | 'sent' | 'committed' | 'unknown';
 }
 
 const DEFAULT_SNAPSHOT_AFTER_BYTES = 1 << 20;
-const DEFAULT_PATIENCE_MS = 10_000;
+const DEFAULT_RETRY_TIMEOUT_MS = 10_000;
 const RETRY_MS = 200;
 /** An append without a response after this long is retried, which reveals its outcome. */
-const APPEND_MS = 4000;
+const APPEND_TIMEOUT_MS = 4000;
 
 /** @throws DatabaseError, MetadataError (rejects) */
 export async function openPostgresMetadataStore(
@@ -106,12 +106,12 @@ export async function openPostgresMetadataStore(
   let snapshot = await tables.readSnapshot(database);
   if (snapshot === undefined) {
     // Store the initial image, because the empty image may differ between releases.
-    await tables.writeSnapshot(database, tables.BEGINNING, snapshotText(emptyImage(), options));
+    await tables.writeSnapshot(database, tables.CHAIN_START, encodeStoredSnapshot(emptyImage(), options));
     snapshot = await tables.readSnapshot(database);
   }
   assert(snapshot !== undefined, 'the metadata snapshot is missing');
-  const store = new PostgresMetadataStore(options, snapshot, snapshotImage(snapshot.image, options));
-  await store.begin();
+  const store = new PostgresMetadataStore(options, snapshot, decodeStoredSnapshot(snapshot.image, options));
+  await store.start();
   const configs = options.cipher === undefined ? [] : undecryptedConfigs(store.image);
   if (configs.length > 0)
     options.logger.error(
@@ -123,89 +123,89 @@ export async function openPostgresMetadataStore(
 
 export class PostgresMetadataStore implements MetadataStore {
   readonly #options: PostgresMetadataStoreOptions;
-  readonly #published: PublishedImage;
+  readonly #publisher: ImagePublisher;
   /** The image's position in the chain. */
-  #link: Link;
-  #sizes: Sizes = { changeSize: 0, snapshotSize: 0 };
-  #queue: Waiting[] = [];
+  #position: ChainPosition;
+  #sizes: MetadataSizes = { changeSize: 0, snapshotSize: 0 };
+  #queue: QueuedProposal[] = [];
   #running: Promise<void> | undefined;
   /** True if the chain may have changes that have not been read. */
-  #behind = false;
+  #needsCatchUp = false;
   /** This process's append that is in flight. */
-  #sending: Sending | undefined;
-  #unreachedSince: number | undefined;
+  #pendingAppend: PendingAppend | undefined;
+  #unreachableSince: number | undefined;
   #closed = false;
-  #dead: MetadataError | undefined;
-  #endBell: () => void = () => undefined;
+  #fatalError: MetadataError | undefined;
+  #stopListening: () => void = () => undefined;
 
-  constructor(options: PostgresMetadataStoreOptions, { version, id }: Link, image: MetadataImage) {
+  constructor(options: PostgresMetadataStoreOptions, { version, id }: ChainPosition, image: MetadataImage) {
     this.#options = options;
-    this.#link = { version, id };
-    this.#published = new PublishedImage(image, (error) => this.#die(error));
+    this.#position = { version, id };
+    this.#publisher = new ImagePublisher(image, (error) => this.#failPermanently(error));
   }
 
   get image(): MetadataImage {
-    return this.#published.current;
+    return this.#publisher.current;
   }
 
   /** The image's position in the chain. */
-  get link(): Link {
-    return this.#link;
+  get position(): ChainPosition {
+    return this.#position;
   }
 
   /** Reads the chain up to its head and starts listening for changes. */
-  async begin(): Promise<void> {
-    await this.#follow();
-    this.#endBell = this.#options.database.listen(tables.BELL, () => this.#lookBehind());
+  async start(): Promise<void> {
+    await this.#catchUp();
+    this.#stopListening = this.#options.database.listen(tables.NOTIFY_CHANNEL, () => this.#scheduleCatchUp());
   }
 
   /**
    * Reports the head of the chain as seen by another query, such as a lease renewal. Catches up if it has
    * moved.
    */
-  endsAt({ version, id }: Link): void {
-    if (version !== this.#link.version || id !== this.#link.id) this.#lookBehind();
+  observeHead({ version, id }: ChainPosition): void {
+    if (version !== this.#position.version || id !== this.#position.id) this.#scheduleCatchUp();
   }
 
-  propose<Answer>(
+  propose<Response>(
     decide: (image: MetadataImage) => {
       readonly changes: readonly MetadataChange[];
-      readonly answer: Answer;
+      readonly response: Response;
     },
     condition?: Condition,
-  ): Promise<Answer> {
-    if (this.#dead !== undefined) return Promise.reject(this.#dead);
+  ): Promise<Response> {
+    if (this.#fatalError !== undefined) return Promise.reject(this.#fatalError);
     if (this.#closed) return Promise.reject(new MetadataError('CLOSED', 'The metadata store is closed.'));
-    const { proposal, settled } = proposalOf(decide);
+    const { proposal, result } = createProposal(decide);
     this.#queue.push({ ...proposal, condition });
     this.#running ??= this.#run();
-    return settled;
+    return result;
   }
 
   subscribe(listener: MetadataListener): () => void {
-    return this.#published.subscribe(listener);
+    return this.#publisher.subscribe(listener);
   }
 
   async close(): Promise<void> {
     this.#closed = true;
-    this.#endBell();
+    this.#stopListening();
     await this.#running;
   }
 
-  #lookBehind(): void {
-    this.#behind = true;
-    if (!this.#closed && this.#dead === undefined) this.#running ??= this.#run();
+  #scheduleCatchUp(): void {
+    this.#needsCatchUp = true;
+    if (!this.#closed && this.#fatalError === undefined) this.#running ??= this.#run();
   }
 
   /** Never rejects. */
   async #run(): Promise<void> {
     // Wait one microtask, so that proposals made together form one group.
     await Promise.resolve();
-    while (this.#queue.length > 0 || (this.#behind && !this.#closed)) {
+    while (this.#queue.length > 0 || (this.#needsCatchUp && !this.#closed)) {
       // If this fails, the next notification or lease renewal retries it.
-      if (this.#behind) await this.#follow().catch(() => undefined);
+      if (this.#needsCatchUp) await this.#catchUp().catch(() => undefined);
       const group = this.#nextGroup();
-      if (group.length > 0) await this.#settle(group);
+      if (group.length > 0) await this.#commitGroup(group);
     }
     this.#running = undefined;
   }
@@ -213,97 +213,97 @@ export class PostgresMetadataStore implements MetadataStore {
   /**
    * Takes the queued proposals up to the first conditional one. A conditional proposal forms its own group.
    */
-  #nextGroup(): readonly Waiting[] {
+  #nextGroup(): readonly QueuedProposal[] {
     const conditional = this.#queue.findIndex(({ condition }) => condition !== undefined);
     return this.#queue.splice(0, conditional < 0 ? this.#queue.length : Math.max(conditional, 1));
   }
 
-  async #settle(group: readonly Waiting[]): Promise<void> {
-    let open: readonly Proposal[] = group;
+  async #commitGroup(group: readonly QueuedProposal[]): Promise<void> {
+    let remaining: readonly Proposal[] = group;
     try {
-      while (open.length > 0) {
-        if (this.#dead !== undefined) throw this.#dead;
-        const room = (this.#options.maxBytes ?? DEFAULT_MAX_BYTES) - this.#size;
-        const decided = decideAll(open, this.image, room);
-        open = [...decided.settled, ...decided.tooMuch];
-        const stands =
-          decided.changes.length > 0
-            ? await this.#store(decided, group[0]?.condition)
+      while (remaining.length > 0) {
+        if (this.#fatalError !== undefined) throw this.#fatalError;
+        const availableBytes = (this.#options.maxBytes ?? DEFAULT_MAX_BYTES) - this.#size;
+        const batch = evaluateProposals(remaining, this.image, availableBytes);
+        remaining = [...batch.accepted, ...batch.overLimit];
+        const valid =
+          batch.changes.length > 0
+            ? await this.#store(batch, group[0]?.condition)
             : await this.#isNewest(this.image);
-        if (!stands) continue;
-        for (const proposal of decided.settled) proposal.answer();
-        open = decided.tooMuch;
-        if (open.length > 0 && !(await this.#leaveOutTheOld())) throw fullError();
+        if (!valid) continue;
+        for (const proposal of batch.accepted) proposal.complete();
+        remaining = batch.overLimit;
+        if (remaining.length > 0 && !(await this.#compact())) throw metadataFullError();
       }
     } catch (error) {
       const failure = error instanceof DatabaseError ? unavailable(error) : error;
-      for (const proposal of open) proposal.fail(failure);
+      for (const proposal of remaining) proposal.fail(failure);
     }
   }
 
   /** Returns true if `image` is still the latest, so that decisions based on it are valid. */
   async #isNewest(image: MetadataImage): Promise<boolean> {
-    await this.#insist(() => this.#follow());
+    await this.#withRetry(() => this.#catchUp());
     return this.image === image;
   }
 
   /** Appends the batch. Returns false if another append won, in which case the image has advanced. */
-  async #store({ changes, texts, image }: Decided, condition: Condition | undefined): Promise<boolean> {
+  async #store({ changes, encoded, image }: ProposalBatch, condition: Condition | undefined): Promise<boolean> {
     const { database, random } = this.#options;
-    const topics = topicsOf(changes);
-    const rows = partitionRows(this.image, image, topics);
-    const from = this.#link;
+    const topics = getChangedTopics(changes);
+    const rows = diffPartitionRows(this.image, image, topics);
+    const from = this.#position;
     const to = { version: image.version, id: newUuid(random) };
     const { encrypt } = this.#options.cipher ?? NO_CIPHER;
     const stored = changes.map((change, i) => {
       const encrypted = mapChange(change, encrypt);
-      return encrypted === change ? texts[i] : JSON.stringify(encrypted);
+      return encrypted === change ? encoded[i] : JSON.stringify(encrypted);
     });
     const text = `[${stored.join(',')}]`;
-    const append = (queries: Queries): Promise<Sizes | undefined> =>
-      tables.append(queries, from, to, text, rows, APPEND_MS);
-    const sending: Sending = { id: to.id, state: 'new' };
-    this.#sending = sending;
-    return this.#insist(async () => {
+    const append = (queries: Queries): Promise<MetadataSizes | undefined> =>
+      tables.append(queries, from, to, text, rows, APPEND_TIMEOUT_MS);
+    const pendingAppend: PendingAppend = { id: to.id, state: 'new' };
+    this.#pendingAppend = pendingAppend;
+    return this.#withRetry(async () => {
       const result = await appendIf(database, condition, append).catch((error: unknown) => {
         if (error instanceof DatabaseError) {
-          if (error.code === 'UNKNOWN' && sending.state === 'new') sending.state = 'sent';
+          if (error.code === 'UNKNOWN' && pendingAppend.state === 'new') pendingAppend.state = 'sent';
           throw error;
         }
-        return { refusal: error };
+        return { rejection: error };
       });
-      if (result !== undefined && !('refusal' in result)) {
-        this.#moveTo(to, result, image, topics);
+      if (result !== undefined && !('rejection' in result)) {
+        this.#advanceTo(to, result, image, topics);
         await this.#snapshotIfDue();
         return true;
       }
       // Another append won, or an earlier attempt of this one succeeded. That could also explain a failed
       // condition.
-      await this.#follow();
-      if (sending.state === 'arrived') await tables.confirm(database);
-      else if (sending.state === 'missed') throw unavailable('its outcome is unknown');
-      else if (result !== undefined) throw result.refusal;
-      return sending.state === 'arrived';
+      await this.#catchUp();
+      if (pendingAppend.state === 'committed') await tables.confirmReplicated(database);
+      else if (pendingAppend.state === 'unknown') throw unavailable('its outcome is unknown');
+      else if (result !== undefined) throw result.rejection;
+      return pendingAppend.state === 'committed';
     });
   }
 
   /**
    * Reads and applies the changes that others have appended. @throws DatabaseError, MetadataError (rejects)
    */
-  async #follow(): Promise<void> {
+  async #catchUp(): Promise<void> {
     const { database } = this.#options;
     for (;;) {
-      this.#behind = false;
-      if (this.#dead !== undefined) throw this.#dead;
-      const { end, sizes, changes } = await tables.follow(database, this.#link.version);
+      this.#needsCatchUp = false;
+      if (this.#fatalError !== undefined) throw this.#fatalError;
+      const { end, sizes, changes } = await tables.readChanges(database, this.#position.version);
       const [first] = changes;
-      if (end.id === this.#link.id && end.version === this.#link.version) return;
-      if (first?.previousId === this.#link.id) this.#apply(changes, sizes);
-      else await this.#goOnFromSnapshot(end, sizes, first);
+      if (end.id === this.#position.id && end.version === this.#position.version) return;
+      if (first?.previousId === this.#position.id) this.#apply(changes, sizes);
+      else await this.#catchUpFromSnapshot(end, sizes, first);
     }
   }
 
-  #apply(rows: readonly StoredChanges[], sizes: Sizes): void {
+  #apply(rows: readonly StoredChanges[], sizes: MetadataSizes): void {
     const draft = new ImageDraft(this.image);
     const { decrypt } = this.#options.cipher ?? NO_CIPHER;
     const changes = rows
@@ -317,47 +317,47 @@ export class PostgresMetadataStore implements MetadataStore {
         `the changes lead to version ${draft.version}, not ${last.version}`,
       );
     } catch (error) {
-      throw this.#die(error);
+      throw this.#failPermanently(error);
     }
-    for (const { id } of rows) if (id === this.#sending?.id) this.#sending.state = 'arrived';
-    this.#moveTo(last, sizes, draft.finish(), topicsOf(changes));
+    for (const { id } of rows) if (id === this.#pendingAppend?.id) this.#pendingAppend.state = 'committed';
+    this.#advanceTo(last, sizes, draft.finish(), getChangedTopics(changes));
   }
 
   /**
    * The changes after our position are missing. Either a snapshot has replaced them, or the history has
    * diverged.
    */
-  async #goOnFromSnapshot(end: Link, sizes: Sizes, first: StoredChanges | undefined): Promise<void> {
-    const { version } = this.#link;
+  async #catchUpFromSnapshot(end: ChainPosition, sizes: MetadataSizes, first: StoredChanges | undefined): Promise<void> {
+    const { version } = this.#position;
     const snapshot = await tables.readSnapshot(this.#options.database);
-    const follows = first !== undefined && first.version - countOf(first) === version;
-    if (end.version <= version || follows || snapshot === undefined || snapshot.version <= version) {
-      throw this.#die(lostHistory(this.#options.database.name, `version ${version} of the metadata`));
+    const isContiguous = first !== undefined && first.version - countChanges(first) === version;
+    if (end.version <= version || isContiguous || snapshot === undefined || snapshot.version <= version) {
+      throw this.#failPermanently(lostHistoryError(this.#options.database.name, `version ${version} of the metadata`));
     }
-    const image = snapshotImage(snapshot.image, this.#options);
-    if (this.#sending?.state === 'sent') this.#sending.state = 'missed';
-    this.#moveTo(snapshot, sizes, image, topicsBetween(this.image, image));
+    const image = decodeStoredSnapshot(snapshot.image, this.#options);
+    if (this.#pendingAppend?.state === 'sent') this.#pendingAppend.state = 'unknown';
+    this.#advanceTo(snapshot, sizes, image, diffTopics(this.image, image));
   }
 
-  #moveTo({ version, id }: Link, sizes: Sizes, image: MetadataImage, topics: ReadonlySet<string>): void {
-    this.#link = { version, id };
+  #advanceTo({ version, id }: ChainPosition, sizes: MetadataSizes, image: MetadataImage, topics: ReadonlySet<string>): void {
+    this.#position = { version, id };
     this.#sizes = sizes;
-    this.#published.publish(image, topics);
+    this.#publisher.publish(image, topics);
   }
 
   /** Retries while the database is unreachable, for up to `retryTimeoutMs`. */
-  async #insist<Result>(work: () => Promise<Result>): Promise<Result> {
-    const { clock, patienceMs = DEFAULT_PATIENCE_MS } = this.#options;
+  async #withRetry<Result>(work: () => Promise<Result>): Promise<Result> {
+    const { clock, retryTimeoutMs = DEFAULT_RETRY_TIMEOUT_MS } = this.#options;
     for (;;) {
-      const began = clock.monotonic();
+      const startedAt = clock.monotonic();
       try {
         const result = await work();
-        this.#unreachedSince = undefined;
+        this.#unreachableSince = undefined;
         return result;
       } catch (error) {
         if (!(error instanceof DatabaseError) || error.code === 'REFUSED') throw error;
-        this.#unreachedSince ??= began;
-        if (this.#closed || clock.monotonic() - this.#unreachedSince >= patienceMs) throw error;
+        this.#unreachableSince ??= startedAt;
+        if (this.#closed || clock.monotonic() - this.#unreachableSince >= retryTimeoutMs) throw error;
       }
       await new Promise<void>((resolve) => {
         clock.setTimer(RETRY_MS, resolve);
@@ -379,7 +379,7 @@ export class PostgresMetadataStore implements MetadataStore {
    * Writes a snapshot if a significant part of the stored changes may be obsolete. Returns true if that freed
    * space.
    */
-  async #leaveOutTheOld(): Promise<boolean> {
+  async #compact(): Promise<boolean> {
     const { snapshotAfterBytes = DEFAULT_SNAPSHOT_AFTER_BYTES } = this.#options;
     const before = this.#size;
     const { changeSize, snapshotSize } = this.#sizes;
@@ -390,23 +390,23 @@ export class PostgresMetadataStore implements MetadataStore {
 
   async #writeSnapshot(): Promise<void> {
     const { database, logger } = this.#options;
-    const text = snapshotText(this.image, this.#options);
+    const text = encodeStoredSnapshot(this.image, this.#options);
     try {
-      await tables.writeSnapshot(database, this.#link, text);
+      await tables.writeSnapshot(database, this.#position, text);
       this.#sizes = { changeSize: 0, snapshotSize: text.length };
     } catch (error) {
       logger.warn({ event: 'metadata.snapshot_failed', err: error }, 'storing a metadata snapshot failed, will retry');
     }
   }
 
-  #die(cause: unknown): MetadataError {
-    if (this.#dead !== undefined) return this.#dead;
+  #failPermanently(cause: unknown): MetadataError {
+    if (this.#fatalError !== undefined) return this.#fatalError;
     const reason = cause instanceof Error ? cause.message : String(cause);
-    this.#dead = new MetadataError('UNAVAILABLE', `This process can no longer follow the metadata: ${reason}`, {
+    this.#fatalError = new MetadataError('UNAVAILABLE', `This process can no longer follow the metadata: ${reason}`, {
       cause,
     });
-    this.#options.onFatal(this.#dead);
-    return this.#dead;
+    this.#options.onFatal(this.#fatalError);
+    return this.#fatalError;
   }
 }
 
@@ -414,18 +414,18 @@ export class PostgresMetadataStore implements MetadataStore {
 function appendIf(
   database: Database,
   condition: Condition | undefined,
-  append: (queries: Queries) => Promise<Sizes | undefined>,
-): Promise<Sizes | undefined> {
+  append: (queries: Queries) => Promise<MetadataSizes | undefined>,
+): Promise<MetadataSizes | undefined> {
   if (condition === undefined) return append(database);
-  const overtaken = new Error('another append was committed first');
-  const both = database.transaction(async (queries) => {
+  const conflict = new Error('another append was committed first');
+  const transaction = database.transaction(async (queries) => {
     await condition(queries);
     const sizes = await append(queries);
-    if (sizes === undefined) throw overtaken;
+    if (sizes === undefined) throw conflict;
     return sizes;
   });
-  return both.catch((error: unknown) => {
-    if (error === overtaken) return undefined;
+  return transaction.catch((error: unknown) => {
+    if (error === conflict) return undefined;
     throw error;
   });
 }
@@ -437,14 +437,14 @@ function unavailable(cause: unknown): MetadataError {
   });
 }
 
-function snapshotText(image: MetadataImage, { cipher = NO_CIPHER }: PostgresMetadataStoreOptions): string {
+function encodeStoredSnapshot(image: MetadataImage, { cipher = NO_CIPHER }: PostgresMetadataStoreOptions): string {
   return Buffer.from(encodeSnapshot(mapImage(image, cipher.encrypt))).toString();
 }
 
-function snapshotImage(text: string, { cipher = NO_CIPHER }: PostgresMetadataStoreOptions): MetadataImage {
+function decodeStoredSnapshot(text: string, { cipher = NO_CIPHER }: PostgresMetadataStoreOptions): MetadataImage {
   return mapImage(decodeSnapshot(Buffer.from(text)), cipher.decrypt);
 }
 
-function countOf({ changes }: StoredChanges): number {
+function countChanges({ changes }: StoredChanges): number {
   return (JSON.parse(changes) as unknown[]).length;
 }

@@ -5,7 +5,7 @@
 // - No two sessions share a broker id.
 // - A session ends in the same transaction that removes its brokers from the metadata.
 import type { Queries, Statement } from '../../database/database.ts';
-import type { Link } from './metadata-tables.ts';
+import type { ChainPosition } from './metadata-tables.ts';
 
 export interface Session {
   readonly id: string;
@@ -19,7 +19,7 @@ export interface Session {
   readonly secret: string;
 }
 
-export interface OtherSession {
+export interface SessionInfo {
   readonly id: string;
   readonly folder: string;
   readonly host: string;
@@ -36,18 +36,18 @@ export interface KnownSession {
 }
 
 /** A session stores the names of this many unopened partitions, and the count of all. */
-const NAMED_UNOPENED = 5;
+const MAX_UNOPENED_NAMES = 5;
 
 const COLUMNS = `id, folder, host, broker_ids as "brokerIds", renewals, lease_end < clock_timestamp() as ended`;
 
 /** Serializes broker id allocation. */
 const LOCK_IDS: Statement = { name: '', text: 'lock table broker_ids in share row exclusive mode' };
-const IDS_OF_FOLDER: Statement = {
+const DIRECTORY_BROKER_IDS: Statement = {
   name: '',
   text: 'select id from broker_ids where folder = $1 order by id limit $2',
 };
 /** Allocates the lowest free ids. */
-const GIVE_IDS: Statement = {
+const ALLOCATE_IDS: Statement = {
   name: '',
   text: `
     insert into broker_ids (id, folder)
@@ -56,7 +56,7 @@ const GIVE_IDS: Statement = {
     order by id limit $2
     returning id`,
 };
-const TAKE_IDS: Statement = {
+const CLAIM_IDS: Statement = {
   name: '',
   text: `
     insert into broker_ids (id, folder) select unnest($2::integer[]), $1
@@ -90,14 +90,14 @@ const SECRET: Statement = {
   name: 'session_secret',
   text: 'select secret from sessions where id = $1',
 };
-const OVER: Statement = {
+const EXPIRED: Statement = {
   name: 'sessions_over',
   text: `select ${COLUMNS} from sessions where lease_end < clock_timestamp() order by id`,
 };
-const BEHIND: Statement = { name: '', text: 'select id from sessions where id = $1 and renewals < $2' };
+const FEWER_RENEWALS: Statement = { name: '', text: 'select id from sessions where id = $1 and renewals < $2' };
 const HOLD: Statement = { name: '', text: 'select id from sessions where id = $1 for key share' };
 const END: Statement = { name: '', text: 'delete from sessions where id = $1 returning id' };
-const END_IF_OVER: Statement = {
+const END_IF_EXPIRED: Statement = {
   name: '',
   text: 'delete from sessions where id = $1 and lease_end < clock_timestamp() returning id',
 };
@@ -106,22 +106,22 @@ const END_IF_OVER: Statement = {
  * Returns the broker ids of a data directory: its previous ids, plus new ones if it now runs more brokers.
  * @param first the first configured id. Configured ids are claimed even if another directory had them.
  */
-export async function takeBrokerIds(
+export async function acquireBrokerIds(
   queries: Queries,
-  folder: string,
+  directory: string,
   count: number,
   first: number | undefined,
 ): Promise<readonly number[]> {
   await queries.query(LOCK_IDS);
   if (first !== undefined) {
     const ids = Array.from({ length: count }, (_, i) => first + i);
-    await queries.query(TAKE_IDS, [folder, ids]);
+    await queries.query(CLAIM_IDS, [directory, ids]);
     return ids;
   }
-  const had = await queries.query<{ id: number }>(IDS_OF_FOLDER, [folder, count]);
-  const given =
-    had.length === count ? [] : await queries.query<{ id: number }>(GIVE_IDS, [folder, count - had.length]);
-  return [...had, ...given].map(({ id }) => id).toSorted((a, b) => a - b);
+  const existing = await queries.query<{ id: number }>(DIRECTORY_BROKER_IDS, [directory, count]);
+  const allocated =
+    existing.length === count ? [] : await queries.query<{ id: number }>(ALLOCATE_IDS, [directory, count - existing.length]);
+  return [...existing, ...allocated].map(({ id }) => id).toSorted((a, b) => a - b);
 }
 
 /** Frees the id and blocks new sessions until the transaction ends. */
@@ -130,18 +130,18 @@ export async function releaseBrokerId(queries: Queries, id: number): Promise<voi
   await queries.query({ name: '', text: 'delete from broker_ids where id = $1' }, [id]);
 }
 
-export function sessionsWithIds(queries: Queries, ids: readonly number[]): Promise<readonly OtherSession[]> {
+export function sessionsWithIds(queries: Queries, ids: readonly number[]): Promise<readonly SessionInfo[]> {
   return queries.query(WITH_IDS, [ids]);
 }
 
 /** Returns false if the schema now requires a newer release. */
 export async function beginSession(queries: Queries, session: Session, leaseMs: number): Promise<boolean> {
-  const { id, folder, host, program, schemaVersion, brokerIds, secret } = session;
-  const values = [id, folder, host, program, schemaVersion, brokerIds, secret, leaseMs];
+  const { id, folder: directory, host, program, schemaVersion, brokerIds, secret } = session;
+  const values = [id, directory, host, program, schemaVersion, brokerIds, secret, leaseMs];
   return (await queries.query(BEGIN, values)).length > 0;
 }
 
-export interface Renewed extends Link {
+export interface RenewalResult extends ChainPosition {
   /** The session's renewal count, or null if the session no longer exists. */
   readonly renewals: number | null;
   /** True if another session's lease has expired. */
@@ -163,35 +163,35 @@ export async function renewSession(
   leaseMs: number,
   { seen, unopened }: ProcessState,
   limitMs: number,
-): Promise<Renewed> {
-  const values = [id, leaseMs, seen, unopened.length, unopened.slice(0, NAMED_UNOPENED)];
-  const [row] = await queries.query<Renewed>({ ...RENEW, limitMs }, values);
+): Promise<RenewalResult> {
+  const values = [id, leaseMs, seen, unopened.length, unopened.slice(0, MAX_UNOPENED_NAMES)];
+  const [row] = await queries.query<RenewalResult>({ ...RENEW, limitMs }, values);
   if (row === undefined) throw new Error('the metadata table is empty');
   return row;
 }
 
 /** Returns undefined if the session does not exist. */
-export async function secretOf(queries: Queries, id: string): Promise<string | undefined> {
+export async function findSessionSecret(queries: Queries, id: string): Promise<string | undefined> {
   const [session] = await queries.query<{ secret: string }>(SECRET, [id]);
   return session?.secret;
 }
 
-export function sessionsThatAreOver(queries: Queries): Promise<readonly OtherSession[]> {
-  return queries.query(OVER);
+export function findExpiredSessions(queries: Queries): Promise<readonly SessionInfo[]> {
+  return queries.query(EXPIRED);
 }
 
 /** Returns true if the server has the session with fewer renewals than its process has seen. */
-export async function wentBack(queries: Queries, session: KnownSession | undefined): Promise<boolean> {
+export async function wasRolledBack(queries: Queries, session: KnownSession | undefined): Promise<boolean> {
   if (session === undefined) return false;
-  return (await queries.query(BEHIND, [session.id, session.renewals])).length > 0;
+  return (await queries.query(FEWER_RENEWALS, [session.id, session.renewals])).length > 0;
 }
 
 /** Locks the session row until the transaction ends. Returns false if it does not exist. */
-export async function holdSession(queries: Queries, id: string): Promise<boolean> {
+export async function lockSession(queries: Queries, id: string): Promise<boolean> {
   return (await queries.query(HOLD, [id])).length > 0;
 }
 
 /** Returns true if the session was deleted. @param onlyIfExpired delete it only if its lease has expired */
-export async function endSession(queries: Queries, id: string, ifOver: boolean): Promise<boolean> {
-  return (await queries.query(ifOver ? END_IF_OVER : END, [id])).length > 0;
+export async function endSession(queries: Queries, id: string, onlyIfExpired: boolean): Promise<boolean> {
+  return (await queries.query(onlyIfExpired ? END_IF_EXPIRED : END, [id])).length > 0;
 }

@@ -3,7 +3,7 @@
 import { AclOperation, CLUSTER_NAME, ResourceType, type AclBinding } from '../../image/acl-binding.ts';
 import { Authorizer, type Subject } from './authorizer.ts';
 
-export interface AccessSettings {
+export interface AccessConfig {
   readonly authorizerEnabled: boolean;
   /** Entries have the form `User:name`. */
   readonly superUsers: ReadonlySet<string>;
@@ -24,53 +24,53 @@ export interface Client {
   readonly clientHost: string;
 }
 
-export class Access {
-  readonly #settings: AccessSettings;
+export class AccessControl {
+  readonly #config: AccessConfig;
   readonly #acls: () => ReadonlyMap<string, AclBinding>;
   #authorizer: Authorizer | undefined;
 
   /** @param acls returns the current ACLs */
-  constructor(settings: AccessSettings, acls: () => ReadonlyMap<string, AclBinding>) {
-    this.#settings = settings;
+  constructor(config: AccessConfig, acls: () => ReadonlyMap<string, AclBinding>) {
+    this.#config = config;
     this.#acls = acls;
   }
 
   /** True if an authorizer is configured. */
   get enabled(): boolean {
-    return this.#settings.authorizerEnabled;
+    return this.#config.authorizerEnabled;
   }
 
   /** Returns true if the client may perform `operation` (an AclOperation) on the resource. */
-  may(client: Client, operation: number, resourceType: number, name: string): boolean {
+  isAllowed(client: Client, operation: number, resourceType: number, name: string): boolean {
     if (!this.enabled || client.principal === BROKER_PRINCIPAL) return true;
-    return this.#current.mayDo(subjectOf(client), operation, resourceType, name);
+    return this.#current.isAllowed(toSubject(client), operation, resourceType, name);
   }
 
   /** Creating a topic needs CREATE on the cluster or on the topic. */
-  mayCreateTopic(client: Client, name: string): boolean {
+  canCreateTopic(client: Client, name: string): boolean {
     return (
-      this.may(client, AclOperation.CREATE, ResourceType.CLUSTER, CLUSTER_NAME) ||
-      this.may(client, AclOperation.CREATE, ResourceType.TOPIC, name)
+      this.isAllowed(client, AclOperation.CREATE, ResourceType.CLUSTER, CLUSTER_NAME) ||
+      this.isAllowed(client, AclOperation.CREATE, ResourceType.TOPIC, name)
     );
   }
 
   /** Returns true if the client may perform `operation` on at least one resource of the type. */
-  maySomewhere(client: Client, operation: number, resourceType: number): boolean {
+  isAllowedOnAnyResource(client: Client, operation: number, resourceType: number): boolean {
     if (!this.enabled || client.principal === BROKER_PRINCIPAL) return true;
-    return this.#current.mayDoSomewhere(subjectOf(client), operation, resourceType);
+    return this.#current.isAllowedOnAnyResource(toSubject(client), operation, resourceType);
   }
 
   get #current(): Authorizer {
     const acls = this.#acls();
-    if (this.#authorizer?.rules.acls !== acls) {
-      const { superUsers, allowEveryoneIfNoAclFound } = this.#settings;
+    if (this.#authorizer?.config.acls !== acls) {
+      const { superUsers, allowEveryoneIfNoAclFound } = this.#config;
       this.#authorizer = new Authorizer({ acls, superUsers, allowEveryoneIfNoAclFound });
     }
     return this.#authorizer;
   }
 }
 
-function subjectOf({ principal, clientHost }: Client): Subject {
+function toSubject({ principal, clientHost }: Client): Subject {
   const host = clientHost.startsWith('/') ? clientHost.slice(1) : clientHost;
   return { principal: `User:${principal}`, host };
 }

@@ -7,11 +7,11 @@ import {
   ResourceType,
   type AclBinding,
 } from '../../image/acl-binding.ts';
-import { aclFilterProblem, matchesFilter, type AclFilter } from './acl-filter.ts';
-import { aclOf } from '../../testing/acls.ts';
+import { validateAclFilter, matchesFilter, type AclFilter } from './acl-filter.ts';
+import { testAcl } from '../../testing/acls.ts';
 
-const ACL = aclOf();
-const ANYTHING: AclFilter = {
+const ACL = testAcl();
+const MATCH_ALL: AclFilter = {
   resourceType: ResourceType.ANY,
   resourceName: null,
   patternType: PatternType.ANY,
@@ -21,7 +21,7 @@ const ANYTHING: AclFilter = {
   permissionType: PermissionType.ANY,
 };
 const matches = (filter: Partial<AclFilter>, acl: Partial<AclBinding> = {}): boolean =>
-  matchesFilter({ ...ANYTHING, ...filter }, { ...ACL, ...acl });
+  matchesFilter({ ...MATCH_ALL, ...filter }, { ...ACL, ...acl });
 
 test('every field narrows a filter', () => {
   assert.equal(matches({}), true);
@@ -46,7 +46,7 @@ test('MATCH finds ACLs that apply, ANY finds the exact name, and LITERAL and PRE
 });
 
 test('rejects a filter with an unknown code', () => {
-  assert.equal(aclFilterProblem(ANYTHING), undefined);
-  assert.equal(aclFilterProblem({ ...ANYTHING, patternType: 9 }), 'Unknown patternFilter.');
-  assert.equal(aclFilterProblem({ ...ANYTHING, operation: 0 }), 'Unknown entryFilter.');
+  assert.equal(validateAclFilter(MATCH_ALL), undefined);
+  assert.equal(validateAclFilter({ ...MATCH_ALL, patternType: 9 }), 'Unknown patternFilter.');
+  assert.equal(validateAclFilter({ ...MATCH_ALL, operation: 0 }), 'Unknown entryFilter.');
 });

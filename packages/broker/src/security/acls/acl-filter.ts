@@ -26,16 +26,16 @@ export interface AclFilter {
 }
 
 /** Returns Kafka's error message if the filter is invalid, else undefined. */
-export function aclFilterProblem(filter: AclFilter): string | undefined {
-  if (!isKnown(filter.resourceType, ResourceType) || !isKnown(filter.patternType, PatternType))
+export function validateAclFilter(filter: AclFilter): string | undefined {
+  if (!isKnownCode(filter.resourceType, ResourceType) || !isKnownCode(filter.patternType, PatternType))
     return 'Unknown patternFilter.';
-  if (!isKnown(filter.operation, AclOperation) || !isKnown(filter.permissionType, PermissionType))
+  if (!isKnownCode(filter.operation, AclOperation) || !isKnownCode(filter.permissionType, PermissionType))
     return 'Unknown entryFilter.';
   return undefined;
 }
 
 /** Returns true if the code is defined and is not UNKNOWN (0). */
-export function isKnown(code: number, codes: Readonly<Record<string, number>>): boolean {
+export function isKnownCode(code: number, codes: Readonly<Record<string, number>>): boolean {
   return code !== 0 && Object.values(codes).includes(code);
 }
 
@@ -51,8 +51,8 @@ export function matchesFilter(filter: AclFilter, acl: AclBinding): boolean {
 }
 
 function matchesName({ patternType, resourceName }: AclFilter, acl: AclBinding): boolean {
-  const kindOnly = patternType === PatternType.LITERAL || patternType === PatternType.PREFIXED;
-  if (kindOnly && patternType !== acl.patternType) return false;
+  const requiresSameType = patternType === PatternType.LITERAL || patternType === PatternType.PREFIXED;
+  if (requiresSameType && patternType !== acl.patternType) return false;
   if (resourceName === null || resourceName === acl.resourceName) return true;
   if (patternType !== PatternType.MATCH) return false;
   if (acl.patternType === PatternType.LITERAL) return acl.resourceName === WILDCARD;

@@ -11,15 +11,15 @@ import {
 import { applyChanges, emptyImage } from '../../image/apply-change.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../metadata/image-snapshot.ts';
 import { createAcls, deleteAcls } from './alter-acls.ts';
-import { aclOf } from '../../testing/acls.ts';
+import { testAcl } from '../../testing/acls.ts';
 
-const ACL = aclOf();
+const ACL = testAcl();
 const FILTER = { ...ACL, patternType: PatternType.ANY, operation: AclOperation.ANY };
 
 test('ACLs are deduplicated, stored in snapshots and deleted by filter', () => {
   const created = createAcls(emptyImage(), [ACL, ACL, { ...ACL, operation: AclOperation.WRITE }]);
   assert.deepEqual(
-    created.answer.map(({ errorCode }) => errorCode),
+    created.response.map(({ errorCode }) => errorCode),
     [0, 0, 0],
   );
   const image = applyChanges(emptyImage(), created.changes);
@@ -27,16 +27,16 @@ test('ACLs are deduplicated, stored in snapshots and deleted by filter', () => {
   assert.deepEqual(createAcls(image, [ACL]).changes, []);
   const restored = decodeSnapshot(encodeSnapshot(image));
   assert.deepEqual(restored.acls, image.acls);
-  const { changes, answer } = deleteAcls(restored, [FILTER, ACL]);
+  const { changes, response } = deleteAcls(restored, [FILTER, ACL]);
   assert.deepEqual(
-    answer.map(({ deleted }) => deleted.length),
+    response.map(({ deleted }) => deleted.length),
     [2, 1],
   );
   assert.equal(applyChanges(restored, changes).acls.size, 0);
 });
 
 test('an invalid ACL gets the Kafka error message and does not affect the others', () => {
-  const wrong: readonly [Partial<AclBinding>, RegExp][] = [
+  const invalid: readonly [Partial<AclBinding>, RegExp][] = [
     [{ resourceType: ResourceType.CLUSTER }, /only valid name for the CLUSTER resource is kafka-cluster/],
     [{ resourceName: '' }, /Invalid empty resource name/],
     [{ resourceType: ResourceType.ANY }, /Invalid resourceType ANY/],
@@ -46,14 +46,14 @@ test('an invalid ACL gets the Kafka error message and does not affect the others
     [{ permissionType: PermissionType.ANY }, /Invalid permissionType ANY/],
     [{ principal: 'alice' }, /no colon is present/],
   ];
-  const { changes, answer } = createAcls(emptyImage(), [
-    ...wrong.map(([part]) => ({ ...ACL, ...part })),
+  const { changes, response } = createAcls(emptyImage(), [
+    ...invalid.map(([fields]) => ({ ...ACL, ...fields })),
     ACL,
   ]);
-  for (const [index, [, message]] of wrong.entries()) {
-    assert.equal(answer[index]?.errorCode, ErrorCode.INVALID_REQUEST);
-    assert.match(answer[index]?.errorMessage ?? '', message);
+  for (const [index, [, message]] of invalid.entries()) {
+    assert.equal(response[index]?.errorCode, ErrorCode.INVALID_REQUEST);
+    assert.match(response[index]?.errorMessage ?? '', message);
   }
-  assert.equal(answer.at(-1)?.errorCode, ErrorCode.NONE);
+  assert.equal(response.at(-1)?.errorCode, ErrorCode.NONE);
   assert.deepEqual(changes, [{ kind: 'acls-changed', added: [ACL], removed: [] }]);
 });

@@ -12,8 +12,8 @@ import {
 } from '../../image/acl-binding.ts';
 import type { MetadataChange } from '../../image/change.ts';
 import type { MetadataImage } from '../../image/image.ts';
-import { refusal, SUCCESS, type Outcome } from '../../settings/outcome.ts';
-import { aclFilterProblem, isKnown, matchesFilter, type AclFilter } from './acl-filter.ts';
+import { errorOutcome, SUCCESS, type Outcome } from '../../settings/outcome.ts';
+import { validateAclFilter, isKnownCode, matchesFilter, type AclFilter } from './acl-filter.ts';
 
 /** Per cluster. Every ACL is held in memory and in metadata snapshots. */
 export const MAX_ACLS = 100_000;
@@ -21,7 +21,7 @@ export const MAX_ACLS = 100_000;
  * The maximum number of filter-to-ACL comparisons per request. It allows five filters that each scan all
  * ACLs.
  */
-const MAX_LOOKS = 5 * MAX_ACLS;
+const MAX_COMPARISONS = 5 * MAX_ACLS;
 /** The maximum length of a resource name, principal or host. */
 const MAX_TEXT_LENGTH = 32_767;
 
@@ -29,28 +29,28 @@ export interface DeletedAcls extends Outcome {
   readonly deleted: readonly AclBinding[];
 }
 
-interface Decision<Answer> {
+interface Decision<Result> {
   readonly changes: readonly MetadataChange[];
-  readonly answer: readonly Answer[];
+  readonly response: readonly Result[];
 }
 
 /** For `MetadataStore.propose`. Returns one result per ACL. Creating an existing ACL succeeds. */
 export function createAcls(image: MetadataImage, bindings: readonly AclBinding[]): Decision<Outcome> {
   const added = new Map<string, AclBinding>();
-  const answer = bindings.map((acl): Outcome => {
-    const problem = bindingProblem(acl);
-    if (problem !== undefined) return refusal(ErrorCode.INVALID_REQUEST, problem);
+  const response = bindings.map((acl): Outcome => {
+    const error = validateAclBinding(acl);
+    if (error !== undefined) return errorOutcome(ErrorCode.INVALID_REQUEST, error);
     const key = aclKey(acl);
     if (image.acls.has(key) || added.has(key)) return SUCCESS;
     if (image.acls.size + added.size >= MAX_ACLS)
-      return refusal(
+      return errorOutcome(
         ErrorCode.POLICY_VIOLATION,
         `Cannot create the ACL: the cluster has reached its limit of ${MAX_ACLS} ACLs.`,
       );
     added.set(key, acl);
     return SUCCESS;
   });
-  return { changes: changesOf([...added.values()], []), answer };
+  return { changes: toAclChanges([...added.values()], []), response };
 }
 
 /**
@@ -63,43 +63,43 @@ export function deleteAcls(image: MetadataImage, filters: readonly AclFilter[]):
   const byName =
     filters.length > 1 ? Map.groupBy(image.acls.values(), ({ resourceName }) => resourceName) : undefined;
   const all = [...image.acls.values()];
-  let looks = 0;
-  const answer = filters.map((filter): DeletedAcls => {
-    const problem = aclFilterProblem(filter);
-    if (problem !== undefined) return { ...refusal(ErrorCode.INVALID_REQUEST, problem), deleted: [] };
-    const named = filter.patternType === PatternType.MATCH ? null : filter.resourceName;
-    const rules = named === null || byName === undefined ? all : (byName.get(named) ?? []);
-    looks += rules.length;
-    if (looks > MAX_LOOKS) return { ...TOO_MANY_FILTERS, deleted: [] };
-    const deleted = rules.filter((acl) => matchesFilter(filter, acl));
+  let comparisons = 0;
+  const response = filters.map((filter): DeletedAcls => {
+    const error = validateAclFilter(filter);
+    if (error !== undefined) return { ...errorOutcome(ErrorCode.INVALID_REQUEST, error), deleted: [] };
+    const exactName = filter.patternType === PatternType.MATCH ? null : filter.resourceName;
+    const candidates = exactName === null || byName === undefined ? all : (byName.get(exactName) ?? []);
+    comparisons += candidates.length;
+    if (comparisons > MAX_COMPARISONS) return { ...TOO_MANY_FILTERS, deleted: [] };
+    const deleted = candidates.filter((acl) => matchesFilter(filter, acl));
     for (const acl of deleted) removed.set(aclKey(acl), acl);
     return { ...SUCCESS, deleted };
   });
-  return { changes: changesOf([], [...removed.values()]), answer };
+  return { changes: toAclChanges([], [...removed.values()]), response };
 }
 
-const TOO_MANY_FILTERS = refusal(
+const TOO_MANY_FILTERS = errorOutcome(
   ErrorCode.POLICY_VIOLATION,
   'The filters in this request must be compared with too many ACLs. Send fewer filters at a time.',
 );
 
-function changesOf(added: readonly AclBinding[], removed: readonly AclBinding[]): readonly MetadataChange[] {
+function toAclChanges(added: readonly AclBinding[], removed: readonly AclBinding[]): readonly MetadataChange[] {
   return added.length + removed.length === 0 ? [] : [{ kind: 'acls-changed', added, removed }];
 }
 
-function bindingProblem(acl: AclBinding): string | undefined {
+function validateAclBinding(acl: AclBinding): string | undefined {
   const { resourceType, resourceName, patternType, principal, host, operation, permissionType } = acl;
   if (resourceType === ResourceType.CLUSTER && resourceName !== CLUSTER_NAME)
     return `The only valid name for the CLUSTER resource is ${CLUSTER_NAME}`;
   if (resourceName === '') return 'Invalid empty resource name';
-  if (!isKnown(resourceType, ResourceType) || resourceType === ResourceType.ANY)
-    return `Invalid resourceType ${nameOf(resourceType, ResourceType)}`;
+  if (!isKnownCode(resourceType, ResourceType) || resourceType === ResourceType.ANY)
+    return `Invalid resourceType ${codeName(resourceType, ResourceType)}`;
   if (patternType !== PatternType.LITERAL && patternType !== PatternType.PREFIXED)
-    return `Invalid patternType ${nameOf(patternType, PatternType)}`;
-  if (!isKnown(operation, AclOperation) || operation === AclOperation.ANY)
-    return `Invalid operation ${nameOf(operation, AclOperation)}`;
+    return `Invalid patternType ${codeName(patternType, PatternType)}`;
+  if (!isKnownCode(operation, AclOperation) || operation === AclOperation.ANY)
+    return `Invalid operation ${codeName(operation, AclOperation)}`;
   if (permissionType !== PermissionType.ALLOW && permissionType !== PermissionType.DENY)
-    return `Invalid permissionType ${nameOf(permissionType, PermissionType)}`;
+    return `Invalid permissionType ${codeName(permissionType, PermissionType)}`;
   if (!principal.includes(':'))
     return `Could not parse principal from \`${principal}\` (no colon is present separating the principal type from the principal name)`;
   if (host === '') return 'Invalid empty host';
@@ -109,6 +109,6 @@ function bindingProblem(acl: AclBinding): string | undefined {
   return undefined;
 }
 
-function nameOf(code: number, codes: Readonly<Record<string, number>>): string {
-  return Object.entries(codes).find(([, known]) => known === code)?.[0] ?? 'UNKNOWN';
+function codeName(code: number, codes: Readonly<Record<string, number>>): string {
+  return Object.entries(codes).find(([, value]) => value === code)?.[0] ?? 'UNKNOWN';
 }

@@ -12,7 +12,7 @@
 // Invariants: a decision examines only the ACLs that match the resource.
 import {
   AclOperation,
-  EVERYONE,
+  WILDCARD_PRINCIPAL,
   PatternType,
   PermissionType,
   WILDCARD,
@@ -27,7 +27,7 @@ export interface Subject {
   readonly host: string;
 }
 
-export interface AuthorizerRules {
+export interface AuthorizerConfig {
   /**
    * Keyed by `aclKey`. The map comes from a metadata image and is compared by identity to decide when to
    * rebuild the index.
@@ -51,17 +51,17 @@ const IMPLIES_DESCRIBE_CONFIGS: ReadonlySet<number> = new Set([
 ]);
 
 /** An authorization result and its reason. */
-export interface Decision {
+export interface AuthorizationDecision {
   readonly allowed: boolean;
   /** The deciding ACL, or the reason if no ACL decided. */
-  readonly by: AclBinding | 'super-user' | 'no-rule-names-it' | 'no-rule-allows-it';
+  readonly reason: AclBinding | 'super-user' | 'no-acl-found' | 'no-allow-acl';
 }
 
-const SUPER_USER: Decision = { allowed: true, by: 'super-user' };
-const NOT_ALLOWED: Decision = { allowed: false, by: 'no-rule-allows-it' };
+const SUPER_USER: AuthorizationDecision = { allowed: true, reason: 'super-user' };
+const NOT_ALLOWED: AuthorizationDecision = { allowed: false, reason: 'no-allow-acl' };
 
 /** The ACLs of one resource type, indexed by name. */
-class RulesOfType {
+class AclIndex {
   readonly literal = new Map<string, AclBinding[]>();
   readonly prefixed = new Map<string, AclBinding[]>();
   /** The distinct lengths of the prefixes. */
@@ -70,13 +70,13 @@ class RulesOfType {
   add(acl: AclBinding): void {
     const byName = acl.patternType === PatternType.PREFIXED ? this.prefixed : this.literal;
     if (acl.patternType === PatternType.PREFIXED) this.prefixLengths.add(acl.resourceName.length);
-    const rules = byName.get(acl.resourceName);
-    if (rules === undefined) byName.set(acl.resourceName, [acl]);
-    else rules.push(acl);
+    const bindings = byName.get(acl.resourceName);
+    if (bindings === undefined) byName.set(acl.resourceName, [acl]);
+    else bindings.push(acl);
   }
 
   /** Yields every ACL whose pattern matches the resource name. */
-  *naming(name: string): Iterable<AclBinding> {
+  *matching(name: string): Iterable<AclBinding> {
     yield* this.literal.get(name) ?? [];
     if (name !== WILDCARD) yield* this.literal.get(WILDCARD) ?? [];
     for (const length of this.prefixLengths) {
@@ -85,79 +85,79 @@ class RulesOfType {
   }
 
   *all(): Iterable<AclBinding> {
-    for (const rules of this.literal.values()) yield* rules;
-    for (const rules of this.prefixed.values()) yield* rules;
+    for (const bindings of this.literal.values()) yield* bindings;
+    for (const bindings of this.prefixed.values()) yield* bindings;
   }
 }
 
 export class Authorizer {
-  readonly #rules: AuthorizerRules;
-  readonly #byType = new Map<number, RulesOfType>();
+  readonly #config: AuthorizerConfig;
+  readonly #byType = new Map<number, AclIndex>();
 
-  constructor(rules: AuthorizerRules) {
-    this.#rules = rules;
-    for (const acl of rules.acls.values()) {
-      let ofType = this.#byType.get(acl.resourceType);
-      if (ofType === undefined) this.#byType.set(acl.resourceType, (ofType = new RulesOfType()));
-      ofType.add(acl);
+  constructor(config: AuthorizerConfig) {
+    this.#config = config;
+    for (const acl of config.acls.values()) {
+      let index = this.#byType.get(acl.resourceType);
+      if (index === undefined) this.#byType.set(acl.resourceType, (index = new AclIndex()));
+      index.add(acl);
     }
   }
 
-  get rules(): AuthorizerRules {
-    return this.#rules;
+  get config(): AuthorizerConfig {
+    return this.#config;
   }
 
   /** Returns true if the subject may perform `operation` on the resource. */
-  mayDo(subject: Subject, operation: number, resourceType: number, name: string): boolean {
+  isAllowed(subject: Subject, operation: number, resourceType: number, name: string): boolean {
     return this.decide(subject, operation, resourceType, name).allowed;
   }
 
   /** Like `isAllowed`, but also returns the reason. */
-  decide(subject: Subject, operation: number, resourceType: number, name: string): Decision {
-    if (this.#rules.superUsers.has(subject.principal)) return SUPER_USER;
-    let named = false;
+  decide(subject: Subject, operation: number, resourceType: number, name: string): AuthorizationDecision {
+    if (this.#config.superUsers.has(subject.principal)) return SUPER_USER;
+    let hasAcl = false;
     let allowing: AclBinding | undefined;
-    for (const acl of this.#byType.get(resourceType)?.naming(name) ?? []) {
-      named = true;
-      if (!concerns(acl, subject)) continue;
+    for (const acl of this.#byType.get(resourceType)?.matching(name) ?? []) {
+      hasAcl = true;
+      if (!appliesTo(acl, subject)) continue;
       if (acl.permissionType === PermissionType.DENY) {
         if (acl.operation === operation || acl.operation === AclOperation.ALL)
-          return { allowed: false, by: acl };
+          return { allowed: false, reason: acl };
       } else if (allowing === undefined && allows(acl, operation)) allowing = acl;
     }
-    if (allowing !== undefined) return { allowed: true, by: allowing };
-    return named ? NOT_ALLOWED : { allowed: this.#rules.allowEveryoneIfNoAclFound, by: 'no-rule-names-it' };
+    if (allowing !== undefined) return { allowed: true, reason: allowing };
+    return hasAcl ? NOT_ALLOWED : { allowed: this.#config.allowEveryoneIfNoAclFound, reason: 'no-acl-found' };
   }
 
   /**
    * Returns true if the subject may perform `operation` on at least one resource of the type. For example, an
    * idempotent producer needs WRITE on any topic (KIP-679).
    */
-  mayDoSomewhere(subject: Subject, operation: number, resourceType: number): boolean {
-    if (this.#rules.superUsers.has(subject.principal)) return true;
+  isAllowedOnAnyResource(subject: Subject, operation: number, resourceType: number): boolean {
+    if (this.#config.superUsers.has(subject.principal)) return true;
     // Keep one DENY per resource pattern.
     const denied = new Map<string, AclBinding>();
     const allowed: AclBinding[] = [];
     for (const acl of this.#byType.get(resourceType)?.all() ?? []) {
-      if (!concerns(acl, subject)) continue;
+      if (!appliesTo(acl, subject)) continue;
       if (acl.permissionType === PermissionType.DENY) {
         if (acl.operation === operation || acl.operation === AclOperation.ALL)
           denied.set(`${acl.patternType} ${acl.resourceName}`, acl);
       } else if (allows(acl, operation)) allowed.push(acl);
     }
-    if (denied.values().some(isForEverything)) return false;
-    if (this.#rules.allowEveryoneIfNoAclFound) return true;
-    const denials = new RulesOfType();
+    if (denied.values().some(isWildcard)) return false;
+    if (this.#config.allowEveryoneIfNoAclFound) return true;
+    const denials = new AclIndex();
     for (const denial of denied.values()) denials.add(denial);
     return allowed.some(
-      (acl) => ![...denials.naming(acl.resourceName)].some((denial) => covers(denial, acl)),
+      (acl) => ![...denials.matching(acl.resourceName)].some((denial) => covers(denial, acl)),
     );
   }
 }
 
-function concerns(acl: AclBinding, { principal, host }: Subject): boolean {
+function appliesTo(acl: AclBinding, { principal, host }: Subject): boolean {
   return (
-    (acl.principal === principal || acl.principal === EVERYONE) &&
+    (acl.principal === principal || acl.principal === WILDCARD_PRINCIPAL) &&
     (acl.host === host || acl.host === WILDCARD)
   );
 }
@@ -169,14 +169,14 @@ function allows(acl: AclBinding, operation: number): boolean {
   return false;
 }
 
-function isForEverything(acl: AclBinding): boolean {
+function isWildcard(acl: AclBinding): boolean {
   return acl.patternType === PatternType.LITERAL && acl.resourceName === WILDCARD;
 }
 
 /** Returns true if `denial` matches every resource that `acl` matches. */
 function covers(denial: AclBinding, acl: AclBinding): boolean {
-  if (isForEverything(denial)) return true;
-  if (isForEverything(acl)) return false;
+  if (isWildcard(denial)) return true;
+  if (isWildcard(acl)) return false;
   if (denial.patternType === PatternType.PREFIXED) return acl.resourceName.startsWith(denial.resourceName);
   return acl.patternType === PatternType.LITERAL && acl.resourceName === denial.resourceName;
 }

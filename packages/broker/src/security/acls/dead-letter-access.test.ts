@@ -7,15 +7,15 @@ import { AclOperation, ResourceType, type AclBinding } from '../../image/acl-bin
 import type { MetadataChange } from '../../image/change.ts';
 import { ConfigResourceType } from '../../settings/config-resource.ts';
 import { DEAD_LETTER_GRANTOR } from '../../settings/group-config.ts';
-import { aclOf } from '../../testing/acls.ts';
-import { batchOf } from '../../testing/batches.ts';
+import { testAcl } from '../../testing/acls.ts';
+import { testBatch } from '../../testing/batches.ts';
 import { createTopic, deleteTopic, produce, readAll } from '../../testing/calls.ts';
-import { configOf, setConfig } from '../../testing/config-calls.ts';
+import { getConfig, setConfig } from '../../testing/config-calls.ts';
 import { authenticate, handshake } from '../../testing/login-calls.ts';
-import { said, ShareMember } from '../../testing/share-calls.ts';
+import { parseAcks, ShareMember } from '../../testing/share-calls.ts';
 import { simulate, type SimulatedCluster } from '../../testing/simulated-cluster.ts';
 
-const settings = [
+const config = [
   'listeners=PLAINTEXT://broker:9092,SASL_PLAINTEXT://broker:9093',
   'sasl.enabled.mechanisms=PLAIN',
   'listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="pw";',
@@ -29,33 +29,33 @@ const [DLQ, TOPIC_NAME, COPY] = [
   'errors.deadletterqueue.topic.name',
   'errors.deadletterqueue.copy.record.enable',
 ];
-const ALTER_GROUP = aclOf({
+const ALTER_GROUP = testAcl({
   resourceType: ResourceType.GROUP,
   resourceName: 'group',
   operation: AclOperation.ALTER_CONFIGS,
 });
-const WRITE_DLQ = aclOf({ resourceName: DLQ, operation: AclOperation.WRITE });
-const READ_SOURCE = aclOf({ resourceName: 'jobs' });
+const WRITE_DLQ = testAcl({ resourceName: DLQ, operation: AclOperation.WRITE });
+const READ_SOURCE = testAcl({ resourceName: 'jobs' });
 
 async function setUp(cluster: SimulatedCluster) {
   const [admin, alice] = [await cluster.connect(), await cluster.connect(1)];
   await handshake(alice, 'PLAIN');
   await authenticate(alice, '\0alice\0pw');
   const metadata = () => cluster.running.brokers[0]!.services.metadata;
-  const commit = (change: MetadataChange) => metadata().propose(() => ({ changes: [change], answer: 0 }));
+  const commit = (change: MetadataChange) => metadata().propose(() => ({ changes: [change], response: 0 }));
   const grant = (...added: AclBinding[]) => commit({ kind: 'acls-changed', added, removed: [] });
   const revoke = (...removed: AclBinding[]) => commit({ kind: 'acls-changed', added: [], removed });
   await grant(ALTER_GROUP);
   await createTopic(admin, 'jobs');
   await createTopic(admin, DLQ, 1, { 'errors.deadletterqueue.group.enable': 'true' });
-  const member = await ShareMember.of(await cluster.connect(), 'jobs');
-  await member.begin();
-  await produce(admin, 'jobs', batchOf(['a', 'b', 'c']));
-  await member.take();
+  const member = await ShareMember.create(await cluster.connect(), 'jobs');
+  await member.initializeState();
+  await produce(admin, 'jobs', testBatch(['a', 'b', 'c']));
+  await member.fetchSummary();
   let offset = 0;
   /** Rejects the next record and returns the values in the dead-letter topic. */
   const reject = async (): Promise<unknown> => {
-    await member.acknowledge(said(`${offset} ${offset++} 3`));
+    await member.acknowledge(parseAcks(`${offset} ${offset++} 3`));
     return metadata().image.topics.has(DLQ)
       ? (await readAll(admin, DLQ)).map(({ value }) => value)
       : 'no topic';
@@ -64,7 +64,7 @@ async function setUp(cluster: SimulatedCluster) {
 }
 
 test('ALTER_CONFIGS on a group does not allow writing to a dead-letter topic', () =>
-  simulate({ settings }, async (cluster) => {
+  simulate({ config }, async (cluster) => {
     const { admin, alice, reject } = await setUp(cluster);
     assert.equal(await setConfig(alice, GROUP, TOPIC_NAME, DLQ), ErrorCode.TOPIC_AUTHORIZATION_FAILED);
     assert.deepEqual(await reject(), []);
@@ -72,12 +72,12 @@ test('ALTER_CONFIGS on a group does not allow writing to a dead-letter topic', (
     assert.equal(await setConfig(alice, GROUP, COPY, 'true'), ErrorCode.TOPIC_AUTHORIZATION_FAILED);
     assert.equal(await setConfig(alice, GROUP, 'share.delivery.count.limit', '3'), ErrorCode.NONE);
     assert.equal(await setConfig(alice, GROUP, DEAD_LETTER_GRANTOR, '/x root'), ErrorCode.INVALID_CONFIG);
-    assert.equal(await configOf(admin, GROUP, DEAD_LETTER_GRANTOR), undefined);
+    assert.equal(await getConfig(admin, GROUP, DEAD_LETTER_GRANTOR), undefined);
     assert.deepEqual(await reject(), [''], "the administrator's config stays in effect");
   }));
 
 test('dead letters stop when the grantor loses WRITE, until another principal takes over', () =>
-  simulate({ settings }, async (cluster) => {
+  simulate({ config }, async (cluster) => {
     const { admin, alice, grant, revoke, reject } = await setUp(cluster);
     await grant(WRITE_DLQ, READ_SOURCE);
     await setConfig(alice, GROUP, COPY, 'true');
@@ -91,7 +91,7 @@ test('dead letters stop when the grantor loses WRITE, until another principal ta
   }));
 
 test('records are not copied out of a topic that the grantor cannot read', () =>
-  simulate({ settings }, async (cluster) => {
+  simulate({ config }, async (cluster) => {
     const { alice, grant, reject } = await setUp(cluster);
     await grant(WRITE_DLQ);
     await setConfig(alice, GROUP, TOPIC_NAME, DLQ);
@@ -100,7 +100,7 @@ test('records are not copied out of a topic that the grantor cannot read', () =>
   }));
 
 test('a dead-letter topic is created only if the grantor may create it', () =>
-  simulate({ settings }, async (cluster) => {
+  simulate({ config }, async (cluster) => {
     const { admin, alice, grant, reject } = await setUp(cluster);
     await grant(WRITE_DLQ);
     await setConfig(alice, GROUP, TOPIC_NAME, DLQ);
@@ -111,7 +111,7 @@ test('a dead-letter topic is created only if the grantor may create it', () =>
   }));
 
 test('a config from an earlier release works only if every principal that could have set it has WRITE', () =>
-  simulate({ settings }, async (cluster) => {
+  simulate({ config }, async (cluster) => {
     const { commit, grant, revoke, reject } = await setUp(cluster);
     await commit({
       kind: 'configs-changed',

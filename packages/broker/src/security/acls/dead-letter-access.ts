@@ -9,7 +9,7 @@
 import { AclOperation, PatternType, PermissionType, ResourceType } from '../../image/acl-binding.ts';
 import type { MetadataImage } from '../../image/image.ts';
 import { DEAD_LETTER_GRANTOR } from '../../settings/group-config.ts';
-import type { Access, Client } from './access.ts';
+import type { AccessControl, Client } from './access.ts';
 import { matchesFilter } from './acl-filter.ts';
 
 export interface DeadLetterWrite {
@@ -26,15 +26,15 @@ export interface MissingPermission {
 }
 
 /** The first permission that `client` lacks for the write, or undefined if it has them all. */
-export function missingDeadLetterPermission(
-  access: Access,
+export function findMissingDeadLetterPermission(
+  access: AccessControl,
   client: Client,
   { topic, createsTopic, copiedTopic }: DeadLetterWrite,
 ): MissingPermission | undefined {
-  if (!access.may(client, AclOperation.WRITE, ResourceType.TOPIC, topic))
+  if (!access.isAllowed(client, AclOperation.WRITE, ResourceType.TOPIC, topic))
     return { operation: 'write', topic };
-  if (createsTopic && !access.mayCreateTopic(client, topic)) return { operation: 'create', topic };
-  if (copiedTopic !== undefined && !access.may(client, AclOperation.READ, ResourceType.TOPIC, copiedTopic))
+  if (createsTopic && !access.canCreateTopic(client, topic)) return { operation: 'create', topic };
+  if (copiedTopic !== undefined && !access.isAllowed(client, AclOperation.READ, ResourceType.TOPIC, copiedTopic))
     return { operation: 'read', topic: copiedTopic };
   return undefined;
 }
@@ -48,7 +48,7 @@ export const encodeGrantor = ({ principal, clientHost }: Client): string => `${c
  * No grantor is stored for configs set by an earlier release or without an authorizer. Every principal that
  * may alter the group's configs could have set those, so all of them are returned.
  */
-export function grantorsOf(access: Access, image: MetadataImage, groupId: string): readonly Client[] {
+export function findGrantors(access: AccessControl, image: MetadataImage, groupId: string): readonly Client[] {
   if (!access.enabled) return [];
   const stored = image.groupConfigs.get(groupId)?.get(DEAD_LETTER_GRANTOR);
   if (stored !== undefined) {
@@ -64,11 +64,11 @@ export function grantorsOf(access: Access, image: MetadataImage, groupId: string
     operation: AclOperation.ANY,
     permissionType: PermissionType.ALLOW,
   };
-  const named = [...image.acls.values()]
+  const candidates = [...image.acls.values()]
     .filter((acl) => matchesFilter(filter, acl))
     .map(({ principal, host }) => ({ principal: principal.replace(/^User:/, ''), clientHost: host }));
   // The wildcard stands for the clients that allow.everyone.if.no.acl.found admits.
-  return [...named, { principal: '*', clientHost: '*' }].filter((client) =>
-    access.may(client, AclOperation.ALTER_CONFIGS, ResourceType.GROUP, groupId),
+  return [...candidates, { principal: '*', clientHost: '*' }].filter((client) =>
+    access.isAllowed(client, AclOperation.ALTER_CONFIGS, ResourceType.GROUP, groupId),
   );
 }

@@ -2,26 +2,26 @@ import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
 import { test } from 'node:test';
 import { connect, createServer, type TLSSocket } from 'node:tls';
-import { commonNameOf, createAuthority, issue, type Certified } from './authority.ts';
+import { getCommonName, createCa, issueCertificate, type CertificateWithKey } from './authority.ts';
 
 const NOW = Date.UTC(2026, 11, 20);
-const authority = createAuthority({ name: 'Moldau test', nowMs: Date.now(), days: 3650 });
+const ca = createCa({ name: 'Moldau test', nowMs: Date.now(), days: 3650 });
 
 test('the CA can sign certificates, and issued certificates cannot', () => {
-  const root = new X509Certificate(authority.certificate);
+  const root = new X509Certificate(ca.certificate);
   assert.equal(root.ca, true);
   assert.equal(root.verify(root.publicKey), true);
-  const issued = issue(authority, { name: 'alice', nowMs: NOW, days: 30 });
+  const issued = issueCertificate(ca, { name: 'alice', nowMs: NOW, days: 30 });
   const certificate = new X509Certificate(issued.certificate);
   assert.equal(certificate.ca, false);
-  assert.equal(commonNameOf(certificate), 'alice');
+  assert.equal(getCommonName(certificate), 'alice');
   assert.equal(certificate.validToDate.getTime(), NOW + 30 * 86_400_000);
   assert.deepEqual(certificate.keyUsage, ['1.3.6.1.5.5.7.3.2'], 'clientAuth only');
 });
 
 test('a broker certificate contains its DNS names and IP addresses', () => {
   const hosts = ['localhost', 'kafka.example', '127.0.0.1', '::1', '2001:db8::7:0:1'];
-  const issued = issue(authority, { name: 'broker', hosts, nowMs: NOW, days: 30 });
+  const issued = issueCertificate(ca, { name: 'broker', hosts, nowMs: NOW, days: 30 });
   const certificate = new X509Certificate(issued.certificate);
   assert.equal(certificate.checkHost('elsewhere.example'), undefined);
   assert.equal(certificate.checkIP('2001:db8::7:0:1'), '2001:db8::7:0:1');
@@ -31,19 +31,19 @@ test('a broker certificate contains its DNS names and IP addresses', () => {
 test('encodes dates after 2049 and names of any length', () => {
   for (const length of [1, 60, 64]) {
     const name = 'n'.repeat(length);
-    const late = createAuthority({ name, nowMs: Date.UTC(2049, 0, 1), days: 3650 });
+    const late = createCa({ name, nowMs: Date.UTC(2049, 0, 1), days: 3650 });
     const certificate = new X509Certificate(late.certificate);
-    assert.equal(commonNameOf(certificate), name);
+    assert.equal(getCommonName(certificate), name);
     assert.equal(certificate.validToDate.getUTCFullYear(), 2058);
   }
 });
 
 /** Performs a real TLS handshake and returns how the server judged the client certificate. */
-async function handshake(server: Certified, client: Certified | undefined): Promise<string> {
+async function handshake(server: CertificateWithKey, client: CertificateWithKey | undefined): Promise<string> {
   const tls = createServer({
     key: server.key,
     cert: server.certificate,
-    ca: authority.certificate,
+    ca: ca.certificate,
     requestCert: client !== undefined,
     rejectUnauthorized: false,
   });
@@ -64,7 +64,7 @@ async function handshake(server: Certified, client: Certified | undefined): Prom
     const socket = connect({
       port,
       host: '127.0.0.1',
-      ca: authority.certificate,
+      ca: ca.certificate,
       ...(client === undefined ? {} : { key: client.key, cert: client.certificate }),
     });
     const failed = new Promise<never>((_, reject) => socket.once('error', reject));
@@ -79,11 +79,11 @@ async function handshake(server: Certified, client: Certified | undefined): Prom
 test('TLS accepts issued certificates and rejects those from another CA', { timeout: 30_000 }, async () => {
   const nowMs = Date.now();
   const hosts = ['127.0.0.1'];
-  const broker = issue(authority, { name: 'broker', hosts, nowMs, days: 1 });
-  const client = issue(authority, { name: 'alice', nowMs, days: 1 });
+  const broker = issueCertificate(ca, { name: 'broker', hosts, nowMs, days: 1 });
+  const client = issueCertificate(ca, { name: 'alice', nowMs, days: 1 });
   assert.equal(await handshake(broker, client), 'known');
-  const other = createAuthority({ name: 'Moldau test', nowMs, days: 1 });
-  const stranger = issue(other, { name: 'alice', nowMs, days: 1 });
-  assert.notEqual(await handshake(broker, stranger), 'known');
-  await assert.rejects(handshake(issue(other, { name: 'broker', hosts, nowMs, days: 1 }), undefined));
+  const other = createCa({ name: 'Moldau test', nowMs, days: 1 });
+  const untrusted = issueCertificate(other, { name: 'alice', nowMs, days: 1 });
+  assert.notEqual(await handshake(broker, untrusted), 'known');
+  await assert.rejects(handshake(issueCertificate(other, { name: 'broker', hosts, nowMs, days: 1 }), undefined));
 });

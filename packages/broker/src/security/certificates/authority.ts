@@ -18,15 +18,15 @@ import {
   type KeyObject,
 } from 'node:crypto';
 import { isIP, isIPv4 } from 'node:net';
-import { bits, explicit, implicit, integer, octets, oid, sequence, set, text, time, TRUE } from './der.ts';
+import { bitString, explicit, implicit, integer, octetString, oid, sequence, set, utf8String, time, TRUE } from './der.ts';
 
 /** A certificate and its private key, both in PEM format. */
-export interface Certified {
+export interface CertificateWithKey {
   readonly certificate: string;
   readonly key: string;
 }
 
-export interface Wanted {
+export interface CertificateOptions {
   /** The common name. For a client, it identifies the user. */
   readonly name: string;
   /** A broker's DNS names and IP addresses. Omit for a client certificate. */
@@ -37,7 +37,7 @@ export interface Wanted {
 
 const DAY_MS = 86_400_000;
 /** Certificates are backdated to tolerate clock skew. */
-const EARLIER_MS = 3_600_000;
+const BACKDATE_MS = 3_600_000;
 const SERIAL_BYTES = 16;
 /** The size of an uncompressed P-256 public key. */
 const POINT_BYTES = 65;
@@ -54,36 +54,36 @@ const AUTHORITY_KEY = '2.5.29.35';
 const EXTENDED_USAGE = '2.5.29.37';
 
 /** Key usage bits: keyCertSign and cRLSign for the CA, digitalSignature for other certificates. */
-const SIGNS_CERTIFICATES = bits(Buffer.from([0b0000_0110]), 1);
-const SIGNS = bits(Buffer.from([0b1000_0000]), 7);
+const CA_KEY_USAGE = bitString(Buffer.from([0b0000_0110]), 1);
+const LEAF_KEY_USAGE = bitString(Buffer.from([0b1000_0000]), 7);
 
-export function createAuthority(wanted: Omit<Wanted, 'hosts'>): Certified {
-  const { privateKey, publicKey } = newKeys();
-  return certified(wanted, publicKey, privateKey, {
-    name: wanted.name,
+export function createCa(options: Omit<CertificateOptions, 'hosts'>): CertificateWithKey {
+  const { privateKey, publicKey } = generateKeys();
+  return signCertificate(options, publicKey, privateKey, {
+    name: options.name,
     key: privateKey,
     extensions: [
       extension(BASIC_CONSTRAINTS, sequence(TRUE, integer(Buffer.from([0]))), true),
-      extension(KEY_USAGE, SIGNS_CERTIFICATES, true),
+      extension(KEY_USAGE, CA_KEY_USAGE, true),
     ],
   });
 }
 
-export function issue(authority: Certified, wanted: Wanted): Certified {
-  const { privateKey, publicKey } = newKeys();
-  const issuer = new X509Certificate(authority.certificate);
-  const { hosts = [] } = wanted;
+export function issueCertificate(ca: CertificateWithKey, options: CertificateOptions): CertificateWithKey {
+  const { privateKey, publicKey } = generateKeys();
+  const issuer = new X509Certificate(ca.certificate);
+  const { hosts = [] } = options;
   const isBroker = hosts.length > 0;
-  const result = certified(wanted, publicKey, privateKey, {
-    name: commonNameOf(issuer),
-    key: createPrivateKey(authority.key),
+  const result = signCertificate(options, publicKey, privateKey, {
+    name: getCommonName(issuer),
+    key: createPrivateKey(ca.key),
     extensions: [
       extension(BASIC_CONSTRAINTS, sequence(), true),
-      extension(KEY_USAGE, SIGNS, true),
+      extension(KEY_USAGE, LEAF_KEY_USAGE, true),
       // Brokers also need clientAuth, because they connect to each other.
       extension(EXTENDED_USAGE, sequence(...(isBroker ? [oid(SERVER_AUTH)] : []), oid(CLIENT_AUTH)), false),
       extension(AUTHORITY_KEY, sequence(implicit(0, keyId(issuer.publicKey))), false),
-      ...(isBroker ? [extension(ALTERNATIVE_NAMES, sequence(...hosts.map(hostName)), false)] : []),
+      ...(isBroker ? [extension(ALTERNATIVE_NAMES, sequence(...hosts.map(subjectAltName)), false)] : []),
     ],
   });
   const certificate = new X509Certificate(result.certificate);
@@ -94,7 +94,7 @@ export function issue(authority: Certified, wanted: Wanted): Certified {
 }
 
 /** Returns the subject's common name (CN), or an empty string. */
-export function commonNameOf(certificate: X509Certificate): string {
+export function getCommonName(certificate: X509Certificate): string {
   return /^CN=(.*)$/m.exec(certificate.subject)?.[1] ?? '';
 }
 
@@ -104,39 +104,39 @@ interface Signer {
   readonly extensions: readonly Buffer[];
 }
 
-function certified(
-  { name, nowMs, days }: Wanted,
+function signCertificate(
+  { name, nowMs, days }: CertificateOptions,
   publicKey: KeyObject,
   privateKey: KeyObject,
   signer: Signer,
-): Certified {
+): CertificateWithKey {
   const algorithm = sequence(oid(ECDSA_WITH_SHA256));
   const toBeSigned = sequence(
     explicit(0, integer(Buffer.from([2]))),
     integer(randomBytes(SERIAL_BYTES)),
     algorithm,
-    distinguished(signer.name),
-    sequence(time(nowMs - EARLIER_MS), time(nowMs + days * DAY_MS)),
-    distinguished(name),
+    distinguishedName(signer.name),
+    sequence(time(nowMs - BACKDATE_MS), time(nowMs + days * DAY_MS)),
+    distinguishedName(name),
     publicKey.export({ type: 'spki', format: 'der' }),
-    explicit(3, sequence(...signer.extensions, extension(SUBJECT_KEY, octets(keyId(publicKey)), false))),
+    explicit(3, sequence(...signer.extensions, extension(SUBJECT_KEY, octetString(keyId(publicKey)), false))),
   );
   const signature = sign('sha256', toBeSigned, signer.key);
-  const certificate = new X509Certificate(sequence(toBeSigned, algorithm, bits(signature)));
+  const certificate = new X509Certificate(sequence(toBeSigned, algorithm, bitString(signature)));
   return {
     certificate: certificate.toString(),
     key: privateKey.export({ type: 'pkcs8', format: 'pem' }),
   };
 }
 
-function newKeys(): { readonly privateKey: KeyObject; readonly publicKey: KeyObject } {
+function generateKeys(): { readonly privateKey: KeyObject; readonly publicKey: KeyObject } {
   return generateKeyPairSync('ec', { namedCurve: 'P-256' });
 }
 
-const distinguished = (name: string): Buffer => sequence(set(sequence(oid(COMMON_NAME), text(name))));
+const distinguishedName = (name: string): Buffer => sequence(set(sequence(oid(COMMON_NAME), utf8String(name))));
 
 function extension(id: string, value: Uint8Array, critical: boolean): Buffer {
-  return sequence(oid(id), ...(critical ? [TRUE] : []), octets(value));
+  return sequence(oid(id), ...(critical ? [TRUE] : []), octetString(value));
 }
 
 /** The key identifier: the SHA-1 hash of the public key bits, which end its DER encoding. */
@@ -145,7 +145,7 @@ function keyId(key: KeyObject): Buffer {
   return createHash('sha1').update(der.subarray(-POINT_BYTES)).digest();
 }
 
-function hostName(host: string): Buffer {
+function subjectAltName(host: string): Buffer {
   return isIP(host) === 0 ? implicit(2, Buffer.from(host, 'ascii')) : implicit(7, addressBytes(host));
 }
 

@@ -10,16 +10,16 @@ const CONTEXT = 0x80;
 
 export function tagged(tag: number, ...content: readonly Uint8Array[]): Buffer {
   const body = Buffer.concat(content);
-  return Buffer.concat([Buffer.from([tag]), lengthOf(body.length), body]);
+  return Buffer.concat([Buffer.from([tag]), encodeLength(body.length), body]);
 }
 
-function lengthOf(length: number): Buffer {
+function encodeLength(length: number): Buffer {
   if (length < 0x80) return Buffer.from([length]);
-  const bytes = bytesOf(length);
+  const bytes = toBigEndianBytes(length);
   return Buffer.from([0x80 | bytes.length, ...bytes]);
 }
 
-function bytesOf(number: number): number[] {
+function toBigEndianBytes(number: number): number[] {
   const bytes: number[] = [];
   for (let rest = number; rest > 0; rest = Math.floor(rest / 256)) bytes.unshift(rest % 256);
   return bytes.length === 0 ? [0] : bytes;
@@ -37,17 +37,17 @@ export const implicit = (n: number, content: Uint8Array): Buffer => tagged(CONTE
 export function integer(bytes: Uint8Array): Buffer {
   let at = 0;
   while (at < bytes.length - 1 && bytes[at] === 0) at += 1;
-  const least = bytes.subarray(at);
+  const trimmed = bytes.subarray(at);
   // Prepend a zero if the high bit is set, to keep the value positive.
-  return tagged(0x02, ...((least[0] ?? 0) >= 0x80 ? [Buffer.from([0]), least] : [least]));
+  return tagged(0x02, ...((trimmed[0] ?? 0) >= 0x80 ? [Buffer.from([0]), trimmed] : [trimmed]));
 }
 
 export const TRUE = tagged(0x01, Buffer.from([0xff]));
-export const octets = (content: Uint8Array): Buffer => tagged(0x04, content);
-export const text = (value: string): Buffer => tagged(0x0c, Buffer.from(value, 'utf8'));
+export const octetString = (content: Uint8Array): Buffer => tagged(0x04, content);
+export const utf8String = (value: string): Buffer => tagged(0x0c, Buffer.from(value, 'utf8'));
 
 /** @param unused the number of unused bits in the last byte */
-export const bits = (content: Uint8Array, unused = 0): Buffer => tagged(0x03, Buffer.from([unused]), content);
+export const bitString = (content: Uint8Array, unused = 0): Buffer => tagged(0x03, Buffer.from([unused]), content);
 
 /** Encodes a dotted object identifier such as `2.5.29.17`. */
 export function oid(dotted: string): Buffer {

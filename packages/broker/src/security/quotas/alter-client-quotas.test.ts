@@ -14,18 +14,18 @@ const alteration = (entity: Names, ops: Ops) => ({
 });
 
 /** Returns the error message, or an empty string on success. */
-function problemOf(entity: Names, ops: Ops): string {
-  const { answer, changes } = alterClientQuotas(emptyImage(), [alteration(entity, ops)], {
+function errorMessageFor(entity: Names, ops: Ops): string {
+  const { response, changes } = alterClientQuotas(emptyImage(), [alteration(entity, ops)], {
     validateOnly: false,
   });
-  assert.equal(answer.length, 1);
-  if (answer[0]?.errorCode === ErrorCode.NONE) return '';
-  assert.equal(answer[0]?.errorCode, ErrorCode.INVALID_REQUEST);
+  assert.equal(response.length, 1);
+  if (response[0]?.errorCode === ErrorCode.NONE) return '';
+  assert.equal(response[0]?.errorCode, ErrorCode.INVALID_REQUEST);
   assert.deepEqual(changes, []);
-  return answer[0].errorMessage ?? '';
+  return response[0].errorMessage ?? '';
 }
 
-const quotasOf = (image: MetadataImage) =>
+const listQuotas = (image: MetadataImage) =>
   [...image.clientQuotas.values()].map(({ entity, values }) => [entity, Object.fromEntries(values)]);
 
 describe('alterClientQuotas', () => {
@@ -42,7 +42,7 @@ describe('alterClientQuotas', () => {
       { validateOnly: false },
     );
     const image = applyChanges(emptyImage(), set.changes);
-    assert.deepEqual(quotasOf(image), [
+    assert.deepEqual(listQuotas(image), [
       [
         { user: 'u', 'client-id': null },
         { producer_byte_rate: 1000, request_percentage: 12.5 },
@@ -70,11 +70,11 @@ describe('alterClientQuotas', () => {
   });
 
   it('makes no changes with validateOnly or if the values are unchanged', () => {
-    const wanted = [alteration({ user: 'u' }, [['producer_byte_rate', 1]])];
-    assert.deepEqual(alterClientQuotas(emptyImage(), wanted, { validateOnly: true }).changes, []);
-    const { changes } = alterClientQuotas(emptyImage(), wanted, { validateOnly: false });
+    const requested = [alteration({ user: 'u' }, [['producer_byte_rate', 1]])];
+    assert.deepEqual(alterClientQuotas(emptyImage(), requested, { validateOnly: true }).changes, []);
+    const { changes } = alterClientQuotas(emptyImage(), requested, { validateOnly: false });
     const image = applyChanges(emptyImage(), changes);
-    assert.deepEqual(alterClientQuotas(image, wanted, { validateOnly: false }).changes, []);
+    assert.deepEqual(alterClientQuotas(image, requested, { validateOnly: false }).changes, []);
   });
 
   it('rejects invalid entities and values with the Kafka error messages', () => {
@@ -118,12 +118,12 @@ describe('alterClientQuotas', () => {
       [{ user: 'u' }, [['no such key', null]], ''],
       [{ user: null, 'client-id': null }, rate, ''],
     ];
-    for (const [entity, ops, problem] of cases) assert.equal(problemOf(entity, ops), problem);
-    assert.match(problemOf({ ip: '::1', user: 'u' }, rate), /Invalid quota entity combination/);
+    for (const [entity, ops, expected] of cases) assert.equal(errorMessageFor(entity, ops), expected);
+    assert.match(errorMessageFor({ ip: '::1', user: 'u' }, rate), /Invalid quota entity combination/);
   });
 
   it('applies the first of two entries for an entity and reports the duplicate', () => {
-    const { changes, answer } = alterClientQuotas(
+    const { changes, response } = alterClientQuotas(
       emptyImage(),
       [
         alteration({ user: 'u', 'client-id': 'c' }, [['producer_byte_rate', 1]]),
@@ -133,7 +133,7 @@ describe('alterClientQuotas', () => {
       { validateOnly: false },
     );
     assert.deepEqual(
-      answer.map(({ errorCode }) => errorCode),
+      response.map(({ errorCode }) => errorCode),
       [ErrorCode.INVALID_REQUEST, ErrorCode.NONE],
     );
     assert.deepEqual(
@@ -151,7 +151,7 @@ describe('alterClientQuotas', () => {
         values: { producer_byte_rate: 1 },
       })),
     );
-    const { changes, answer } = alterClientQuotas(
+    const { changes, response } = alterClientQuotas(
       full,
       [
         alteration({ user: 'u0' }, [['producer_byte_rate', 2]]),
@@ -160,7 +160,7 @@ describe('alterClientQuotas', () => {
       { validateOnly: false },
     );
     assert.equal(changes.length, 1);
-    assert.equal(answer[0]?.errorCode, ErrorCode.NONE);
-    assert.match(answer[1]?.errorMessage ?? '', /limit of 10000 quota entities/);
+    assert.equal(response[0]?.errorCode, ErrorCode.NONE);
+    assert.match(response[1]?.errorMessage ?? '', /limit of 10000 quota entities/);
   });
 });

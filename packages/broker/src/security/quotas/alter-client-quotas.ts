@@ -10,8 +10,8 @@ import {
   type QuotaEntityType,
 } from '../../image/client-quota-entity.ts';
 import type { MetadataImage } from '../../image/image.ts';
-import { refusal, SUCCESS, type Outcome } from '../../settings/outcome.ts';
-import { quotaValueProblem } from './quota-keys.ts';
+import { errorOutcome, SUCCESS, type Outcome } from '../../settings/outcome.ts';
+import { validateQuotaValue } from './quota-keys.ts';
 
 /** Per cluster. Every entity is held in memory and in metadata snapshots. */
 export const MAX_QUOTA_ENTITIES = 10_000;
@@ -29,7 +29,7 @@ export interface AlteredQuotas extends Outcome {
 
 interface Decision {
   readonly changes: readonly MetadataChange[];
-  readonly answer: readonly AlteredQuotas[];
+  readonly response: readonly AlteredQuotas[];
 }
 
 /** For `MetadataStore.propose`. Returns one result per entity, in request order. */
@@ -39,63 +39,63 @@ export function alterClientQuotas(
   { validateOnly }: { readonly validateOnly: boolean },
 ): Decision {
   const changes: MetadataChange[] = [];
-  const answers = new Map<string, AlteredQuotas>();
+  const results = new Map<string, AlteredQuotas>();
   let entities = image.clientQuotas.size;
   for (const { entity, ops } of alterations) {
-    const names = namesOf(entity);
-    const named = [...names].map(([entityType, entityName]) => ({ entityType, entityName }));
+    const names = namesByType(entity);
+    const components = [...names].map(([entityType, entityName]) => ({ entityType, entityName }));
     const id = JSON.stringify([...names].sort(([a], [b]) => (a < b ? -1 : 1)));
-    const duplicate = answers.has(id) || new Set(ops.map(({ key }) => key)).size < ops.length;
-    const decided = duplicate ? duplicateEntity(names) : decide(image, names, ops);
-    if (isOutcome(decided)) {
-      answers.set(id, { entity: named, ...decided });
+    const duplicate = results.has(id) || new Set(ops.map(({ key }) => key)).size < ops.length;
+    const change = duplicate ? duplicateEntityError(names) : computeQuotaChange(image, names, ops);
+    if (isOutcome(change)) {
+      results.set(id, { entity: components, ...change });
       continue;
     }
-    const isNew = !image.clientQuotas.has(quotaEntityKey(decided.entity));
-    if (isNew && Object.keys(decided.values).length > 0) entities += 1;
+    const isNew = !image.clientQuotas.has(quotaEntityKey(change.entity));
+    if (isNew && Object.keys(change.values).length > 0) entities += 1;
     if (isNew && entities > MAX_QUOTA_ENTITIES) {
-      answers.set(id, {
-        entity: named,
-        ...refusal(
+      results.set(id, {
+        entity: components,
+        ...errorOutcome(
           ErrorCode.INVALID_REQUEST,
           `The cluster has reached its limit of ${MAX_QUOTA_ENTITIES} quota entities. Remove some, or ` + 'use default quotas.',
         ),
       });
       continue;
     }
-    if (Object.keys(decided.values).length > 0) changes.push(decided);
-    answers.set(id, { entity: named, ...SUCCESS });
+    if (Object.keys(change.values).length > 0) changes.push(change);
+    results.set(id, { entity: components, ...SUCCESS });
   }
-  return { changes: validateOnly ? [] : changes, answer: [...answers.values()] };
+  return { changes: validateOnly ? [] : changes, response: [...results.values()] };
 }
 
 /** If an entity type is listed twice, the last name wins, as in Kafka. */
-function namesOf(entity: QuotaAlteration['entity']): ReadonlyMap<string, string | null> {
+function namesByType(entity: QuotaAlteration['entity']): ReadonlyMap<string, string | null> {
   return new Map(entity.map(({ entityType, entityName }) => [entityType, entityName]));
 }
 
-function decide(
+function computeQuotaChange(
   image: MetadataImage,
   names: ReadonlyMap<string, string | null>,
   ops: QuotaAlteration['ops'],
 ): Extract<MetadataChange, { kind: 'client-quotas-changed' }> | Outcome {
-  const entity = entityOf(names);
+  const entity = parseEntity(names);
   if (isOutcome(entity)) return entity;
-  const now = image.clientQuotas.get(quotaEntityKey(entity))?.values;
+  const current = image.clientQuotas.get(quotaEntityKey(entity))?.values;
   const values: Record<string, number | null> = {};
   for (const { key, value, remove } of ops) {
     if (remove) {
-      if (now?.has(key) === true) values[key] = null;
+      if (current?.has(key) === true) values[key] = null;
       continue;
     }
-    const problem = quotaValueProblem(entity, key, value);
-    if (problem !== undefined) return invalid(problem);
-    if (now?.get(key) !== value) values[key] = value;
+    const error = validateQuotaValue(entity, key, value);
+    if (error !== undefined) return invalid(error);
+    if (current?.get(key) !== value) values[key] = value;
   }
   return { kind: 'client-quotas-changed', entity, values };
 }
 
-function entityOf(names: ReadonlyMap<string, string | null>): QuotaEntity | Outcome {
+function parseEntity(names: ReadonlyMap<string, string | null>): QuotaEntity | Outcome {
   if (names.size === 0) return invalid('Invalid empty client quota entity');
   const entity: Partial<Record<QuotaEntityType, string | null>> = {};
   for (const [type, name] of names) {
@@ -117,15 +117,15 @@ function entityOf(names: ReadonlyMap<string, string | null>): QuotaEntity | Outc
   return entity;
 }
 
-function duplicateEntity(names: ReadonlyMap<string, string | null>): Outcome {
+function duplicateEntityError(names: ReadonlyMap<string, string | null>): Outcome {
   const text = [...names].map(([type, name]) => `${type}=${name}`).join(', ');
   return invalid(`Ignoring duplicate entity ClientQuotaEntity(entries={${text}})`);
 }
 
 function invalid(message: string): Outcome {
-  return refusal(ErrorCode.INVALID_REQUEST, message);
+  return errorOutcome(ErrorCode.INVALID_REQUEST, message);
 }
 
-function isOutcome(decided: object): decided is Outcome {
-  return 'errorCode' in decided;
+function isOutcome(change: object): change is Outcome {
+  return 'errorCode' in change;
 }

@@ -10,13 +10,13 @@
 // - A quota change applies from the next request, including to usage that was measured before it.
 import type { MetadataImage } from '../../image/image.ts';
 import { CONSUMER_BYTE_RATE, PRODUCER_BYTE_RATE, REQUEST_PERCENTAGE } from './quota-keys.ts';
-import { plainAddress, QuotaLimits, type FoundLimit, type QuotaClient } from './quota-limits.ts';
+import { normalizeAddress, QuotaLimits, type ResolvedLimit, type QuotaClient } from './quota-limits.ts';
 import { SampledRate } from './sampled-rate.ts';
 import { TrackedClients } from './tracked-clients.ts';
 
 /** The measurement period: `quota.window.num` windows of `quota.window.size.seconds`. */
 export interface QuotaWindows {
-  readonly number: number;
+  readonly count: number;
   readonly sizeMs: number;
 }
 
@@ -24,7 +24,7 @@ export interface QuotaWindows {
  * The quota types that are tracked separately: produce, fetch, request time, connections and partition
  * mutations.
  */
-export const QUOTA_KINDS = 5;
+export const QUOTA_TYPE_COUNT = 5;
 
 type Rates = TrackedClients<SampledRate>;
 
@@ -59,7 +59,7 @@ export class ClientQuotas {
   }
 
   /** Records a Produce request and returns the throttle time in ms. */
-  produced(client: QuotaClient, bytes: number, nowMs: number): number {
+  recordProduce(client: QuotaClient, bytes: number, nowMs: number): number {
     const found = this.#limits.find(PRODUCER_BYTE_RATE, client);
     return found === undefined ? 0 : this.#record(this.#produceRates, client, found, bytes, nowMs);
   }
@@ -68,10 +68,10 @@ export class ClientQuotas {
    * Returns the largest fetch response that does not exceed the quota on its own, or Infinity without a
    * quota.
    */
-  fetchable(client: QuotaClient): number {
+  maxFetchBytes(client: QuotaClient): number {
     const found = this.#limits.find(CONSUMER_BYTE_RATE, client);
     if (found === undefined) return Number.POSITIVE_INFINITY;
-    return (found.limit * (this.#windows.number - 1) * this.#windows.sizeMs) / 1000;
+    return (found.limit * (this.#windows.count - 1) * this.#windows.sizeMs) / 1000;
   }
 
   /**
@@ -79,23 +79,23 @@ export class ClientQuotas {
    * throttled, because it could otherwise never read a batch larger than `maxFetchBytes`. Its next fetch is
    * throttled instead.
    */
-  fetched(client: QuotaClient, bytes: number, nowMs: number): number {
+  recordFetch(client: QuotaClient, bytes: number, nowMs: number): number {
     const found = this.#limits.find(CONSUMER_BYTE_RATE, client);
     if (found === undefined) return 0;
-    const quiet = this.#rate(this.#fetchRates, found.sharedBy, client.principal, nowMs).rate(nowMs) === 0;
+    const wasIdle = this.#rate(this.#fetchRates, found.sharingKey, client.principal, nowMs).rate(nowMs) === 0;
     const excessMs = this.#record(this.#fetchRates, client, found, bytes, nowMs);
-    return quiet ? 0 : excessMs;
+    return wasIdle ? 0 : excessMs;
   }
 
   /** Undoes `recordFetch` for a response that was not sent. */
-  notFetched(client: QuotaClient, bytes: number, nowMs: number): void {
+  unrecordFetch(client: QuotaClient, bytes: number, nowMs: number): void {
     const found = this.#limits.find(CONSUMER_BYTE_RATE, client);
     if (found !== undefined)
-      this.#rate(this.#fetchRates, found.sharedBy, client.principal, nowMs).record(-bytes, nowMs);
+      this.#rate(this.#fetchRates, found.sharingKey, client.principal, nowMs).record(-bytes, nowMs);
   }
 
   /** Records request processing time and returns the throttle time in ms, capped at one window. */
-  worked(client: QuotaClient, workMs: number, nowMs: number): number {
+  recordRequestTime(client: QuotaClient, workMs: number, nowMs: number): number {
     const found = this.#limits.find(REQUEST_PERCENTAGE, client);
     if (found === undefined) return 0;
     return Math.min(
@@ -105,10 +105,10 @@ export class ClientQuotas {
   }
 
   /** Records processing time without throttling this request. It counts towards the next one. */
-  workedUnthrottled(client: QuotaClient, workMs: number, nowMs: number): void {
+  recordRequestTimeUnthrottled(client: QuotaClient, workMs: number, nowMs: number): void {
     const found = this.#limits.find(REQUEST_PERCENTAGE, client);
     if (found === undefined) return;
-    this.#rate(this.#requestTime, found.sharedBy, client.principal, nowMs).record(
+    this.#rate(this.#requestTime, found.sharingKey, client.principal, nowMs).record(
       percentOfSecond(workMs),
       nowMs,
     );
@@ -118,12 +118,12 @@ export class ClientQuotas {
    * Records a new connection. Returns 0 if it may be served. Otherwise the connection is not counted, and
    * must be closed after the returned delay in ms (at most one window).
    */
-  connected(address: string, nowMs: number): number {
+  recordConnection(address: string, nowMs: number): number {
     const limit = this.#limits.connectionRate(address);
     if (limit === undefined) return 0;
-    const rate = this.#rate(this.#connections, plainAddress(address), '', nowMs);
+    const rate = this.#rate(this.#connections, normalizeAddress(address), '', nowMs);
     rate.record(1, nowMs);
-    const excessMs = rate.excessMs(limit, nowMs);
+    const excessMs = rate.throttleMs(limit, nowMs);
     if (excessMs > 0) rate.record(-1, nowMs);
     return Math.min(this.#windows.sizeMs, excessMs);
   }
@@ -131,20 +131,20 @@ export class ClientQuotas {
   #record(
     rates: Rates,
     client: QuotaClient,
-    { limit, sharedBy }: FoundLimit,
+    { limit, sharingKey }: ResolvedLimit,
     value: number,
     nowMs: number,
   ): number {
-    const rate = this.#rate(rates, sharedBy, client.principal, nowMs);
+    const rate = this.#rate(rates, sharingKey, client.principal, nowMs);
     rate.record(value, nowMs);
-    return rate.excessMs(limit, nowMs);
+    return rate.throttleMs(limit, nowMs);
   }
 
   #rate(rates: Rates, sharedBy: string, principal: string, nowMs: number): SampledRate {
     return rates.get(
       sharedBy,
       nowMs,
-      () => new SampledRate(this.#windows.number, this.#windows.sizeMs),
+      () => new SampledRate(this.#windows.count, this.#windows.sizeMs),
       principal,
     );
   }

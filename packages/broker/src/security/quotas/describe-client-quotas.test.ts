@@ -23,32 +23,32 @@ const image = applyChanges(
   })),
 );
 
-function found(filter: readonly (readonly [string, number, string | null])[], strict = false): unknown {
+function findEntities(filter: readonly (readonly [string, number, string | null])[], strict = false): unknown {
   const components = filter.map(([entityType, matchType, match]) => ({ entityType, matchType, match }));
-  const answer = describeClientQuotas(image, components, strict);
-  return 'errorCode' in answer ? answer : answer.map(({ entity }) => entity);
+  const result = describeClientQuotas(image, components, strict);
+  return 'errorCode' in result ? result : result.map(({ entity }) => entity);
 }
 
 describe('describeClientQuotas', () => {
   it('matches entities with at least the types in the filter, or exactly those types if strict', () => {
-    assert.deepEqual(found([['user', EXACT, 'u']]), [
+    assert.deepEqual(findEntities([['user', EXACT, 'u']]), [
       { user: 'u' },
       { user: 'u', 'client-id': 'c' },
       { user: 'u', 'client-id': null },
     ]);
-    assert.deepEqual(found([['user', EXACT, 'u']], true), [{ user: 'u' }]);
-    assert.deepEqual(found([['user', DEFAULT, null]]), [{ user: null }]);
-    assert.deepEqual(found([['client-id', ANY, null]]), [
+    assert.deepEqual(findEntities([['user', EXACT, 'u']], true), [{ user: 'u' }]);
+    assert.deepEqual(findEntities([['user', DEFAULT, null]]), [{ user: null }]);
+    assert.deepEqual(findEntities([['client-id', ANY, null]]), [
       { user: 'u', 'client-id': 'c' },
       { user: 'u', 'client-id': null },
     ]);
-    assert.equal((found([]) as unknown[]).length, 5);
-    assert.deepEqual(found([], true), []);
-    assert.deepEqual(found([['ip', ANY, null]], true), [{ ip: '10.0.0.1' }]);
+    assert.equal((findEntities([]) as unknown[]).length, 5);
+    assert.deepEqual(findEntities([], true), []);
+    assert.deepEqual(findEntities([['ip', ANY, null]], true), [{ ip: '10.0.0.1' }]);
   });
 
   it('rejects an invalid filter with the Kafka error messages', () => {
-    const cases: readonly [Parameters<typeof found>[0], ErrorCode, RegExp][] = [
+    const cases: readonly [Parameters<typeof findEntities>[0], ErrorCode, RegExp][] = [
       [[['', EXACT, 'g']], ErrorCode.INVALID_REQUEST, /Invalid empty entity type/],
       [[['group', EXACT, 'g']], ErrorCode.UNSUPPORTED_VERSION, /Unsupported entity type group/],
       [
@@ -73,9 +73,9 @@ describe('describeClientQuotas', () => {
       ],
     ];
     for (const [filter, errorCode, errorMessage] of cases) {
-      const answer = found(filter) as { errorCode: ErrorCode; errorMessage: string };
-      assert.equal(answer.errorCode, errorCode);
-      assert.match(answer.errorMessage, errorMessage);
+      const result = findEntities(filter) as { errorCode: ErrorCode; errorMessage: string };
+      assert.equal(result.errorCode, errorCode);
+      assert.match(result.errorMessage, errorMessage);
     }
   });
 });

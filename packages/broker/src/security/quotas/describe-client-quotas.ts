@@ -6,7 +6,7 @@ import {
   type QuotaEntityType,
 } from '../../image/client-quota-entity.ts';
 import type { EntityQuotas, MetadataImage } from '../../image/image.ts';
-import { refusal, type Outcome } from '../../settings/outcome.ts';
+import { errorOutcome, type Outcome } from '../../settings/outcome.ts';
 
 const MATCH_EXACT = 0;
 const MATCH_DEFAULT = 1;
@@ -28,7 +28,7 @@ export function describeClientQuotas(
   components: readonly FilterComponent[],
   strict: boolean,
 ): readonly EntityQuotas[] | Outcome {
-  const filter = filterOf(components);
+  const filter = parseFilter(components);
   if ('errorCode' in filter) return filter;
   return [...image.clientQuotas.values()].filter(({ entity }) => matches(entity, filter, strict));
 }
@@ -41,16 +41,16 @@ function matches(entity: QuotaEntity, filter: Filter, strict: boolean): boolean 
   return true;
 }
 
-function filterOf(components: readonly FilterComponent[]): Filter | Outcome {
+function parseFilter(components: readonly FilterComponent[]): Filter | Outcome {
   const filter = new Map<QuotaEntityType, { any: boolean; name: string | null }>();
   for (const { entityType, matchType, match } of components) {
     if (entityType === '') return invalid('Invalid empty entity type.');
     if (filter.has(entityType as QuotaEntityType))
       return invalid(`Entity type ${entityType} cannot appear more than once in the filter.`);
     if (!isQuotaEntityType(entityType))
-      return refusal(ErrorCode.UNSUPPORTED_VERSION, `Unsupported entity type ${entityType}`);
-    const problem = matchProblem(matchType, match);
-    if (problem !== undefined) return invalid(problem);
+      return errorOutcome(ErrorCode.UNSUPPORTED_VERSION, `Unsupported entity type ${entityType}`);
+    const error = validateMatch(matchType, match);
+    if (error !== undefined) return invalid(error);
     filter.set(entityType, { any: matchType === MATCH_SPECIFIED, name: match });
   }
   if (filter.has('ip') && filter.size > 1)
@@ -60,7 +60,7 @@ function filterOf(components: readonly FilterComponent[]): Filter | Outcome {
   return filter;
 }
 
-function matchProblem(matchType: number, match: string | null): string | undefined {
+function validateMatch(matchType: number, match: string | null): string | undefined {
   switch (matchType) {
     case MATCH_EXACT:
       return match === null ? 'Request specified MATCH_TYPE_EXACT, but set match string to null.' : undefined;
@@ -78,5 +78,5 @@ function matchProblem(matchType: number, match: string | null): string | undefin
 }
 
 function invalid(message: string): Outcome {
-  return refusal(ErrorCode.INVALID_REQUEST, message);
+  return errorOutcome(ErrorCode.INVALID_REQUEST, message);
 }

@@ -8,7 +8,7 @@ import { MutationQuotas } from './mutation-quotas.ts';
 const CLIENT = { principal: 'ANONYMOUS', clientId: 'c' };
 
 /** Two partitions per second, with a burst of 22. */
-function world(): { quotas: MutationQuotas; wait: (ms: number) => void } {
+function setUp(): { quotas: MutationQuotas; wait: (ms: number) => void } {
   let nowMs = 0;
   const image = applyChange(emptyImage(), {
     kind: 'client-quotas-changed',
@@ -17,19 +17,19 @@ function world(): { quotas: MutationQuotas; wait: (ms: number) => void } {
   });
   const clock = { monotonic: () => nowMs } as Clock;
   return {
-    quotas: new MutationQuotas(() => image, { number: 11, sizeMs: 1000 }, clock, 1e6),
+    quotas: new MutationQuotas(() => image, { count: 11, sizeMs: 1000 }, clock, 1e6),
     wait: (ms) => void (nowMs += ms),
   };
 }
 
 describe('MutationQuotas', () => {
   it('returns no quota for a client without one', () => {
-    assert.equal(world().quotas.for({ ...CLIENT, clientId: 'd' }, true), undefined);
+    assert.equal(setUp().quotas.forRequest({ ...CLIENT, clientId: 'd' }, true), undefined);
   });
 
   it('in strict mode, allows one mutation over the limit and rejects more until the bucket recovers', () => {
-    const { quotas, wait } = world();
-    const first = quotas.for(CLIENT, true);
+    const { quotas, wait } = setUp();
+    const first = quotas.forRequest(CLIENT, true);
     assert(first !== undefined);
     assert.equal(first.take(20), undefined);
     assert.equal(first.take(8), undefined);
@@ -37,14 +37,14 @@ describe('MutationQuotas', () => {
     assert.equal(first.take(1)?.errorCode, ErrorCode.THROTTLING_QUOTA_EXCEEDED);
     assert.equal(first.throttleMs, 3000);
     wait(2999);
-    assert.equal(quotas.for(CLIENT, true)?.take(1)?.errorCode, ErrorCode.THROTTLING_QUOTA_EXCEEDED);
+    assert.equal(quotas.forRequest(CLIENT, true)?.take(1)?.errorCode, ErrorCode.THROTTLING_QUOTA_EXCEEDED);
     wait(1);
-    assert.equal(quotas.for(CLIENT, true)?.take(1), undefined);
+    assert.equal(quotas.forRequest(CLIENT, true)?.take(1), undefined);
   });
 
   it('in permissive mode, allows every mutation and throttles the client', () => {
-    const { quotas } = world();
-    const quota = quotas.for(CLIENT, false);
+    const { quotas } = setUp();
+    const quota = quotas.forRequest(CLIENT, false);
     assert(quota !== undefined);
     assert.equal(quota.take(22), undefined);
     assert.equal(quota.throttleMs, 0);
@@ -53,8 +53,8 @@ describe('MutationQuotas', () => {
   });
 
   it('counts a retried request once', () => {
-    const { quotas } = world();
-    const quota = quotas.for(CLIENT, true);
+    const { quotas } = setUp();
+    const quota = quotas.forRequest(CLIENT, true);
     quota?.begin();
     quota?.take(30);
     quota?.take(1);

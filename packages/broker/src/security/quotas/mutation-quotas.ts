@@ -12,7 +12,7 @@
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { Clock } from '@moldau/runtime';
 import type { MetadataImage } from '../../image/image.ts';
-import { refusal, type Outcome } from '../../settings/outcome.ts';
+import { errorOutcome, type Outcome } from '../../settings/outcome.ts';
 import type { QuotaWindows } from './client-quotas.ts';
 import { CONTROLLER_MUTATION_RATE } from './quota-keys.ts';
 import { QuotaLimits, type QuotaClient } from './quota-limits.ts';
@@ -40,7 +40,7 @@ export class MutationQuotas {
   }
 
   /** Returns the quota for one request, or undefined if the client has none. */
-  for(client: QuotaClient, strict: boolean): MutationQuota | undefined {
+  forRequest(client: QuotaClient, strict: boolean): MutationQuota | undefined {
     const { clientQuotas } = this.#image();
     if (clientQuotas !== this.#quotas) {
       this.#quotas = clientQuotas;
@@ -48,10 +48,10 @@ export class MutationQuotas {
     }
     const found = this.#limits.find(CONTROLLER_MUTATION_RATE, client);
     if (found === undefined) return undefined;
-    const burst = (found.limit * this.#windows.number * this.#windows.sizeMs) / 1000;
+    const burst = (found.limit * this.#windows.count * this.#windows.sizeMs) / 1000;
     const nowMs = this.#clock.monotonic();
     const bucket = this.#buckets.get(
-      found.sharedBy,
+      found.sharingKey,
       nowMs,
       () => new TokenBucket(burst, nowMs),
       client.principal,
@@ -60,7 +60,7 @@ export class MutationQuotas {
   }
 }
 
-interface Terms {
+interface QuotaPolicy {
   readonly rate: number;
   readonly burst: number;
   readonly strict: boolean;
@@ -69,14 +69,14 @@ interface Terms {
 /** The mutation quota of one request. */
 export class MutationQuota {
   readonly #bucket: TokenBucket;
-  readonly #terms: Terms;
+  readonly #policy: QuotaPolicy;
   readonly #clock: Clock;
   #taken = 0;
   #exceeded = false;
 
-  constructor(bucket: TokenBucket, terms: Terms, clock: Clock) {
+  constructor(bucket: TokenBucket, policy: QuotaPolicy, clock: Clock) {
     this.#bucket = bucket;
-    this.#terms = terms;
+    this.#policy = policy;
     this.#clock = clock;
   }
 
@@ -92,26 +92,26 @@ export class MutationQuota {
    * undefined.
    */
   take(partitions: number): Outcome | undefined {
-    if (this.#terms.strict && this.#tokens() < 0) {
+    if (this.#policy.strict && this.#tokens() < 0) {
       this.#exceeded = true;
-      return refusal(ErrorCode.THROTTLING_QUOTA_EXCEEDED, null);
+      return errorOutcome(ErrorCode.THROTTLING_QUOTA_EXCEEDED, null);
     }
     this.#take(partitions);
     this.#taken += partitions;
-    if (!this.#terms.strict && this.#tokens() < 0) this.#exceeded = true;
+    if (!this.#policy.strict && this.#tokens() < 0) this.#exceeded = true;
     return undefined;
   }
 
   /** The current throttle time. */
   get throttleMs(): number {
-    return this.#exceeded ? Math.max(0, Math.ceil((-this.#tokens() / this.#terms.rate) * 1000)) : 0;
+    return this.#exceeded ? Math.max(0, Math.ceil((-this.#tokens() / this.#policy.rate) * 1000)) : 0;
   }
 
   #tokens(): number {
-    return this.#bucket.tokens(this.#terms.rate, this.#terms.burst, this.#clock.monotonic());
+    return this.#bucket.tokens(this.#policy.rate, this.#policy.burst, this.#clock.monotonic());
   }
 
   #take(permits: number): void {
-    this.#bucket.take(permits, this.#terms.rate, this.#terms.burst, this.#clock.monotonic());
+    this.#bucket.take(permits, this.#policy.rate, this.#policy.burst, this.#clock.monotonic());
   }
 }

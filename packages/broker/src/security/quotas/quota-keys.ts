@@ -35,22 +35,22 @@ const ADDRESS_QUOTAS: ReadonlyMap<string, QuotaType> = new Map<string, QuotaType
  * The maximum of each Java type. Long.MAX_VALUE is not representable as a double, so the nearest double is
  * accepted, as in Java.
  */
-const LARGEST: Readonly<Record<QuotaType, number>> = {
+const MAX_VALUE_BY_TYPE: Readonly<Record<QuotaType, number>> = {
   INT: 2 ** 31 - 1,
   LONG: 2 ** 63,
   DOUBLE: Number.MAX_VALUE,
 };
 /** The tolerance for treating a double as an integer. */
-const FRACTION = 1e-6;
+const INTEGER_TOLERANCE = 1e-6;
 
 /** Returns the error message if the quota is invalid for the entity, else undefined. */
-export function quotaValueProblem(entity: QuotaEntity, key: string, value: number): string | undefined {
+export function validateQuotaValue(entity: QuotaEntity, key: string, value: number): string | undefined {
   const type = (entity.ip === undefined ? CLIENT_QUOTAS : ADDRESS_QUOTAS).get(key);
   if (type === undefined) return `Invalid configuration key ${key}`;
   if (value <= 0) return `Quota ${key} must be greater than 0`;
   if (Number.isNaN(value)) return `Quota ${key} must be a number`;
-  if (value > LARGEST[type])
+  if (value > MAX_VALUE_BY_TYPE[type])
     return `Proposed value for ${key} is too large for ${type === 'INT' ? 'an' : 'a'} ${type}.`;
-  if (type !== 'DOUBLE' && value % 1 > FRACTION) return `${key} cannot be a fractional value.`;
+  if (type !== 'DOUBLE' && value % 1 > INTEGER_TOLERANCE) return `${key} cannot be a fractional value.`;
   return undefined;
 }

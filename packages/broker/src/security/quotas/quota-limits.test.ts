@@ -16,7 +16,7 @@ const ORDER: readonly QuotaEntity[] = [
   { 'client-id': null },
 ];
 
-function limitsOf(quotas: readonly (readonly [QuotaEntity, number])[]): QuotaLimits {
+function createLimits(quotas: readonly (readonly [QuotaEntity, number])[]): QuotaLimits {
   return new QuotaLimits(
     applyChanges(
       emptyImage(),
@@ -35,14 +35,14 @@ const find = (limits: QuotaLimits, principal: string, clientId: string) =>
 describe('QuotaLimits.find', () => {
   it('returns the most specific quota', () => {
     for (let first = 0; first < ORDER.length; first += 1) {
-      const limits = limitsOf(ORDER.slice(first).map((entity, i) => [entity, first + i + 1]));
+      const limits = createLimits(ORDER.slice(first).map((entity, i) => [entity, first + i + 1]));
       assert.equal(find(limits, 'u', 'c')?.limit, first + 1, `without the first ${first}`);
     }
-    assert.equal(find(limitsOf([]), 'u', 'c'), undefined);
+    assert.equal(find(createLimits([]), 'u', 'c'), undefined);
   });
 
   it('does not apply a quota to other clients', () => {
-    const limits = limitsOf([
+    const limits = createLimits([
       [{ user: 'u', 'client-id': 'c' }, 1],
       [{ 'client-id': 'x' }, 2],
       [{ user: 'w' }, 3],
@@ -55,35 +55,35 @@ describe('QuotaLimits.find', () => {
   });
 
   it('shares a limit by user, client ID or both, depending on the entity', () => {
-    const both = limitsOf([[{ user: null, 'client-id': null }, 1]]);
-    assert.notEqual(find(both, 'u', 'c')?.sharedBy, find(both, 'u', 'd')?.sharedBy);
-    assert.notEqual(find(both, 'u', 'c')?.sharedBy, find(both, 'v', 'c')?.sharedBy);
-    assert.notEqual(find(both, 'ab', 'c')?.sharedBy, find(both, 'a', 'bc')?.sharedBy);
-    const user = limitsOf([[{ user: null }, 1]]);
-    assert.equal(find(user, 'u', 'c')?.sharedBy, find(user, 'u', 'd')?.sharedBy);
-    assert.notEqual(find(user, 'u', 'c')?.sharedBy, find(user, 'v', 'c')?.sharedBy);
-    const client = limitsOf([[{ 'client-id': null }, 1]]);
-    assert.equal(find(client, 'u', 'c')?.sharedBy, find(client, 'v', 'c')?.sharedBy);
-    assert.notEqual(find(client, 'u', 'c')?.sharedBy, find(client, 'u', 'd')?.sharedBy);
+    const both = createLimits([[{ user: null, 'client-id': null }, 1]]);
+    assert.notEqual(find(both, 'u', 'c')?.sharingKey, find(both, 'u', 'd')?.sharingKey);
+    assert.notEqual(find(both, 'u', 'c')?.sharingKey, find(both, 'v', 'c')?.sharingKey);
+    assert.notEqual(find(both, 'ab', 'c')?.sharingKey, find(both, 'a', 'bc')?.sharingKey);
+    const user = createLimits([[{ user: null }, 1]]);
+    assert.equal(find(user, 'u', 'c')?.sharingKey, find(user, 'u', 'd')?.sharingKey);
+    assert.notEqual(find(user, 'u', 'c')?.sharingKey, find(user, 'v', 'c')?.sharingKey);
+    const client = createLimits([[{ 'client-id': null }, 1]]);
+    assert.equal(find(client, 'u', 'c')?.sharingKey, find(client, 'v', 'c')?.sharingKey);
+    assert.notEqual(find(client, 'u', 'c')?.sharingKey, find(client, 'u', 'd')?.sharingKey);
   });
 
   it('uses only user quotas for a connection without a client ID', () => {
-    const limits = limitsOf(ORDER.map((entity, i) => [entity, i + 1]));
+    const limits = createLimits(ORDER.map((entity, i) => [entity, i + 1]));
     assert.equal(find(limits, 'u', '')?.limit, 3);
     assert.equal(find(limits, 'v', '')?.limit, 6);
-    assert.equal(find(limitsOf([[{ 'client-id': null }, 1]]), 'v', ''), undefined);
+    assert.equal(find(createLimits([[{ 'client-id': null }, 1]]), 'v', ''), undefined);
   });
 });
 
 describe('QuotaLimits.connectionRate', () => {
   it('returns the limit of the address, or else the default', () => {
-    const limits = limitsOf([
+    const limits = createLimits([
       [{ ip: '10.0.0.1' }, 5],
       [{ ip: null }, 7],
     ]);
     assert.equal(limits.connectionRate('10.0.0.1'), 5);
     assert.equal(limits.connectionRate('::ffff:10.0.0.1'), 5);
     assert.equal(limits.connectionRate('10.0.0.2'), 7);
-    assert.equal(limitsOf([]).connectionRate('10.0.0.1'), undefined);
+    assert.equal(createLimits([]).connectionRate('10.0.0.1'), undefined);
   });
 });

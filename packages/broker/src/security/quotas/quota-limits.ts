@@ -31,14 +31,14 @@ export interface QuotaClient {
   readonly clientId: string;
 }
 
-export interface FoundLimit {
+export interface ResolvedLimit {
   readonly limit: number;
   /** A key that is equal for all clients that share the limit. */
-  readonly sharedBy: string;
+  readonly sharingKey: string;
 }
 
 interface UserLimits {
-  own: number | undefined;
+  userLimit: number | undefined;
   /** Keyed by client ID. null is the default client ID. */
   readonly clients: Map<string | null, number>;
 }
@@ -55,37 +55,37 @@ class KeyLimits {
       return;
     }
     let limits = this.users.get(user);
-    if (limits === undefined) this.users.set(user, (limits = { own: undefined, clients: new Map() }));
-    if (clientId === undefined) limits.own = limit;
+    if (limits === undefined) this.users.set(user, (limits = { userLimit: undefined, clients: new Map() }));
+    if (clientId === undefined) limits.userLimit = limit;
     else limits.clients.set(clientId, limit);
   }
 
-  find({ principal, clientId }: QuotaClient): FoundLimit | undefined {
-    const own = this.users.get(principal);
-    const anyone = this.users.get(null);
+  find({ principal, clientId }: QuotaClient): ResolvedLimit | undefined {
+    const userLimits = this.users.get(principal);
+    const defaultUserLimits = this.users.get(null);
     if (clientId === '') {
-      const limit = own?.own ?? anyone?.own;
-      return limit === undefined ? undefined : { limit, sharedBy: sharedByUser(principal) };
+      const limit = userLimits?.userLimit ?? defaultUserLimits?.userLimit;
+      return limit === undefined ? undefined : { limit, sharingKey: userSharingKey(principal) };
     }
-    const both = (limits: UserLimits | undefined) =>
+    const clientLimit = (limits: UserLimits | undefined) =>
       limits?.clients.get(clientId) ?? limits?.clients.get(null);
-    const specific = both(own);
-    if (specific !== undefined) return { limit: specific, sharedBy: sharedByBoth(principal, clientId) };
-    if (own?.own !== undefined) return { limit: own.own, sharedBy: sharedByUser(principal) };
-    const general = both(anyone);
-    if (general !== undefined) return { limit: general, sharedBy: sharedByBoth(principal, clientId) };
-    if (anyone?.own !== undefined) return { limit: anyone.own, sharedBy: sharedByUser(principal) };
+    const specific = clientLimit(userLimits);
+    if (specific !== undefined) return { limit: specific, sharingKey: userClientSharingKey(principal, clientId) };
+    if (userLimits?.userLimit !== undefined) return { limit: userLimits.userLimit, sharingKey: userSharingKey(principal) };
+    const general = clientLimit(defaultUserLimits);
+    if (general !== undefined) return { limit: general, sharingKey: userClientSharingKey(principal, clientId) };
+    if (defaultUserLimits?.userLimit !== undefined) return { limit: defaultUserLimits.userLimit, sharingKey: userSharingKey(principal) };
     const limit = this.clients.get(clientId) ?? this.clients.get(null);
-    return limit === undefined ? undefined : { limit, sharedBy: `c${clientId}` };
+    return limit === undefined ? undefined : { limit, sharingKey: `c${clientId}` };
   }
 }
 
-function sharedByUser(principal: string): string {
+function userSharingKey(principal: string): string {
   return `u${principal}`;
 }
 
 /** The length prefix makes the key unambiguous. */
-function sharedByBoth(principal: string, clientId: string): string {
+function userClientSharingKey(principal: string, clientId: string): string {
   return `b${principal.length}:${principal}${clientId}`;
 }
 
@@ -95,7 +95,7 @@ export class QuotaLimits {
   readonly #addresses = new Map<string | null, number>();
 
   constructor(quotas: MetadataImage['clientQuotas']) {
-    const ofKey = (key: ClientQuotaKey): KeyLimits | undefined => {
+    const buildKeyLimits = (key: ClientQuotaKey): KeyLimits | undefined => {
       let limits: KeyLimits | undefined;
       for (const { entity, values } of quotas.values()) {
         const limit = values.get(key);
@@ -104,10 +104,10 @@ export class QuotaLimits {
       return limits;
     };
     this.#keys = {
-      [PRODUCER_BYTE_RATE]: ofKey(PRODUCER_BYTE_RATE),
-      [CONSUMER_BYTE_RATE]: ofKey(CONSUMER_BYTE_RATE),
-      [REQUEST_PERCENTAGE]: ofKey(REQUEST_PERCENTAGE),
-      [CONTROLLER_MUTATION_RATE]: ofKey(CONTROLLER_MUTATION_RATE),
+      [PRODUCER_BYTE_RATE]: buildKeyLimits(PRODUCER_BYTE_RATE),
+      [CONSUMER_BYTE_RATE]: buildKeyLimits(CONSUMER_BYTE_RATE),
+      [REQUEST_PERCENTAGE]: buildKeyLimits(REQUEST_PERCENTAGE),
+      [CONTROLLER_MUTATION_RATE]: buildKeyLimits(CONTROLLER_MUTATION_RATE),
     };
     for (const { entity, values } of quotas.values()) {
       const limit = values.get(CONNECTION_CREATION_RATE);
@@ -116,20 +116,20 @@ export class QuotaLimits {
   }
 
   /** Returns the limit that applies to the client, or undefined if there is none. */
-  find(key: ClientQuotaKey, client: QuotaClient): FoundLimit | undefined {
+  find(key: ClientQuotaKey, client: QuotaClient): ResolvedLimit | undefined {
     return this.#keys[key]?.find(client);
   }
 
   /** Returns the address's limit in connections per second, or undefined if there is none. */
   connectionRate(address: string): number | undefined {
-    return this.#addresses.get(plainAddress(address)) ?? this.#addresses.get(null);
+    return this.#addresses.get(normalizeAddress(address)) ?? this.#addresses.get(null);
   }
 }
 
 const MAPPED_PREFIX = '::ffff:';
 
 /** Converts an IPv4-mapped IPv6 address to IPv4. */
-export function plainAddress(address: string): string {
+export function normalizeAddress(address: string): string {
   const rest = address.slice(MAPPED_PREFIX.length);
   return address.startsWith(MAPPED_PREFIX) && isIPv4(rest) ? rest : address;
 }

@@ -17,9 +17,9 @@ describe('SampledRate', () => {
   it('returns the throttle time that brings the rate down to the limit', () => {
     const rate = new SampledRate(11, 1000);
     rate.record(1000, 0);
-    assert.equal(rate.excessMs(100, 0), 0);
-    assert.equal(rate.excessMs(50, 0), 10_000);
-    assert.equal(rate.excessMs(80, 0), 2500);
+    assert.equal(rate.throttleMs(100, 0), 0);
+    assert.equal(rate.throttleMs(50, 0), 10_000);
+    assert.equal(rate.throttleMs(80, 0), 2500);
   });
 
   it('drops expired windows', () => {
@@ -56,7 +56,7 @@ describe('SampledRate', () => {
           for (const [value, pauseMs] of calls) {
             sum += value;
             rate.record(value, nowMs);
-            nowMs += pauseMs + rate.excessMs(limit, nowMs);
+            nowMs += pauseMs + rate.throttleMs(limit, nowMs);
           }
           // Allow for the initial burst, and for the last call, which has not been paid for yet.
           const allowed = limit * (nowMs / 1000 + windows) + 100_000;

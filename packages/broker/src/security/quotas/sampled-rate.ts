@@ -52,10 +52,10 @@ export class SampledRate {
 
   /** Returns the duration over which the rate is computed. */
   spanMs(nowMs: number): number {
-    const keptMs = this.#windows * this.#windowMs;
+    const retentionMs = this.#windows * this.#windowMs;
     let oldestMs = nowMs;
     for (let i = 0; i < this.#samples.length; i += FIELDS) {
-      if (nowMs - at(this.#samples, i + LAST) >= keptMs) this.#reset(i, nowMs);
+      if (nowMs - at(this.#samples, i + LAST) >= retentionMs) this.#reset(i, nowMs);
       oldestMs = Math.min(oldestMs, at(this.#samples, i + START));
     }
     const elapsedMs = nowMs - oldestMs;
@@ -66,7 +66,7 @@ export class SampledRate {
   /**
    * Returns how long the client must pause for the rate to fall to `limit`, or 0 if it is within the limit.
    */
-  excessMs(limit: number, nowMs: number): number {
+  throttleMs(limit: number, nowMs: number): number {
     const rate = this.rate(nowMs);
     return rate <= limit ? 0 : Math.round(((rate - limit) / limit) * this.spanMs(nowMs));
   }

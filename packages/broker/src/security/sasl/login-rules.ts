@@ -1,17 +1,17 @@
 // Builds a listener's SASL mechanisms from its config and the stored credentials.
 import type { Clock } from '@moldau/runtime';
 import { ScramMechanism, scramKey } from '../../image/scram-credential.ts';
-import type { MechanismSettings, SaslSettings } from '../../settings/sasl-settings.ts';
+import type { MechanismConfig, SaslConfig } from '../../settings/sasl-settings.ts';
 import type { Logger } from '../../telemetry/logger.ts';
-import type { OauthSettings } from '../../settings/oauth-settings.ts';
+import type { OauthConfig } from '../../settings/oauth-settings.ts';
 import { saltedPassword } from '../scram/salted-password.ts';
-import { TokenLogins, type TokenLoginSurroundings } from '../tokens/token-logins.ts';
+import { TokenCredentials, type TokenCredentialDeps } from '../tokens/token-logins.ts';
 import { oauthBearerExchange } from './oauth-bearer.ts';
 import type { ReadUrl } from './signed-tokens.ts';
-import type { LoginRules, OfferedMechanism } from './login.ts';
+import type { AuthenticationPolicy, EnabledMechanism } from './login.ts';
 import { PEER_MECHANISM, type Membership } from './membership.ts';
 import { peerExchange } from './peer-exchange.ts';
-import { KeptPasswords, passwordsOfSettings, type SaltPassword } from './passwords.ts';
+import { StoredPasswordVerifier, createStaticPasswordCheck, type SaltPassword } from './passwords.ts';
 import { plainExchange } from './plain.ts';
 import { scramExchange, type ScramHash } from './scram.ts';
 
@@ -19,60 +19,60 @@ const NONCE_BYTES = 24;
 /** A fake SCRAM credential for an unknown user is modelled on one of this many real users. */
 const MODEL_USERS = 32;
 
-export interface LoginSurroundings extends TokenLoginSurroundings {
+export interface AuthenticationDeps extends TokenCredentialDeps {
   readonly clock: Clock;
   readonly failureDelayMs: () => number;
   /** Fetches the JWKS. */
   readonly readUrl: ReadUrl;
   readonly logger: Logger;
   /** Undefined unless the broker runs in cluster mode. */
-  readonly members: Membership | undefined;
+  readonly membership: Membership | undefined;
 }
 
 /** @param sasl undefined if the listener does not require SASL */
-export function loginRulesOf(sasl: SaslSettings | undefined, surroundings: LoginSurroundings): LoginRules {
-  const { clock, failureDelayMs, image, members, random } = surroundings;
+export function createAuthenticationPolicy(sasl: SaslConfig | undefined, deps: AuthenticationDeps): AuthenticationPolicy {
+  const { clock, failureDelayMs, image, membership, random } = deps;
   const mechanisms = new Map(
-    sasl?.mechanisms.map((mechanism): [string, OfferedMechanism] => [
+    sasl?.mechanisms.map((mechanism): [string, EnabledMechanism] => [
       mechanism.name,
-      { maxReauthMs: mechanism.maxReauthMs, begin: beginOf(mechanism, sasl, surroundings) },
+      { maxReauthMs: mechanism.maxReauthMs, createExchange: createExchangeFactory(mechanism, sasl, deps) },
     ]),
   );
-  if (members !== undefined)
+  if (membership !== undefined)
     mechanisms.set(PEER_MECHANISM, {
       maxReauthMs: 0,
-      begin: (caller) => peerExchange(members, random, caller.binding),
+      createExchange: (client) => peerExchange(membership, random, client.binding),
     });
-  return { open: sasl === undefined, mechanisms, clock, failureDelayMs, image };
+  return { allowsAnonymous: sasl === undefined, mechanisms, clock, failureDelayMs, image };
 }
 
-function beginOf(
-  { name }: MechanismSettings,
-  { plainUsers, oauth }: SaslSettings,
-  surroundings: LoginSurroundings,
-): OfferedMechanism['begin'] {
-  const { image, random, threads } = surroundings;
+function createExchangeFactory(
+  { name }: MechanismConfig,
+  { plainUsers, oauth }: SaslConfig,
+  deps: AuthenticationDeps,
+): EnabledMechanism['createExchange'] {
+  const { image, random, useThreads } = deps;
   if (name === 'PLAIN') {
     if (plainUsers !== undefined) {
-      const check = passwordsOfSettings(plainUsers);
+      const check = createStaticPasswordCheck(plainUsers);
       return () => plainExchange(check);
     }
-    const salt: SaltPassword = (password, salting) => saltedPassword(password, salting, threads);
-    const kept = new KeptPasswords(image, salt, random);
+    const salt: SaltPassword = (password, salting) => saltedPassword(password, salting, useThreads);
+    const passwords = new StoredPasswordVerifier(image, salt, random);
     return ({ address }) =>
       plainExchange(async (user, password) => {
         // Look the credential up first. If it changes during the check, SaslAuthenticator rejects the
         // outdated one.
-        const credential = kept.find(user);
-        return (await kept.check(user, password, address)) && (credential ?? false);
+        const credential = passwords.find(user);
+        return (await passwords.check(user, password, address)) && (credential ?? false);
       });
   }
   if (name === 'OAUTHBEARER') {
     // Loaded only if OAUTHBEARER is enabled.
     const tokens = import('./signed-tokens.ts').then(
-      ({ SignedTokens }) => new SignedTokens(oauth as OauthSettings, surroundings),
+      ({ JwtValidator }) => new JwtValidator(oauth as OauthConfig, deps),
     );
-    return () => oauthBearerExchange(async (token) => (await tokens).check(token));
+    return () => oauthBearerExchange(async (token) => (await tokens).validate(token));
   }
   const pepper = random.bytes(32);
   const [hash, mechanism] = (
@@ -80,10 +80,10 @@ function beginOf(
       ? ['sha256', ScramMechanism.SCRAM_SHA_256]
       : ['sha512', ScramMechanism.SCRAM_SHA_512]
   ) as [ScramHash, number];
-  const tokens = new TokenLogins(mechanism, surroundings);
+  const tokens = new TokenCredentials(mechanism, deps);
   const users = {
     pepper,
-    some(number: number) {
+    sampleCredential(number: number) {
       const all = image().scramCredentials.values();
       const models = all
         .filter((each) => each.mechanism === mechanism)
@@ -91,8 +91,8 @@ function beginOf(
         .toArray();
       return models[number % models.length];
     },
-    token: (id: string) => tokens.find(id),
-    credential: (user: string) => image().scramCredentials.get(scramKey(user, mechanism)),
+    findToken: (id: string) => tokens.find(id),
+    findCredential: (user: string) => image().scramCredentials.get(scramKey(user, mechanism)),
   };
   return () => scramExchange(hash, users, Buffer.from(random.bytes(NONCE_BYTES)).toString('base64url'));
 }

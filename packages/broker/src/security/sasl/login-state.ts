@@ -14,43 +14,43 @@
 // - `failed` is final. The connection closes once the response has been sent.
 import { ApiKey } from '@moldau/protocol';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import type { Step } from './exchange.ts';
+import type { SaslStep } from './exchange.ts';
 import { PEER_MECHANISM } from './membership.ts';
 
 /** Reauthenticating more often than this returns ILLEGAL_SASL_STATE, as in Kafka. */
-const LEAST_BETWEEN_LOGINS_MS = 1000;
+const MIN_REAUTHENTICATION_INTERVAL_MS = 1000;
 
-export interface Session {
+export interface SaslSession {
   readonly user: string;
   readonly mechanism: string;
   /** See SaslStep. */
-  readonly byToken: boolean;
+  readonly usesDelegationToken: boolean;
   /** On the monotonic clock. Undefined if the session does not expire. */
-  readonly endsMs: number | undefined;
+  readonly expiresAtMs: number | undefined;
 }
 
-export type LoginState =
-  | { readonly at: 'handshake' }
+export type SaslState =
+  | { readonly phase: 'handshake' }
   | {
-      readonly at: 'exchange';
+      readonly phase: 'exchange';
       readonly mechanism: string;
       /**
        * True if tokens are wrapped in SaslAuthenticate requests. False for SaslHandshake v0 clients, which
        * send raw length-prefixed tokens.
        */
       readonly framed: boolean;
-      readonly begunMs: number;
+      readonly startedMs: number;
       /** The current session, if this is a reauthentication. */
-      readonly before: Session | undefined;
+      readonly previous: SaslSession | undefined;
     }
-  | { readonly at: 'in'; readonly session: Session; readonly begunMs: number }
-  | { readonly at: 'out' };
+  | { readonly phase: 'authenticated'; readonly session: SaslSession; readonly startedMs: number }
+  | { readonly phase: 'failed' };
 
-export type LoginEvent =
+export type SaslEvent =
   | { readonly kind: 'handshake'; readonly mechanism: string; readonly framed: boolean }
-  | { readonly kind: 'step'; readonly step: Step };
+  | { readonly kind: 'step'; readonly step: SaslStep };
 
-export interface LoginAnswer {
+export interface SaslResponse {
   readonly errorCode: ErrorCode;
   readonly errorMessage: string | null;
   readonly message: Uint8Array;
@@ -58,132 +58,132 @@ export interface LoginAnswer {
   readonly lifetimeMs: number;
 }
 
-export interface LoginTime {
+export interface SaslTime {
   readonly monotonicMs: number;
   /** Since the Unix epoch. */
   readonly nowMs: number;
 }
 
-export interface Offered {
+export interface EnabledMechanisms {
   /** Keyed by mechanism name. */
   readonly mechanisms: ReadonlyMap<string, { readonly maxReauthMs: number }>;
 }
 
 /** The state on a listener that does not require SASL. */
-export const OPEN: LoginState = {
-  at: 'in',
-  session: { user: 'ANONYMOUS', mechanism: '', byToken: false, endsMs: undefined },
-  begunMs: 0,
+export const SASL_NOT_REQUIRED: SaslState = {
+  phase: 'authenticated',
+  session: { user: 'ANONYMOUS', mechanism: '', usesDelegationToken: false, expiresAtMs: undefined },
+  startedMs: 0,
 };
 
-export interface Advanced {
-  readonly state: LoginState;
-  readonly answer: LoginAnswer;
+export interface SaslTransition {
+  readonly state: SaslState;
+  readonly response: SaslResponse;
 }
 
-const NOTHING = Buffer.alloc(0);
+const EMPTY_MESSAGE = Buffer.alloc(0);
 
 /** Returns true if the API is allowed in this state. */
-export function admits(state: LoginState, apiKey: number, monotonicMs: number): boolean {
-  switch (state.at) {
+export function isApiAllowed(state: SaslState, apiKey: number, monotonicMs: number): boolean {
+  switch (state.phase) {
     case 'handshake':
       return apiKey === ApiKey.ApiVersions || apiKey === ApiKey.SaslHandshake;
     case 'exchange':
       // The ApiVersions handler responds with ILLEGAL_SASL_STATE and fails the authentication.
       return apiKey === ApiKey.SaslAuthenticate || apiKey === ApiKey.ApiVersions;
-    case 'in':
+    case 'authenticated':
       return (
         apiKey === ApiKey.SaslHandshake ||
-        state.session.endsMs === undefined ||
-        monotonicMs < state.session.endsMs
+        state.session.expiresAtMs === undefined ||
+        monotonicMs < state.session.expiresAtMs
       );
     default:
       return false;
   }
 }
 
-export function advance(state: LoginState, event: LoginEvent, offered: Offered, time: LoginTime): Advanced {
+export function transition(state: SaslState, event: SaslEvent, enabled: EnabledMechanisms, time: SaslTime): SaslTransition {
   return event.kind === 'handshake'
-    ? handshake(state, event, offered, time)
-    : stepped(state, event.step, offered, time);
+    ? onHandshake(state, event, enabled, time)
+    : onStep(state, event.step, enabled, time);
 }
 
-function handshake(
-  state: LoginState,
-  { mechanism, framed }: LoginEvent & { readonly kind: 'handshake' },
-  { mechanisms }: Offered,
-  { monotonicMs }: LoginTime,
-): Advanced {
+function onHandshake(
+  state: SaslState,
+  { mechanism, framed }: SaslEvent & { readonly kind: 'handshake' },
+  { mechanisms }: EnabledMechanisms,
+  { monotonicMs }: SaslTime,
+): SaslTransition {
   // Other brokers authenticate even on listeners that do not require SASL.
-  const again = state.at === 'in' && !(state === OPEN && mechanism === PEER_MECHANISM) ? state : undefined;
+  const current = state.phase === 'authenticated' && !(state === SASL_NOT_REQUIRED && mechanism === PEER_MECHANISM) ? state : undefined;
   const tooEarly =
-    again !== undefined &&
-    (again.session.endsMs === undefined || monotonicMs - again.begunMs < LEAST_BETWEEN_LOGINS_MS);
-  if (tooEarly || (state.at !== 'in' && state.at !== 'handshake'))
-    return { state, answer: failed(ErrorCode.ILLEGAL_SASL_STATE, null) };
+    current !== undefined &&
+    (current.session.expiresAtMs === undefined || monotonicMs - current.startedMs < MIN_REAUTHENTICATION_INTERVAL_MS);
+  if (tooEarly || (state.phase !== 'authenticated' && state.phase !== 'handshake'))
+    return { state, response: errorResponse(ErrorCode.ILLEGAL_SASL_STATE, null) };
   if (!mechanisms.has(mechanism))
-    return { state: { at: 'out' }, answer: failed(ErrorCode.UNSUPPORTED_SASL_MECHANISM, null) };
-  const before = again?.session;
+    return { state: { phase: 'failed' }, response: errorResponse(ErrorCode.UNSUPPORTED_SASL_MECHANISM, null) };
+  const previous = current?.session;
   return {
-    state: { at: 'exchange', mechanism, framed, begunMs: monotonicMs, before },
-    answer: succeeded(NOTHING, 0),
+    state: { phase: 'exchange', mechanism, framed, startedMs: monotonicMs, previous },
+    response: successResponse(EMPTY_MESSAGE, 0),
   };
 }
 
-function stepped(state: LoginState, step: Step, { mechanisms }: Offered, time: LoginTime): Advanced {
-  if (state.at !== 'exchange')
+function onStep(state: SaslState, step: SaslStep, { mechanisms }: EnabledMechanisms, time: SaslTime): SaslTransition {
+  if (state.phase !== 'exchange')
     return {
       state,
-      answer: failed(
+      response: errorResponse(
         ErrorCode.ILLEGAL_SASL_STATE,
         'SaslAuthenticate request received after successful authentication',
       ),
     };
-  const { mechanism, before } = state;
-  if (before !== undefined && before.mechanism !== mechanism)
-    return out(
-      `SASL mechanism '${mechanism}' requested by client is not supported for re-authentication of mechanism '${before.mechanism}'`,
+  const { mechanism, previous } = state;
+  if (previous !== undefined && previous.mechanism !== mechanism)
+    return failAuthentication(
+      `SASL mechanism '${mechanism}' requested by client is not supported for re-authentication of mechanism '${previous.mechanism}'`,
     );
-  if (step.kind === 'challenge') return { state, answer: succeeded(step.answer, 0) };
-  if (step.kind === 'refused') {
-    const what = before === undefined ? 'authentication' : 're-authentication';
-    return out(
+  if (step.kind === 'challenge') return { state, response: successResponse(step.response, 0) };
+  if (step.kind === 'rejected') {
+    const phaseName = previous === undefined ? 'authentication' : 're-authentication';
+    return failAuthentication(
       step.reason ??
-        `Authentication failed during ${what} due to invalid credentials with SASL mechanism ${mechanism}`,
+        `Authentication failed during ${phaseName} due to invalid credentials with SASL mechanism ${mechanism}`,
     );
   }
-  if (before !== undefined && before.user !== step.user)
-    return out(
-      `Cannot change principals during re-authentication from User:${before.user}: User:${step.user}`,
+  if (previous !== undefined && previous.user !== step.user)
+    return failAuthentication(
+      `Cannot change principals during re-authentication from User:${previous.user}: User:${step.user}`,
     );
-  const { user, byToken = false } = step;
-  const lifetimeMs = lifetime(step.untilMs, mechanisms.get(mechanism)?.maxReauthMs ?? 0, time.nowMs);
-  const endsMs = lifetimeMs === undefined ? undefined : time.monotonicMs + lifetimeMs;
+  const { user, usesDelegationToken = false } = step;
+  const lifetimeMs = sessionLifetimeMs(step.expiresAtMs, mechanisms.get(mechanism)?.maxReauthMs ?? 0, time.nowMs);
+  const expiresAtMs = lifetimeMs === undefined ? undefined : time.monotonicMs + lifetimeMs;
   return {
-    state: { at: 'in', session: { user, mechanism, byToken, endsMs }, begunMs: state.begunMs },
-    answer: succeeded(step.answer, lifetimeMs ?? 0),
+    state: { phase: 'authenticated', session: { user, mechanism, usesDelegationToken, expiresAtMs }, startedMs: state.startedMs },
+    response: successResponse(step.response, lifetimeMs ?? 0),
   };
 }
 
-function lifetime(untilMs: number | undefined, maxReauthMs: number, nowMs: number): number | undefined {
-  const ends = [untilMs === undefined ? Infinity : untilMs - nowMs, maxReauthMs > 0 ? maxReauthMs : Infinity];
-  const least = Math.min(...ends);
-  return least === Infinity ? undefined : Math.max(0, Math.floor(least));
+function sessionLifetimeMs(credentialExpiresAtMs: number | undefined, maxReauthMs: number, nowMs: number): number | undefined {
+  const limits = [credentialExpiresAtMs === undefined ? Infinity : credentialExpiresAtMs - nowMs, maxReauthMs > 0 ? maxReauthMs : Infinity];
+  const shortest = Math.min(...limits);
+  return shortest === Infinity ? undefined : Math.max(0, Math.floor(shortest));
 }
 
-const out = (reason: string): Advanced => ({
-  state: { at: 'out' },
-  answer: failed(ErrorCode.SASL_AUTHENTICATION_FAILED, reason),
+const failAuthentication = (reason: string): SaslTransition => ({
+  state: { phase: 'failed' },
+  response: errorResponse(ErrorCode.SASL_AUTHENTICATION_FAILED, reason),
 });
 
-const failed = (errorCode: ErrorCode, errorMessage: string | null): LoginAnswer => ({
+const errorResponse = (errorCode: ErrorCode, errorMessage: string | null): SaslResponse => ({
   errorCode,
   errorMessage,
-  message: NOTHING,
+  message: EMPTY_MESSAGE,
   lifetimeMs: 0,
 });
 
-const succeeded = (message: Uint8Array, lifetimeMs: number): LoginAnswer => ({
+const successResponse = (message: Uint8Array, lifetimeMs: number): SaslResponse => ({
   errorCode: ErrorCode.NONE,
   errorMessage: null,
   message,

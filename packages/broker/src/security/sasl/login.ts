@@ -6,30 +6,30 @@ import type { Clock } from '@moldau/runtime';
 import { emptyImage } from '../../image/apply-change.ts';
 import type { MetadataImage } from '../../image/image.ts';
 import { canAuthenticate, validUntilMs, type StoredCredential } from '../revocation.ts';
-import { refused, type Exchange } from './exchange.ts';
-import { admits, advance, OPEN, type LoginAnswer, type LoginEvent, type LoginState } from './login-state.ts';
+import { rejected, type SaslExchange } from './exchange.ts';
+import { isApiAllowed, transition, SASL_NOT_REQUIRED, type SaslResponse, type SaslEvent, type SaslState } from './login-state.ts';
 import { PEER_MECHANISM } from './membership.ts';
 
 /** The remote end of a connection. */
-export interface Caller {
+export interface SaslClient {
   readonly address: string;
-  /** The TLS channel binding (see `SecuredPeer`). Empty without TLS. */
+  /** The TLS channel binding (see `TlsPeer`). Empty without TLS. */
   readonly binding: () => Uint8Array;
 }
 
 /** A mechanism that is enabled on a listener. */
-export interface OfferedMechanism {
+export interface EnabledMechanism {
   /** `connections.max.reauth.ms`. 0 means no limit. */
   readonly maxReauthMs: number;
-  begin(caller: Caller): Exchange;
+  createExchange(client: SaslClient): SaslExchange;
 }
 
 /** How clients authenticate on a listener. */
-export interface LoginRules {
+export interface AuthenticationPolicy {
   /** True if the listener does not require SASL. */
-  readonly open: boolean;
+  readonly allowsAnonymous: boolean;
   /** Keyed by name, in the order in which they are advertised. */
-  readonly mechanisms: ReadonlyMap<string, OfferedMechanism>;
+  readonly mechanisms: ReadonlyMap<string, EnabledMechanism>;
   /** `connection.failed.authentication.delay.ms` */
   readonly failureDelayMs: () => number;
   readonly clock: Clock;
@@ -40,32 +40,32 @@ export interface LoginRules {
 /** Kafka's user name for an unauthenticated client. */
 export const ANONYMOUS = 'ANONYMOUS';
 
-const NOBODY: Caller = { address: '', binding: () => Buffer.alloc(0) };
+const UNKNOWN_CLIENT: SaslClient = { address: '', binding: () => Buffer.alloc(0) };
 
-export class Login {
-  readonly #rules: LoginRules;
-  readonly #caller: Caller;
-  #state: LoginState;
-  #exchange: Exchange | undefined;
+export class SaslAuthenticator {
+  readonly #policy: AuthenticationPolicy;
+  readonly #client: SaslClient;
+  #state: SaslState;
+  #exchange: SaslExchange | undefined;
   /** From the last successful authentication. */
   #credential: StoredCredential | undefined;
 
-  constructor(rules: LoginRules, caller: Caller) {
-    this.#rules = rules;
-    this.#caller = caller;
-    this.#state = rules.open ? OPEN : { at: 'handshake' };
+  constructor(policy: AuthenticationPolicy, client: SaslClient) {
+    this.#policy = policy;
+    this.#client = client;
+    this.#state = policy.allowsAnonymous ? SASL_NOT_REQUIRED : { phase: 'handshake' };
   }
 
   /** The user name, or undefined before the first successful authentication. */
   get user(): string | undefined {
     const state = this.#state;
-    if (state.at === 'in') return state.session.user;
-    return state.at === 'exchange' ? state.before?.user : undefined;
+    if (state.phase === 'authenticated') return state.session.user;
+    return state.phase === 'exchange' ? state.previous?.user : undefined;
   }
 
   /** True if the client authenticated with a delegation token. */
-  get byToken(): boolean {
-    return this.#state.at === 'in' && this.#state.session.byToken;
+  get usesDelegationToken(): boolean {
+    return this.#state.phase === 'authenticated' && this.#state.session.usesDelegationToken;
   }
 
   /**
@@ -74,74 +74,74 @@ export class Login {
    */
   credentialValidUntilMs(image?: MetadataImage): number {
     if (this.#credential === undefined) return Infinity;
-    return validUntilMs(image ?? this.#rules.image(), this.#credential);
+    return validUntilMs(image ?? this.#policy.image(), this.#credential);
   }
 
   /** True if the client has authenticated, or the listener does not require it. */
-  get done(): boolean {
-    return this.#state.at === 'in';
+  get isAuthenticated(): boolean {
+    return this.#state.phase === 'authenticated';
   }
 
   /** True if authentication failed. The connection must be closed. */
-  get failed(): boolean {
-    return this.#state.at === 'out';
+  get hasFailed(): boolean {
+    return this.#state.phase === 'failed';
   }
 
   /** True if the next frame is a raw SASL token without a Kafka header. */
-  get expectsBareMessage(): boolean {
-    return this.#state.at === 'exchange' && !this.#state.framed;
+  get expectsRawToken(): boolean {
+    return this.#state.phase === 'exchange' && !this.#state.framed;
   }
 
   /** The mechanisms that are advertised to clients. */
-  get offered(): string[] {
-    return [...this.#rules.mechanisms.keys()].filter((name) => name !== PEER_MECHANISM);
+  get advertisedMechanisms(): string[] {
+    return [...this.#policy.mechanisms.keys()].filter((name) => name !== PEER_MECHANISM);
   }
 
   /** Returns true if the API is allowed in the current state. */
-  admits(apiKey: number): boolean {
-    return admits(this.#state, apiKey, this.#rules.clock.monotonic());
+  allowsApi(apiKey: number): boolean {
+    return isApiAllowed(this.#state, apiKey, this.#policy.clock.monotonic());
   }
 
   /** Fails a SASL exchange that is in progress, which closes the connection. Returns whether there was one. */
   abortExchange(): boolean {
-    if (this.#state.at !== 'exchange') return false;
-    this.#state = { at: 'out' };
+    if (this.#state.phase !== 'exchange') return false;
+    this.#state = { phase: 'failed' };
     this.#exchange = undefined;
     return true;
   }
 
   /** @param framed true if tokens will be wrapped in SaslAuthenticate requests */
-  async handshake(mechanism: string, framed: boolean): Promise<LoginAnswer> {
-    const answer = await this.#advance({ kind: 'handshake', mechanism, framed });
-    if (this.#state.at === 'exchange')
-      this.#exchange = this.#rules.mechanisms.get(mechanism)?.begin(this.#caller);
-    return answer;
+  async handshake(mechanism: string, framed: boolean): Promise<SaslResponse> {
+    const response = await this.#advance({ kind: 'handshake', mechanism, framed });
+    if (this.#state.phase === 'exchange')
+      this.#exchange = this.#policy.mechanisms.get(mechanism)?.createExchange(this.#client);
+    return response;
   }
 
-  async authenticate(message: Uint8Array): Promise<LoginAnswer> {
-    const step = (await this.#exchange?.next(message)) ?? refused();
+  async authenticate(message: Uint8Array): Promise<SaslResponse> {
+    const step = (await this.#exchange?.next(message)) ?? rejected();
     if (step.kind === 'accepted') {
-      const { image, clock } = this.#rules;
+      const { image, clock } = this.#policy;
       // The exchange read the credential at its start, which can be many seconds ago.
       if (step.credential !== undefined && !canAuthenticate(image(), step.credential, clock.now()))
-        return this.#advance({ kind: 'step', step: refused() });
+        return this.#advance({ kind: 'step', step: rejected() });
       this.#credential = step.credential;
     }
     return this.#advance({ kind: 'step', step });
   }
 
-  async #advance(event: LoginEvent): Promise<LoginAnswer> {
-    const { clock, failureDelayMs } = this.#rules;
+  async #advance(event: SaslEvent): Promise<SaslResponse> {
+    const { clock, failureDelayMs } = this.#policy;
     const time = { monotonicMs: clock.monotonic(), nowMs: clock.now() };
-    const { state, answer } = advance(this.#state, event, this.#rules, time);
+    const { state, response } = transition(this.#state, event, this.#policy, time);
     this.#state = state;
-    if (state.at === 'exchange') return answer;
+    if (state.phase === 'exchange') return response;
     this.#exchange = undefined;
-    if (state.at === 'out') await new Promise<void>((resolve) => clock.setTimer(failureDelayMs(), resolve));
-    return answer;
+    if (state.phase === 'failed') await new Promise<void>((resolve) => clock.setTimer(failureDelayMs(), resolve));
+    return response;
   }
 }
 
 /** Creates an authenticator for a listener that does not require SASL. */
-export const openLogin = (clock: Clock): Login =>
-  new Login({ open: true, mechanisms: new Map(), clock, failureDelayMs: () => 0, image: emptyImage }, NOBODY);
+export const createAnonymousAuthenticator = (clock: Clock): SaslAuthenticator =>
+  new SaslAuthenticator({ allowsAnonymous: true, mechanisms: new Map(), clock, failureDelayMs: () => 0, image: emptyImage }, UNKNOWN_CLIENT);

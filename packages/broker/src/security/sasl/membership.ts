@@ -24,28 +24,28 @@ export interface Membership {
   readonly id: string;
   readonly secret: string;
   /** Looks up another process's secret. Resolves to undefined if the ID is unknown or the lookup fails. */
-  readonly secretOf: (id: string) => Promise<string | undefined>;
+  readonly findSecret: (id: string) => Promise<string | undefined>;
 }
 
 export const newNonce = (random: Random): string =>
   Buffer.from(random.bytes(NONCE_BYTES)).toString('base64url');
 
-export interface Talk {
+export interface PeerHandshake {
   /** The initiator's nonce, then the responder's. */
   readonly nonces: readonly [string, string];
-  /** The TLS channel binding (see `SecuredPeer`). Empty without TLS. */
+  /** The TLS channel binding (see `TlsPeer`). Empty without TLS. */
   readonly binding: Uint8Array;
 }
 
 /** The role strings are part of the wire protocol: `asks` is the initiator and `asked` the responder. */
-export function proofOf(who: 'asks' | 'asked', secret: string, { nonces, binding }: Talk): string {
+export function computePeerProof(role: 'asks' | 'asked', secret: string, { nonces, binding }: PeerHandshake): string {
   return createHmac('sha256', secret)
-    .update([who, ...nonces, ''].join(' '))
+    .update([role, ...nonces, ''].join(' '))
     .update(binding)
     .digest('base64url');
 }
 
-export function isProof(proof: string, who: 'asks' | 'asked', secret: string, talk: Talk): boolean {
-  const [given, right] = [Buffer.from(proof), Buffer.from(proofOf(who, secret, talk))];
-  return given.length === right.length && timingSafeEqual(given, right);
+export function verifyPeerProof(proof: string, role: 'asks' | 'asked', secret: string, handshake: PeerHandshake): boolean {
+  const [actual, expected] = [Buffer.from(proof), Buffer.from(computePeerProof(role, secret, handshake))];
+  return actual.length === expected.length && timingSafeEqual(actual, expected);
 }

@@ -2,42 +2,42 @@
 //
 //   client: n,,^Aauth=Bearer TOKEN^A^A     broker: success, or {"status":"invalid_token"}
 //   client: ^A                             broker: failure
-import { refused, type Exchange } from './exchange.ts';
+import { rejected, type SaslExchange } from './exchange.ts';
 
 /**
  * Resolves to the token's user and its expiry in ms since the Unix epoch, or to undefined if the token is
  * invalid.
  */
-export type CheckToken = (
+export type TokenValidator = (
   token: string,
-) => Promise<{ readonly user: string; readonly untilMs: number } | undefined>;
+) => Promise<{ readonly user: string; readonly expiresAtMs: number } | undefined>;
 
 const SEPARATOR = '\u0001';
 const HEADER = /^n,(?:a=([^,]*))?,$/;
 const TOKEN = /^auth=Bearer +([\w.~+/=-]+)$/i;
 const INVALID = '{"status":"invalid_token"}';
 
-export function oauthBearerExchange(check: CheckToken): Exchange {
+export function oauthBearerExchange(check: TokenValidator): SaslExchange {
   let invalid = false;
   return {
     async next(message) {
-      if (invalid) return refused(INVALID);
+      if (invalid) return rejected(INVALID);
       const [header = '', ...pairs] = Buffer.from(message).toString('utf8').split(SEPARATOR);
-      const begun = HEADER.exec(header);
+      const headerMatch = HEADER.exec(header);
       const token = pairs.map((pair) => TOKEN.exec(pair)?.[1]).find((found) => found !== undefined);
-      if (begun === null || token === undefined) return refused();
-      const [, forWhom] = begun;
-      const known = await check(token);
-      if (known === undefined) {
+      if (headerMatch === null || token === undefined) return rejected();
+      const [, authorizationId] = headerMatch;
+      const validated = await check(token);
+      if (validated === undefined) {
         invalid = true;
-        return { kind: 'challenge', answer: Buffer.from(INVALID) };
+        return { kind: 'challenge', response: Buffer.from(INVALID) };
       }
-      const { user, untilMs } = known;
-      if (forWhom !== undefined && forWhom !== '' && forWhom !== user)
-        return refused(
-          `Authentication failed: Client requested an authorization id (${forWhom}) that is different from the token's principal name (${user})`,
+      const { user, expiresAtMs } = validated;
+      if (authorizationId !== undefined && authorizationId !== '' && authorizationId !== user)
+        return rejected(
+          `Authentication failed: Client requested an authorization id (${authorizationId}) that is different from the token's principal name (${user})`,
         );
-      return { kind: 'accepted', answer: Buffer.alloc(0), user, untilMs };
+      return { kind: 'accepted', response: Buffer.alloc(0), user, expiresAtMs };
     },
   };
 }

@@ -5,74 +5,74 @@ import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import { applyChanges, emptyImage } from '../../image/apply-change.ts';
 import type { MetadataImage } from '../../image/image.ts';
 import { ScramMechanism } from '../../image/scram-credential.ts';
-import { credentialOf } from '../scram/alter-credentials.ts';
+import { toScramCredential } from '../scram/alter-credentials.ts';
 import { saltedPassword, type Salting } from '../scram/salted-password.ts';
-import { KeptPasswords, passwordsOfSettings } from './passwords.ts';
+import { StoredPasswordVerifier, createStaticPasswordCheck } from './passwords.ts';
 
 /** Uses one iteration, because the hashing cost is not under test. */
 function withPassword(image: MetadataImage, name: string, password: string): MetadataImage {
   const [salt, iterations] = [Buffer.from('salt'), 1];
   const saltedPassword = pbkdf2Sync(password, salt, iterations, 32, 'sha256');
   const credential = { name, mechanism: ScramMechanism.SCRAM_SHA_256, iterations, salt, saltedPassword };
-  const added = [credentialOf(credential)];
+  const added = [toScramCredential(credential)];
   return applyChanges(image, [{ kind: 'scram-credentials-changed', added, removed: [] }]);
 }
 
-function keptPasswords(image: () => MetadataImage) {
-  const looked: string[] = [];
+function createVerifier(image: () => MetadataImage) {
+  const hashed: string[] = [];
   const salt = (password: string, salting: Salting): Promise<Buffer> => {
-    looked.push(password);
+    hashed.push(password);
     return saltedPassword(password, salting, true);
   };
-  const kept = new KeptPasswords(image, salt, new SeededRandom(1));
+  const verifier = new StoredPasswordVerifier(image, salt, new SeededRandom(1));
   return {
     /** The passwords that were hashed. */
-    looked,
-    check: (user: string, password: string, address = '192.0.2.1') => kept.check(user, password, address),
+    hashed,
+    check: (user: string, password: string, address = '192.0.2.1') => verifier.check(user, password, address),
   };
 }
 
 test('a cached password does not wait for pending guesses', async () => {
   const image = withPassword(emptyImage(), 'ada', 'pencil');
-  const { check } = keptPasswords(() => image);
+  const { check } = createVerifier(() => image);
   assert.equal(await check('ada', 'pencil'), true);
-  const answered: string[] = [];
-  const ask = async (name: string, password: string): Promise<void> => {
-    const isRight = await check(name, password);
-    answered.push(`${name} ${password}: ${isRight}`);
+  const completed: string[] = [];
+  const attempt = async (name: string, password: string): Promise<void> => {
+    const matches = await check(name, password);
+    completed.push(`${name} ${password}: ${matches}`);
   };
-  await Promise.all([ask('ada', 'pen'), ask('eve', 'pencil'), ask('ada', 'pencil')]);
-  assert.deepEqual(answered, ['ada pencil: true', 'ada pen: false', 'eve pencil: false']);
+  await Promise.all([attempt('ada', 'pen'), attempt('eve', 'pencil'), attempt('ada', 'pencil')]);
+  assert.deepEqual(completed, ['ada pencil: true', 'ada pen: false', 'eve pencil: false']);
 });
 
 test('a flood of guesses from one address does not delay other addresses', async () => {
-  const { check, looked } = keptPasswords(() => withPassword(emptyImage(), 'ada', 'pencil'));
+  const { check, hashed } = createVerifier(() => withPassword(emptyImage(), 'ada', 'pencil'));
   const guesses = Array.from({ length: 1010 }, (_, index) => check('ada', `${index}`, '198.51.100.66'));
   assert.equal(await check('ada', 'pencil'), true);
-  assert.deepEqual(looked.slice(0, 3), ['0', '1', 'pencil']);
+  assert.deepEqual(hashed.slice(0, 3), ['0', '1', 'pencil']);
   assert.deepEqual(new Set(await Promise.all(guesses)), new Set([false]));
   // One guess ran, a thousand waited, and nine were rejected immediately.
-  assert.equal(looked.length, 1002);
+  assert.equal(hashed.length, 1002);
 });
 
 test('concurrent attempts with the same password are hashed once', async () => {
   const image = withPassword(emptyImage(), 'ada', 'pencil');
-  const { check, looked } = keptPasswords(() => image);
-  const crowd = Array.from({ length: 50 }, () => check('ada', 'pencil'));
-  assert.deepEqual(new Set(await Promise.all(crowd)), new Set([true]));
-  assert.deepEqual(looked, ['pencil']);
+  const { check, hashed } = createVerifier(() => image);
+  const attempts = Array.from({ length: 50 }, () => check('ada', 'pencil'));
+  assert.deepEqual(new Set(await Promise.all(attempts)), new Set([true]));
+  assert.deepEqual(hashed, ['pencil']);
 });
 
 test('a password change takes effect immediately', async () => {
   let image = withPassword(emptyImage(), 'ada', 'pencil');
-  const { check } = keptPasswords(() => image);
+  const { check } = createVerifier(() => image);
   assert.equal(await check('ada', 'pencil'), true);
   image = withPassword(image, 'ada', 'crayon');
   assert.deepEqual([await check('ada', 'pencil'), await check('ada', 'crayon')], [false, true]);
 });
 
 test('static passwords reject wrong passwords, unknown users and empty passwords', () => {
-  const check = passwordsOfSettings(new Map([['ada', 'pencil']]));
+  const check = createStaticPasswordCheck(new Map([['ada', 'pencil']]));
   assert.equal(check('ada', 'pencil'), true);
   for (const [user, password] of [
     ['ada', 'pen'],

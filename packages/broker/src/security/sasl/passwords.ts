@@ -16,23 +16,23 @@ import type { Random } from '@moldau/runtime';
 import { FairQueue } from '../../fairness/fair-queue.ts';
 import type { MetadataImage } from '../../image/image.ts';
 import { ScramMechanism, scramKey, type ScramCredential } from '../../image/scram-credential.ts';
-import { credentialOf } from '../scram/alter-credentials.ts';
-import { saltingOf, type Salting } from '../scram/salted-password.ts';
+import { toScramCredential } from '../scram/alter-credentials.ts';
+import { toSalting, type Salting } from '../scram/salted-password.ts';
 import type { CheckPassword } from './plain.ts';
 
 /** Per address. Further attempts fail immediately. */
 const MAX_WAITING = 1000;
-const NOBODYS: Salting = {
+const UNKNOWN_USER_SALTING: Salting = {
   mechanism: ScramMechanism.SCRAM_SHA_256,
   iterations: 4096,
   salt: Buffer.alloc(0),
 };
 
-export function passwordsOfSettings(users: ReadonlyMap<string, string>): CheckPassword {
+export function createStaticPasswordCheck(users: ReadonlyMap<string, string>): CheckPassword {
   const digests = new Map([...users].map(([user, password]) => [user, digest(password)]));
-  const nobodys = digest('');
+  const unknownUserDigest = digest('');
   return (user, password) =>
-    timingSafeEqual(digest(password), digests.get(user) ?? nobodys) && digests.has(user);
+    timingSafeEqual(digest(password), digests.get(user) ?? unknownUserDigest) && digests.has(user);
 }
 
 const digest = (text: string): Buffer => createHash('sha256').update(text).digest();
@@ -40,14 +40,14 @@ const digest = (text: string): Buffer => createHash('sha256').update(text).diges
 /** See `saltedPassword`. */
 export type SaltPassword = (password: string, salting: Salting) => Promise<Buffer>;
 
-export class KeptPasswords {
+export class StoredPasswordVerifier {
   readonly #image: () => MetadataImage;
   readonly #salt: SaltPassword;
   /** HMACs of verified passwords, keyed by credential. A password change replaces the credential object. */
-  readonly #shown = new WeakMap<ScramCredential, Buffer>();
+  readonly #verified = new WeakMap<ScramCredential, Buffer>();
   readonly #key: Uint8Array;
   readonly #waiting = new FairQueue<() => void>();
-  #working = false;
+  #busy = false;
 
   constructor(image: () => MetadataImage, salt: SaltPassword, random: Random) {
     this.#image = image;
@@ -57,17 +57,17 @@ export class KeptPasswords {
 
   /** @param address the client's IP address */
   async check(user: string, password: string, address: string): Promise<boolean> {
-    const proof = createHmac('sha256', this.#key).update(password).digest();
-    if (this.#isShown(this.find(user), proof)) return true;
-    if (this.#waiting.of(address) >= MAX_WAITING) return false;
-    if (this.#working) await new Promise<void>((resolve) => this.#waiting.add(address, resolve));
-    this.#working = true;
+    const mac = createHmac('sha256', this.#key).update(password).digest();
+    if (this.#isCached(this.find(user), mac)) return true;
+    if (this.#waiting.countFor(address) >= MAX_WAITING) return false;
+    if (this.#busy) await new Promise<void>((resolve) => this.#waiting.add(address, resolve));
+    this.#busy = true;
     try {
-      const kept = this.find(user);
-      return this.#isShown(kept, proof) || (await this.#isRight(password, kept, proof));
+      const credential = this.find(user);
+      return this.#isCached(credential, mac) || (await this.#verify(password, credential, mac));
     } finally {
       const next = this.#waiting.next();
-      if (next === undefined) this.#working = false;
+      if (next === undefined) this.#busy = false;
       else next();
     }
   }
@@ -80,24 +80,24 @@ export class KeptPasswords {
       .find((credential) => credential !== undefined);
   }
 
-  #isShown(kept: ScramCredential | undefined, proof: Buffer): boolean {
-    const shown = kept && this.#shown.get(kept);
-    return shown !== undefined && timingSafeEqual(proof, shown);
+  #isCached(credential: ScramCredential | undefined, mac: Buffer): boolean {
+    const verified = credential && this.#verified.get(credential);
+    return verified !== undefined && timingSafeEqual(mac, verified);
   }
 
-  async #isRight(password: string, kept: ScramCredential | undefined, proof: Buffer): Promise<boolean> {
-    const storedKey = await this.#make(password, kept);
-    const isRight =
-      kept !== undefined &&
-      timingSafeEqual(Buffer.from(storedKey, 'base64'), Buffer.from(kept.storedKey, 'base64'));
-    if (isRight) this.#shown.set(kept, proof);
-    return isRight;
+  async #verify(password: string, credential: ScramCredential | undefined, mac: Buffer): Promise<boolean> {
+    const storedKey = await this.#deriveStoredKey(password, credential);
+    const matches =
+      credential !== undefined &&
+      timingSafeEqual(Buffer.from(storedKey, 'base64'), Buffer.from(credential.storedKey, 'base64'));
+    if (matches) this.#verified.set(credential, mac);
+    return matches;
   }
 
   /** Derives the SCRAM stored key from a password. */
-  async #make(password: string, kept: ScramCredential | undefined): Promise<string> {
-    const salting = kept === undefined ? NOBODYS : saltingOf(kept);
+  async #deriveStoredKey(password: string, credential: ScramCredential | undefined): Promise<string> {
+    const salting = credential === undefined ? UNKNOWN_USER_SALTING : toSalting(credential);
     const saltedPassword = await this.#salt(password, salting);
-    return credentialOf({ name: '', ...salting, saltedPassword }).storedKey;
+    return toScramCredential({ name: '', ...salting, saltedPassword }).storedKey;
   }
 }

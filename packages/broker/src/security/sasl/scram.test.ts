@@ -6,9 +6,9 @@ import { scramExchange, type ScramUsers } from './scram.ts';
 // RFC 7677, section 3: user "user", password "pencil".
 const users: ScramUsers = {
   pepper: Buffer.from('pepper'),
-  some: () => ({ ...users.credential('user')!, iterations: 8192 }),
-  token: async () => undefined,
-  credential: (user) =>
+  sampleCredential: () => ({ ...users.findCredential('user')!, iterations: 8192 }),
+  findToken: async () => undefined,
+  findCredential: (user) =>
     user === 'user'
       ? {
           user,
@@ -26,33 +26,33 @@ const CHALLENGE = `r=rOprNGfwEbeRWgbNEkqO${NONCE},s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4
 const FINAL = `c=biws,r=rOprNGfwEbeRWgbNEkqO${NONCE},p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=`;
 
 /** Returns the broker's reply to each message. */
-async function said(...messages: string[]): Promise<string[]> {
+async function runExchange(...messages: string[]): Promise<string[]> {
   const exchange = scramExchange('sha256', users, NONCE);
-  const answers: string[] = [];
+  const replies: string[] = [];
   for (const message of messages) {
     const step = await exchange.next(Buffer.from(message));
-    answers.push(step.kind === 'refused' ? (step.reason ?? 'refused') : Buffer.from(step.answer).toString());
+    replies.push(step.kind === 'rejected' ? (step.reason ?? 'rejected') : Buffer.from(step.response).toString());
   }
-  return answers;
+  return replies;
 }
 
 test('matches the example in RFC 7677', async () => {
-  assert.deepEqual(await said(FIRST, FINAL), [CHALLENGE, 'v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=']);
+  assert.deepEqual(await runExchange(FIRST, FINAL), [CHALLENGE, 'v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=']);
 });
 
 test('accepts the repeated client nonce of old librdkafka versions', async () => {
-  const unproven = `c=biws,r=rOprNGfwEbeRWgbNEkqOrOprNGfwEbeRWgbNEkqO${NONCE}`;
+  const withoutProof = `c=biws,r=rOprNGfwEbeRWgbNEkqOrOprNGfwEbeRWgbNEkqO${NONCE}`;
   const salted = pbkdf2Sync('pencil', Buffer.from('W22ZaJ0SNY7soEsUEjb6gQ==', 'base64'), 4096, 32, 'sha256');
   const hmac = (key: Buffer, text: string): Buffer => createHmac('sha256', key).update(text).digest();
   const clientKey = hmac(salted, 'Client Key');
   const storedKey = createHash('sha256').update(clientKey).digest();
-  const signature = hmac(storedKey, `${FIRST.slice(3)},${CHALLENGE},${unproven}`);
+  const signature = hmac(storedKey, `${FIRST.slice(3)},${CHALLENGE},${withoutProof}`);
   const proof = Buffer.from(clientKey.map((byte, i) => byte ^ signature[i]!)).toString('base64');
-  assert.match((await said(FIRST, `${unproven},p=${proof}`))[1]!, /^v=/);
+  assert.match((await runExchange(FIRST, `${withoutProof},p=${proof}`))[1]!, /^v=/);
 });
 
 test('rejects a modified, truncated or replayed proof', async () => {
-  for (const wrong of [
+  for (const invalid of [
     FINAL.replace('p=d', 'p=e'),
     FINAL.replace('dHzb', ''),
     FINAL.replace('c=biws', 'c=eSws'),
@@ -60,21 +60,21 @@ test('rejects a modified, truncated or replayed proof', async () => {
     FINAL.slice(0, 40),
     '',
   ])
-    assert.equal((await said(FIRST, wrong))[1], 'refused', wrong);
+    assert.equal((await runExchange(FIRST, invalid))[1], 'rejected', invalid);
   for (const first of ['', 'y,,n=user,r=x', 'n,,n=user', 'n,,n=us=er,r=x', 'p=tls-unique,,n=user,r=x'])
-    assert.deepEqual(await said(first), ['refused'], first);
+    assert.deepEqual(await runExchange(first), ['rejected'], first);
 });
 
 test('an unknown user gets a challenge with a stable salt and fails only at the proof', async () => {
-  const [challenge] = await said('n,,n=nobody,r=x');
+  const [challenge] = await runExchange('n,,n=nobody,r=x');
   assert.match(challenge!, /^r=x.*,s=[A-Za-z0-9+/]{22}==,i=8192$/, 'the challenge resembles that of a real user');
-  assert.deepEqual(await said('n,,n=nobody,r=x', FINAL), [challenge, 'refused']);
-  assert.notEqual((await said('n,,n=another,r=x'))[0], challenge);
+  assert.deepEqual(await runExchange('n,,n=nobody,r=x', FINAL), [challenge, 'rejected']);
+  assert.notEqual((await runExchange('n,,n=another,r=x'))[0], challenge);
 });
 
 test('decodes escaped user names', async () => {
   const seen: string[] = [];
-  const exchange = scramExchange('sha256', { ...users, credential: (user) => void seen.push(user) }, NONCE);
+  const exchange = scramExchange('sha256', { ...users, findCredential: (user) => void seen.push(user) }, NONCE);
   await exchange.next(Buffer.from('n,,n=a=2Cb=3Dé,r=x'));
   assert.deepEqual(seen, ['a,b=é']);
 });

@@ -12,56 +12,56 @@
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto';
 import type { DelegationToken } from '../../image/delegation-token.ts';
 import type { ScramCredential } from '../../image/scram-credential.ts';
-import type { TokenLogin } from '../tokens/token-logins.ts';
-import { refused, type Exchange, type Step } from './exchange.ts';
+import type { TokenCredential } from '../tokens/token-logins.ts';
+import { rejected, type SaslExchange, type SaslStep } from './exchange.ts';
 
 export type ScramHash = 'sha256' | 'sha512';
 
 export interface ScramUsers {
   /** Returns undefined if the user has no credential for this mechanism. */
-  credential(user: string): ScramCredential | undefined;
+  findCredential(user: string): ScramCredential | undefined;
   /** Resolves to undefined if the token does not exist or has expired. */
-  token(id: string): Promise<TokenLogin | undefined>;
+  findToken(id: string): Promise<TokenCredential | undefined>;
   /** Picks a real credential deterministically from `seed`. Returns undefined if there are none. */
-  some(number: number): ScramCredential | undefined;
+  sampleCredential(seed: number): ScramCredential | undefined;
   /** A per-process secret from which fake salts are derived. */
   readonly pepper: Uint8Array;
 }
 
 const NAME = '(?:[^=,\\0]|=2C|=3D)+';
 const PRINTABLE = '[\\x21-\\x2b\\x2d-\\x7e]+';
-const FIRST = new RegExp(
+const CLIENT_FIRST = new RegExp(
   `^n,(?:a=(?<authorizationId>${NAME}))?,(?<bare>n=(?<user>${NAME}),r=(?<nonce>${PRINTABLE})(?<extensions>(?:,[A-Za-z]+=[^,]+)*))$`,
 );
-const BY_TOKEN = /,tokenauth=true(?:,|$)/i;
-const FINAL = new RegExp(
+const TOKEN_AUTH_EXTENSION = /,tokenauth=true(?:,|$)/i;
+const CLIENT_FINAL = new RegExp(
   `^(?<withoutProof>c=(?<binding>[A-Za-z0-9+/=]+),r=(?<nonce>${PRINTABLE})(?:,[A-Za-z]+=[^,]+)*),p=(?<proof>[A-Za-z0-9+/=]+)$`,
 );
 /** The GS2 header, which must not request channel binding. */
-const HEADER = /^n,(?:a=[^,]+)?,$/;
+const GS2_HEADER = /^n,(?:a=[^,]+)?,$/;
 /** The defaults of our tools. Used for fake credentials if no real user exists. */
-const USUAL_ITERATIONS = 4096;
-const USUAL_SALT_BYTES = 20;
+const DEFAULT_ITERATIONS = 4096;
+const DEFAULT_SALT_BYTES = 20;
 
-export function scramExchange(hash: ScramHash, users: ScramUsers, serverNonce: string): Exchange {
-  let first: First | undefined;
+export function scramExchange(hash: ScramHash, users: ScramUsers, serverNonce: string): SaslExchange {
+  let state: ScramState | undefined;
   return {
     async next(message) {
       const text = Buffer.from(message).toString('utf8');
-      if (first !== undefined) return finish(hash, first, text);
-      first = await begin(hash, users, text, serverNonce);
-      return first === undefined ? refused() : { kind: 'challenge', answer: Buffer.from(first.said) };
+      if (state !== undefined) return handleClientFinal(hash, state, text);
+      state = await handleClientFirst(hash, users, text, serverNonce);
+      return state === undefined ? rejected() : { kind: 'challenge', response: Buffer.from(state.serverFirst) };
     },
   };
 }
 
-interface First {
+interface ScramState {
   readonly user: string;
   /** Set for delegation token authentication. */
   readonly token: DelegationToken | undefined;
   readonly authorizationId: string | undefined;
   readonly bare: string;
-  readonly said: string;
+  readonly serverFirst: string;
   readonly nonce: string;
   /** The combined nonce with the client nonce prepended again, as old librdkafka versions send it. */
   readonly repeatedNonce: string;
@@ -71,71 +71,71 @@ interface First {
   readonly serverKey: Buffer;
 }
 
-async function begin(
+async function handleClientFirst(
   hash: ScramHash,
   users: ScramUsers,
   text: string,
   serverNonce: string,
-): Promise<First | undefined> {
-  const groups = FIRST.exec(text)?.groups;
+): Promise<ScramState | undefined> {
+  const groups = CLIENT_FIRST.exec(text)?.groups;
   if (groups === undefined) return undefined;
   const { bare, nonce } = groups as { bare: string; nonce: string };
-  const user = nameOf(groups['user'] as string);
-  const byToken = BY_TOKEN.test(groups['extensions'] ?? '');
-  const token = byToken ? await users.token(user) : undefined;
-  const credential = byToken ? token?.credential : users.credential(user);
-  const unknown = createHmac(hash, users.pepper).update(user).digest();
-  const { salt, iterations } = credential ?? madeUp(users, unknown);
-  const both = nonce + serverNonce;
+  const user = decodeSaslName(groups['user'] as string);
+  const isTokenAuth = TOKEN_AUTH_EXTENSION.test(groups['extensions'] ?? '');
+  const token = isTokenAuth ? await users.findToken(user) : undefined;
+  const credential = isTokenAuth ? token?.credential : users.findCredential(user);
+  const fakeKey = createHmac(hash, users.pepper).update(user).digest();
+  const { salt, iterations } = credential ?? fakeSalting(users, fakeKey);
+  const combinedNonce = nonce + serverNonce;
   return {
     user,
     token: token?.token,
-    authorizationId: groups['authorizationId'] === undefined ? undefined : nameOf(groups['authorizationId']),
+    authorizationId: groups['authorizationId'] === undefined ? undefined : decodeSaslName(groups['authorizationId']),
     bare,
-    said: `r=${both},s=${salt},i=${iterations}`,
-    nonce: both,
-    repeatedNonce: nonce + both,
+    serverFirst: `r=${combinedNonce},s=${salt},i=${iterations}`,
+    nonce: combinedNonce,
+    repeatedNonce: nonce + combinedNonce,
     credential,
-    storedKey: credential === undefined ? unknown : Buffer.from(credential.storedKey, 'base64'),
-    serverKey: credential === undefined ? unknown : Buffer.from(credential.serverKey, 'base64'),
+    storedKey: credential === undefined ? fakeKey : Buffer.from(credential.storedKey, 'base64'),
+    serverKey: credential === undefined ? fakeKey : Buffer.from(credential.serverKey, 'base64'),
   };
 }
 
 /** Returns a salt and iteration count for an unknown user that resemble those of a real user. */
-function madeUp(users: ScramUsers, seed: Buffer): Pick<ScramCredential, 'salt' | 'iterations'> {
-  const model = users.some(seed.readUInt32BE());
-  const outputLength = model === undefined ? USUAL_SALT_BYTES : Buffer.byteLength(model.salt, 'base64');
+function fakeSalting(users: ScramUsers, seed: Buffer): Pick<ScramCredential, 'salt' | 'iterations'> {
+  const model = users.sampleCredential(seed.readUInt32BE());
+  const outputLength = model === undefined ? DEFAULT_SALT_BYTES : Buffer.byteLength(model.salt, 'base64');
   const salt = createHash('shake256', { outputLength }).update(seed).digest('base64');
-  return { salt, iterations: model?.iterations ?? USUAL_ITERATIONS };
+  return { salt, iterations: model?.iterations ?? DEFAULT_ITERATIONS };
 }
 
-function finish(hash: ScramHash, first: First, text: string): Step {
-  const groups = FINAL.exec(text)?.groups as
+function handleClientFinal(hash: ScramHash, state: ScramState, text: string): SaslStep {
+  const groups = CLIENT_FINAL.exec(text)?.groups as
     | Record<'withoutProof' | 'binding' | 'nonce' | 'proof', string>
     | undefined;
   // librdkafka before 2.6 prepends its own nonce a second time. That is safe to accept, because the server
   // nonce is complete and the proof covers what was sent. Kafka rejects it since 3.8.1, and accepted any
   // nonce before (CVE-2024-56128).
-  if (groups === undefined || (groups.nonce !== first.nonce && groups.nonce !== first.repeatedNonce))
-    return refused();
-  if (!HEADER.test(Buffer.from(groups.binding, 'base64').toString('utf8'))) return refused();
-  const signed = `${first.bare},${first.said},${groups.withoutProof}`;
-  const signature = createHmac(hash, first.storedKey).update(signed).digest();
+  if (groups === undefined || (groups.nonce !== state.nonce && groups.nonce !== state.repeatedNonce))
+    return rejected();
+  if (!GS2_HEADER.test(Buffer.from(groups.binding, 'base64').toString('utf8'))) return rejected();
+  const authMessage = `${state.bare},${state.serverFirst},${groups.withoutProof}`;
+  const signature = createHmac(hash, state.storedKey).update(authMessage).digest();
   const proof = Buffer.from(groups.proof, 'base64');
-  if (proof.length !== signature.length) return refused();
+  if (proof.length !== signature.length) return rejected();
   const clientKey = proof.map((byte, i) => byte ^ (signature[i] as number));
-  const isHis = timingSafeEqual(createHash(hash).update(clientKey).digest(), first.storedKey);
-  if (!isHis || first.credential === undefined) return refused();
-  if (first.authorizationId !== undefined && first.authorizationId !== first.user)
-    return refused(
+  const isProofValid = timingSafeEqual(createHash(hash).update(clientKey).digest(), state.storedKey);
+  if (!isProofValid || state.credential === undefined) return rejected();
+  if (state.authorizationId !== undefined && state.authorizationId !== state.user)
+    return rejected(
       'Authentication failed: Client requested an authorization id that is different from username',
     );
-  const answer = createHmac(hash, first.serverKey).update(signed).digest('base64');
-  const { user, token, credential } = first;
-  const accepted = { kind: 'accepted', answer: Buffer.from(`v=${answer}`) } as const;
+  const serverSignature = createHmac(hash, state.serverKey).update(authMessage).digest('base64');
+  const { user, token, credential } = state;
+  const accepted = { kind: 'accepted', response: Buffer.from(`v=${serverSignature}`) } as const;
   return token === undefined
     ? { ...accepted, user, credential }
-    : { ...accepted, user: token.owner, untilMs: token.expiresMs, byToken: true, credential: token };
+    : { ...accepted, user: token.owner, expiresAtMs: token.expiresMs, usesDelegationToken: true, credential: token };
 }
 
-const nameOf = (encoded: string): string => encoded.replaceAll('=2C', ',').replaceAll('=3D', '=');
+const decodeSaslName = (encoded: string): string => encoded.replaceAll('=2C', ',').replaceAll('=3D', '=');

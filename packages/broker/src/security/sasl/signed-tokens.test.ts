@@ -4,9 +4,9 @@ import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
 import { exportJWK, generateKeyPair, SignJWT, type JWTPayload } from 'jose';
 import { recordingLogger } from '../../testing/recording-logger.ts';
 import { oauthBearerExchange } from './oauth-bearer.ts';
-import { SignedTokens } from './signed-tokens.ts';
+import { JwtValidator } from './signed-tokens.ts';
 
-const SETTINGS = {
+const CONFIG = {
   keysUrl: 'https://keys',
   refreshMs: 3_600_000,
   retryMs: 10_000,
@@ -27,86 +27,86 @@ async function newKey(kid: string): Promise<Key> {
   return { kid, privateKey, published: { ...(await exportJWK(publicKey)), kid, alg: 'ES256' } };
 }
 
-async function start() {
+async function setUp() {
   const clock = new SimulatedClock();
   const logged: string[] = [];
-  const place = { keys: [] as Key[], reads: 0, down: false };
+  const endpoint = { keys: [] as Key[], reads: 0, down: false };
   const readUrl = async (): Promise<string> => {
-    place.reads += 1;
-    if (place.down) throw new Error('endpoint unavailable');
-    return JSON.stringify({ keys: place.keys.map(({ published }) => published) });
+    endpoint.reads += 1;
+    if (endpoint.down) throw new Error('endpoint unavailable');
+    return JSON.stringify({ keys: endpoint.keys.map(({ published }) => published) });
   };
-  const tokens = new SignedTokens(SETTINGS, { clock, readUrl, logger: recordingLogger(logged) });
+  const validator = new JwtValidator(CONFIG, { clock, readUrl, logger: recordingLogger(logged) });
   const seconds = () => Math.floor(clock.now() / 1000);
   const sign = (key: Key, claims: JWTPayload = {}): Promise<string> =>
     new SignJWT({ sub: 'al', iss: 'https://issuer', aud: 'kafka', exp: seconds() + 60, ...claims })
       .setProtectedHeader({ alg: 'ES256', kid: key.kid })
       .sign(key.privateKey);
-  return { clock, logged, place, tokens, sign, seconds };
+  return { clock, logged, endpoint, validator, sign, seconds };
 }
 
 test('accepts a valid JWT and rejects forged, expired and wrongly addressed ones', async () => {
-  const { place, tokens, sign, seconds, logged } = await start();
-  const [own, strange] = [await newKey('1'), await newKey('1')];
-  place.keys = [own];
-  const token = await sign(own);
-  assert.deepEqual(await tokens.check(token), { user: 'al', untilMs: (seconds() + 60) * 1000 });
-  assert.ok(await tokens.check(await sign(own, { exp: seconds() - 20 })), 'within the allowed clock skew');
+  const { endpoint, validator, sign, seconds, logged } = await setUp();
+  const [trusted, untrusted] = [await newKey('1'), await newKey('1')];
+  endpoint.keys = [trusted];
+  const token = await sign(trusted);
+  assert.deepEqual(await validator.validate(token), { user: 'al', expiresAtMs: (seconds() + 60) * 1000 });
+  assert.ok(await validator.validate(await sign(trusted, { exp: seconds() - 20 })), 'within the allowed clock skew');
   const [header, payload] = token.split('.');
   const none = Buffer.from('{"alg":"none"}').toString('base64url');
-  for (const wrong of [
-    await sign(strange),
-    await sign(own, { exp: seconds() - 40 }),
-    await sign(own, { iss: 'https://another' }),
-    await sign(own, { aud: 'others' }),
-    await sign(own, { sub: ' ' }),
-    await sign(own, { exp: undefined as never }),
+  for (const invalid of [
+    await sign(untrusted),
+    await sign(trusted, { exp: seconds() - 40 }),
+    await sign(trusted, { iss: 'https://another' }),
+    await sign(trusted, { aud: 'others' }),
+    await sign(trusted, { sub: ' ' }),
+    await sign(trusted, { exp: undefined as never }),
     `${none}.${payload}.`,
     `${header}.${payload}.`,
     token.slice(0, -9),
     'x',
   ])
-    assert.equal(await tokens.check(wrong), undefined, wrong);
+    assert.equal(await validator.validate(invalid), undefined, invalid);
   assert.ok(logged.every((line) => !line.includes(payload!)));
 });
 
 test('refetches the JWKS for a new key, rate-limits unknown key IDs, and keeps the keys if the endpoint fails', async () => {
-  const { clock, place, tokens, sign } = await start();
+  const { clock, endpoint, validator, sign } = await setUp();
   const [first, second] = [await newKey('1'), await newKey('2')];
-  place.keys = [first];
-  assert.ok(await tokens.check(await sign(first)));
-  clock.advance(SETTINGS.retryMs);
-  place.keys = [first, second];
-  assert.ok(await tokens.check(await sign(second)));
-  assert.equal(place.reads, 2);
-  for (let i = 0; i < 5; i++) assert.equal(await tokens.check(await sign(await newKey(`x${i}`))), undefined);
-  assert.equal(place.reads, 2);
-  place.down = true;
-  clock.advance(SETTINGS.refreshMs);
-  assert.ok(await tokens.check(await sign(second)));
-  assert.equal(place.reads, 3);
+  endpoint.keys = [first];
+  assert.ok(await validator.validate(await sign(first)));
+  clock.advance(CONFIG.retryMs);
+  endpoint.keys = [first, second];
+  assert.ok(await validator.validate(await sign(second)));
+  assert.equal(endpoint.reads, 2);
+  for (let i = 0; i < 5; i++) assert.equal(await validator.validate(await sign(await newKey(`x${i}`))), undefined);
+  assert.equal(endpoint.reads, 2);
+  endpoint.down = true;
+  clock.advance(CONFIG.refreshMs);
+  assert.ok(await validator.validate(await sign(second)));
+  assert.equal(endpoint.reads, 3);
 });
 
 test('the OAUTHBEARER exchange follows RFC 7628 and reports invalid tokens as Kafka does', async () => {
-  const said = async (...messages: string[]): Promise<string[]> => {
+  const runExchange = async (...messages: string[]): Promise<string[]> => {
     const exchange = oauthBearerExchange(async (token) =>
-      token === 'good' ? { user: 'al', untilMs: 7 } : undefined,
+      token === 'good' ? { user: 'al', expiresAtMs: 7 } : undefined,
     );
-    const answers: string[] = [];
+    const replies: string[] = [];
     for (const message of messages) {
       const step = await exchange.next(Buffer.from(message));
-      answers.push(
-        `${step.kind} ${step.kind === 'refused' ? step.reason : Buffer.from(step.answer).toString()}`,
+      replies.push(
+        `${step.kind} ${step.kind === 'rejected' ? step.reason : Buffer.from(step.response).toString()}`,
       );
     }
-    return answers;
+    return replies;
   };
-  assert.deepEqual(await said('n,,\x01auth=Bearer good\x01\x01'), ['accepted ']);
-  assert.deepEqual(await said('n,a=al,\x01auth=Bearer good\x01traceId=1\x01\x01'), ['accepted ']);
-  assert.deepEqual(await said('n,,\x01auth=Bearer bad\x01\x01', '\x01'), [
+  assert.deepEqual(await runExchange('n,,\x01auth=Bearer good\x01\x01'), ['accepted ']);
+  assert.deepEqual(await runExchange('n,a=al,\x01auth=Bearer good\x01traceId=1\x01\x01'), ['accepted ']);
+  assert.deepEqual(await runExchange('n,,\x01auth=Bearer bad\x01\x01', '\x01'), [
     'challenge {"status":"invalid_token"}',
     'rejected {"status":"invalid_token"}',
   ]);
-  assert.match((await said('n,a=bo,\x01auth=Bearer good\x01\x01'))[0]!, /authorization id \(bo\)/);
-  assert.deepEqual(await said('n,,auth=Bearer good'), ['rejected undefined']);
+  assert.match((await runExchange('n,a=bo,\x01auth=Bearer good\x01\x01'))[0]!, /authorization id \(bo\)/);
+  assert.deepEqual(await runExchange('n,,auth=Bearer good'), ['rejected undefined']);
 });

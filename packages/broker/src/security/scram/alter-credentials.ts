@@ -8,8 +8,8 @@ import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { MetadataChange } from '../../image/change.ts';
 import type { MetadataImage } from '../../image/image.ts';
 import { scramKey, ScramMechanism, type ScramCredential } from '../../image/scram-credential.ts';
-import { refusal, SUCCESS, type Outcome } from '../../settings/outcome.ts';
-import { removeTokensOf } from '../tokens/change-tokens.ts';
+import { errorOutcome, SUCCESS, type Outcome } from '../../settings/outcome.ts';
+import { removeTokensOfUsers } from '../tokens/change-tokens.ts';
 
 export interface CredentialDeletion {
   readonly name: string;
@@ -55,26 +55,26 @@ export function alterCredentials(
   image: MetadataImage,
   deletions: readonly CredentialDeletion[],
   upsertions: readonly CredentialUpsertion[],
-  hashed: (upsertion: CredentialUpsertion) => ScramCredential = credentialOf,
-): { readonly changes: readonly MetadataChange[]; readonly answer: readonly AlteredCredential[] } {
+  hashed: (upsertion: CredentialUpsertion) => ScramCredential = toScramCredential,
+): { readonly changes: readonly MetadataChange[]; readonly response: readonly AlteredCredential[] } {
   const seen = new Set<string>();
-  const twice = new Set<string>();
-  for (const { name } of [...deletions, ...upsertions]) (seen.has(name) ? twice : seen).add(name);
-  const answers = new Map<string, Outcome>();
+  const duplicates = new Set<string>();
+  for (const { name } of [...deletions, ...upsertions]) (seen.has(name) ? duplicates : seen).add(name);
+  const outcomes = new Map<string, Outcome>();
   const removed: string[] = [];
   const deletedUsers = new Set<string>();
   const added: ScramCredential[] = [];
-  for (const name of twice)
-    answers.set(
+  for (const name of duplicates)
+    outcomes.set(
       name,
-      refusal(ErrorCode.DUPLICATE_RESOURCE, 'A user credential cannot be altered twice in the same request'),
+      errorOutcome(ErrorCode.DUPLICATE_RESOURCE, 'A user credential cannot be altered twice in the same request'),
     );
   for (const { name, mechanism } of deletions) {
-    if (twice.has(name)) continue;
+    if (duplicates.has(name)) continue;
     const key = scramKey(name, mechanism);
-    const problem = userProblem(name, mechanism) ?? (image.scramCredentials.has(key) ? undefined : ABSENT);
-    answers.set(name, problem ?? SUCCESS);
-    if (problem !== undefined) continue;
+    const error = validateUser(name, mechanism) ?? (image.scramCredentials.has(key) ? undefined : CREDENTIAL_NOT_FOUND);
+    outcomes.set(name, error ?? SUCCESS);
+    if (error !== undefined) continue;
     removed.push(key);
     const hasOther = Object.values(ScramMechanism).some(
       (other) => other !== mechanism && image.scramCredentials.has(scramKey(name, other)),
@@ -83,11 +83,11 @@ export function alterCredentials(
   }
   let count = image.scramCredentials.size - removed.length;
   for (const upsertion of upsertions) {
-    if (twice.has(upsertion.name)) continue;
+    if (duplicates.has(upsertion.name)) continue;
     const previous = image.scramCredentials.get(scramKey(upsertion.name, upsertion.mechanism));
-    const problem = upsertionProblem(upsertion) ?? (previous === undefined ? roomProblem(count) : undefined);
-    answers.set(upsertion.name, problem ?? SUCCESS);
-    if (problem !== undefined) continue;
+    const error = validateUpsertion(upsertion) ?? (previous === undefined ? checkCapacity(count) : undefined);
+    outcomes.set(upsertion.name, error ?? SUCCESS);
+    if (error !== undefined) continue;
     if (previous === undefined) count += 1;
     const createdVersion = previous === undefined ? image.version : previous.createdVersion;
     added.push({ ...hashed(upsertion), ...(createdVersion === undefined ? {} : { createdVersion }) });
@@ -95,57 +95,57 @@ export function alterCredentials(
   const changed = added.length + removed.length > 0;
   return {
     changes: changed
-      ? [{ kind: 'scram-credentials-changed', added, removed }, ...removeTokensOf(image, deletedUsers)]
+      ? [{ kind: 'scram-credentials-changed', added, removed }, ...removeTokensOfUsers(image, deletedUsers)]
       : [],
-    answer: [...answers].map(([user, outcome]) => ({ user, ...outcome })),
+    response: [...outcomes].map(([user, outcome]) => ({ user, ...outcome })),
   };
 }
 
-const ABSENT = refusal(
+const CREDENTIAL_NOT_FOUND = errorOutcome(
   ErrorCode.RESOURCE_NOT_FOUND,
   'Attempt to delete a user credential that does not exist',
 );
 
-function userProblem(user: string, mechanism: number): Outcome | undefined {
-  if (user === '') return refusal(ErrorCode.UNACCEPTABLE_CREDENTIAL, 'Username must not be empty');
+function validateUser(user: string, mechanism: number): Outcome | undefined {
+  if (user === '') return errorOutcome(ErrorCode.UNACCEPTABLE_CREDENTIAL, 'Username must not be empty');
   if (HASHES[mechanism] === undefined)
-    return refusal(ErrorCode.UNSUPPORTED_SASL_MECHANISM, 'Unknown SCRAM mechanism');
+    return errorOutcome(ErrorCode.UNSUPPORTED_SASL_MECHANISM, 'Unknown SCRAM mechanism');
   return undefined;
 }
 
-function upsertionProblem({ name, mechanism, iterations, salt }: CredentialUpsertion): Outcome | undefined {
-  const problem = userProblem(name, mechanism);
-  if (problem !== undefined) return problem;
-  if (iterations < MIN_ITERATIONS) return refusal(ErrorCode.UNACCEPTABLE_CREDENTIAL, 'Too few iterations');
-  if (iterations > MAX_ITERATIONS) return refusal(ErrorCode.UNACCEPTABLE_CREDENTIAL, 'Too many iterations');
+function validateUpsertion({ name, mechanism, iterations, salt }: CredentialUpsertion): Outcome | undefined {
+  const error = validateUser(name, mechanism);
+  if (error !== undefined) return error;
+  if (iterations < MIN_ITERATIONS) return errorOutcome(ErrorCode.UNACCEPTABLE_CREDENTIAL, 'Too few iterations');
+  if (iterations > MAX_ITERATIONS) return errorOutcome(ErrorCode.UNACCEPTABLE_CREDENTIAL, 'Too many iterations');
   if (name.length > MAX_NAME_LENGTH || salt.length > MAX_SALT_BYTES)
-    return refusal(
+    return errorOutcome(
       ErrorCode.UNACCEPTABLE_CREDENTIAL,
       `The user name has ${name.length} characters and the salt ${salt.length} bytes. The limits are ${MAX_NAME_LENGTH} and ${MAX_SALT_BYTES}.`,
     );
   return undefined;
 }
 
-function roomProblem(credentials: number): Outcome | undefined {
+function checkCapacity(credentials: number): Outcome | undefined {
   return credentials < MAX_CREDENTIALS
     ? undefined
-    : refusal(
+    : errorOutcome(
         ErrorCode.POLICY_VIOLATION,
         `Cannot create the credential: the cluster has reached its limit of ${MAX_CREDENTIALS} credentials.`,
       );
 }
 
 /** Derives StoredKey and ServerKey from the salted password (RFC 5802, section 3). */
-export function credentialOf(upsertion: CredentialUpsertion): ScramCredential {
+export function toScramCredential(upsertion: CredentialUpsertion): ScramCredential {
   const { name, mechanism, iterations, salt, saltedPassword } = upsertion;
   const hash = HASHES[mechanism] ?? 'sha256';
-  const keyed = (text: string): Buffer => createHmac(hash, saltedPassword).update(text).digest();
+  const hmac = (text: string): Buffer => createHmac(hash, saltedPassword).update(text).digest();
   return {
     user: name,
     mechanism,
     iterations,
     salt: Buffer.from(salt).toString('base64'),
-    storedKey: createHash(hash).update(keyed('Client Key')).digest('base64'),
-    serverKey: keyed('Server Key').toString('base64'),
+    storedKey: createHash(hash).update(hmac('Client Key')).digest('base64'),
+    serverKey: hmac('Server Key').toString('base64'),
   };
 }

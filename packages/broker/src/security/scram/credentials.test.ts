@@ -54,7 +54,7 @@ test('credentials can be set, described, replaced and deleted, and survive a sna
 });
 
 test('reports an error for each invalid user', () => {
-  const { answer, changes } = alterCredentials(
+  const { response, changes } = alterCredentials(
     emptyImage(),
     [
       { name: 'gone', mechanism: SCRAM_SHA_256 },
@@ -68,7 +68,7 @@ test('reports an error for each invalid user', () => {
       upsertion('many', SCRAM_SHA_256, 16_385),
     ],
   );
-  assert.deepEqual(Object.fromEntries(answer.map(({ user, errorCode }) => [user, errorName(errorCode)])), {
+  assert.deepEqual(Object.fromEntries(response.map(({ user, errorCode }) => [user, errorName(errorCode)])), {
     gone: 'RESOURCE_NOT_FOUND',
     twice: 'DUPLICATE_RESOURCE',
     '': 'UNACCEPTABLE_CREDENTIAL',

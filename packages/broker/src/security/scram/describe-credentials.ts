@@ -1,7 +1,7 @@
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { MetadataImage } from '../../image/image.ts';
 import { scramKey, ScramMechanism } from '../../image/scram-credential.ts';
-import { refusal, SUCCESS, type Outcome } from '../../settings/outcome.ts';
+import { errorOutcome, SUCCESS, type Outcome } from '../../settings/outcome.ts';
 
 export interface DescribedUser extends Outcome {
   readonly user: string;
@@ -16,19 +16,19 @@ export function describeCredentials(
   image: MetadataImage,
   users: readonly string[] | null,
 ): readonly DescribedUser[] {
-  const asked =
+  const requested =
     users === null || users.length === 0
       ? new Set(image.scramCredentials.values().map(({ user }) => user))
       : new Set(users);
-  const once = new Set<string>();
-  const repeated = new Set<string>();
-  for (const user of users ?? []) (once.has(user) ? repeated : once).add(user);
-  return [...asked].map((user) => {
-    if (repeated.has(user))
+  const seen = new Set<string>();
+  const duplicates = new Set<string>();
+  for (const user of users ?? []) (seen.has(user) ? duplicates : seen).add(user);
+  return [...requested].map((user) => {
+    if (duplicates.has(user))
       return {
         user,
         credentials: [],
-        ...refusal(
+        ...errorOutcome(
           ErrorCode.DUPLICATE_RESOURCE,
           `Cannot describe SCRAM credentials for the same user twice in a single request: ${user}`,
         ),
@@ -40,7 +40,7 @@ export function describeCredentials(
     return {
       user,
       credentials: [],
-      ...refusal(
+      ...errorOutcome(
         ErrorCode.RESOURCE_NOT_FOUND,
         `Attempt to describe a user credential that does not exist: ${user}`,
       ),

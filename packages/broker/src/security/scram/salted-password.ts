@@ -9,7 +9,7 @@ export interface Salting {
 }
 
 /** Returns the salting parameters of a credential. */
-export const saltingOf = ({ mechanism, iterations, salt }: ScramCredential): Salting => ({
+export const toSalting = ({ mechanism, iterations, salt }: ScramCredential): Salting => ({
   mechanism,
   iterations,
   salt: Buffer.from(salt, 'base64'),
@@ -20,9 +20,9 @@ export const saltingOf = ({ mechanism, iterations, salt }: ScramCredential): Sal
  *
  * @param useThreads if false, runs synchronously on the event loop
  */
-export async function saltedPassword(password: string, salting: Salting, threads: boolean): Promise<Buffer> {
+export async function saltedPassword(password: string, salting: Salting, useThreads: boolean): Promise<Buffer> {
   const { mechanism, iterations, salt } = salting;
   const [hash, size] = mechanism === ScramMechanism.SCRAM_SHA_256 ? ['sha256', 32] : ['sha512', 64];
-  const all = [password, salt, iterations, size, hash] as Parameters<typeof pbkdf2Sync>;
-  return threads ? await promisify(pbkdf2)(...all) : pbkdf2Sync(...all);
+  const args = [password, salt, iterations, size, hash] as Parameters<typeof pbkdf2Sync>;
+  return useThreads ? await promisify(pbkdf2)(...args) : pbkdf2Sync(...args);
 }

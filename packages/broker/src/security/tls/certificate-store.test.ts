@@ -8,8 +8,8 @@ import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { connect, type ConnectionOptions } from 'node:tls';
 import { NodeNetwork } from '@moldau/runtime/node/node-network.ts';
-import { brokerSettingsFrom } from '../../settings/broker-settings.ts';
-import { certificatesFrom } from './certificate-store.ts';
+import { parseBrokerConfig } from '../../settings/broker-settings.ts';
+import { loadCertificates } from './certificate-store.ts';
 
 const hasOpenssl3 = /^OpenSSL [3-9]/.test(
   spawnSync('openssl', ['version'], { encoding: 'utf8' }).stdout ?? '',
@@ -49,15 +49,15 @@ describe('keystores and truststores', { skip: !hasOpenssl3 && 'needs OpenSSL 3' 
   function load(...lines: string[]) {
     const keystore = [`ssl.keystore.location=${path('keystore.pem')}`];
     const isInline = lines.some((line) => line.startsWith('ssl.keystore.key='));
-    const { settings, problems } = brokerSettingsFrom(
+    const { config, errors } = parseBrokerConfig(
       ['listeners=SSL://:1', ...(isInline ? [] : keystore), ...lines].join('\n'),
       [],
     );
-    assert.deepEqual(problems, []);
-    const tls = settings.listeners[0]!.tls!;
+    assert.deepEqual(errors, []);
+    const tls = config.listeners[0]!.tls!;
     const read = (location: string | undefined) =>
       location === undefined ? undefined : readFileSync(location);
-    return certificatesFrom(tls, { keys: read(tls.keys.location), trusted: read(tls.trusted.location) });
+    return loadCertificates(tls, { keys: read(tls.keys.location), trusted: read(tls.trusted.location) });
   }
 
   /** Returns the negotiated cipher suite, or undefined if the listener rejects the client. */

@@ -6,8 +6,8 @@
 // - An unusable store is reported here, before a client connects. Errors contain no keys or passwords.
 import { constants, X509Certificate } from 'node:crypto';
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
-import { loadKeystore, loadTruststore, unusable } from '@moldau/runtime/node/key-stores.ts';
-import type { TlsSettings } from '../../settings/tls-settings.ts';
+import { loadKeystore, loadTruststore, toCertificateError } from '@moldau/runtime/node/key-stores.ts';
+import type { TlsConfig } from '../../settings/tls-settings.ts';
 
 export { CertificateError } from '@moldau/runtime/node/key-stores.ts';
 
@@ -29,10 +29,10 @@ const DEFAULT_CIPHERS = `TLS_AES_128_GCM_SHA256:${constants.defaultCipherList}`;
 const loadJks = () => import('jks-js');
 
 /** @throws CertificateError (rejects) */
-export async function certificatesFrom(settings: TlsSettings, files: StoreFiles): Promise<Certificates> {
-  const keys = await loadKeystore(settings.keys, files.keys, loadJks);
-  const ca = await loadTruststore(settings.trusted, files.trusted, loadJks);
-  const { protocols, cipherSuites } = settings;
+export async function loadCertificates(config: TlsConfig, files: StoreFiles): Promise<Certificates> {
+  const keys = await loadKeystore(config.keys, files.keys, loadJks);
+  const ca = await loadTruststore(config.trusted, files.trusted, loadJks);
+  const { protocols, cipherSuites } = config;
   // Without a TLS 1.3 suite in the list, OpenSSL would offer its default ones.
   const hasTls13Suite =
     cipherSuites.length === 0 || cipherSuites.some((name) => /^TLS_(?!.*_WITH_)/.test(name));
@@ -51,7 +51,7 @@ export async function certificatesFrom(settings: TlsSettings, files: StoreFiles)
     });
     return { context, validUntilMs: validUntil(context, keys.cert) };
   } catch (error) {
-    throw unusable(settings.keys, error);
+    throw toCertificateError(config.keys, error);
   }
 }
 

@@ -7,9 +7,9 @@
 // The string lists the name components in the reverse of their order in the certificate. The certificate's
 // signature has been verified, but its content is still untrusted, so any malformed input throws.
 
-interface Element {
+interface DerElement {
   readonly tag: number;
-  readonly whole: Uint8Array;
+  readonly encoded: Uint8Array;
   readonly content: Uint8Array;
 }
 
@@ -32,7 +32,7 @@ const KEYWORDS: Readonly<Record<string, string>> = {
   '0.9.2342.19200300.100.1.25': 'DC',
 };
 /** Encodings by ASN.1 string tag: UTF8String, PrintableString, IA5String, T61String and BMPString. */
-const TEXTS: ReadonlyMap<number, BufferEncoding> = new Map([
+const STRING_ENCODINGS: ReadonlyMap<number, BufferEncoding> = new Map([
   [0x0c, 'utf8'],
   [0x13, 'latin1'],
   [0x16, 'latin1'],
@@ -45,42 +45,42 @@ const TEXTS: ReadonlyMap<number, BufferEncoding> = new Map([
  *
  * @throws RangeError if the certificate is malformed
  */
-export function subjectOf(certificate: Uint8Array): string {
-  const [whole] = elements(certificate);
-  const [body] = elements(contentOf(whole, SEQUENCE));
-  const fields = elements(contentOf(body, SEQUENCE));
+export function readSubject(certificate: Uint8Array): string {
+  const [root] = parseElements(certificate);
+  const [body] = parseElements(expectContent(root, SEQUENCE));
+  const fields = parseElements(expectContent(body, SEQUENCE));
   const subject = fields[fields[0]?.tag === VERSION ? 5 : 4];
-  return elements(contentOf(subject, SEQUENCE))
+  return parseElements(expectContent(subject, SEQUENCE))
     .toReversed()
     .map((set) =>
-      elements(contentOf(set, SET))
-        .map((pair) => attribute(elements(contentOf(pair, SEQUENCE))))
+      parseElements(expectContent(set, SET))
+        .map((pair) => formatAttribute(parseElements(expectContent(pair, SEQUENCE))))
         .join('+'),
     )
     .join(',');
 }
 
-function attribute([type, value]: readonly Element[]): string {
+function formatAttribute([type, value]: readonly DerElement[]): string {
   if (value === undefined) throw new RangeError('a subject attribute has no value');
-  const numbers = objectId(contentOf(type, OID));
-  const keyword = KEYWORDS[numbers];
-  const encoding = TEXTS.get(value.tag);
+  const oid = decodeOid(expectContent(type, OID));
+  const keyword = KEYWORDS[oid];
+  const encoding = STRING_ENCODINGS.get(value.tag);
   if (keyword === undefined || encoding === undefined)
-    return `${keyword ?? numbers}=#${Buffer.from(value.whole).toString('hex')}`;
+    return `${keyword ?? oid}=#${Buffer.from(value.encoded).toString('hex')}`;
   const bytes = Buffer.from(value.content);
-  return `${keyword}=${escaped((encoding === 'utf16le' ? swapped(bytes) : bytes).toString(encoding))}`;
+  return `${keyword}=${escapeValue((encoding === 'utf16le' ? swapBytes(bytes) : bytes).toString(encoding))}`;
 }
 
 /** Java also escapes `=` and `#` anywhere, and every leading and trailing space. ACLs depend on the exact form. */
-const escaped = (text: string): string =>
+const escapeValue = (text: string): string =>
   text.replaceAll(/[,=+<>#;"\\]|(?<=^[ \r]*)[ \r]|[ \r](?=[ \r]*$)/g, '\\$&').replaceAll('\0', '\\00');
 
-function swapped(bytes: Buffer): Buffer {
+function swapBytes(bytes: Buffer): Buffer {
   if (bytes.length % 2 !== 0) throw new RangeError('a BMPString has an odd number of bytes');
   return bytes.swap16();
 }
 
-function objectId(bytes: Uint8Array): string {
+function decodeOid(bytes: Uint8Array): string {
   const parts: number[] = [];
   let part = 0;
   for (const byte of bytes) {
@@ -93,13 +93,13 @@ function objectId(bytes: Uint8Array): string {
   return parts.join('.');
 }
 
-function contentOf(element: Element | undefined, tag: number): Uint8Array {
+function expectContent(element: DerElement | undefined, tag: number): Uint8Array {
   if (element?.tag !== tag) throw new RangeError(`expected DER tag ${tag} in the certificate`);
   return element.content;
 }
 
-function elements(bytes: Uint8Array): readonly Element[] {
-  const found: Element[] = [];
+function parseElements(bytes: Uint8Array): readonly DerElement[] {
+  const found: DerElement[] = [];
   let at = 0;
   while (at < bytes.length) {
     const tag = bytes[at] as number;
@@ -114,7 +114,7 @@ function elements(bytes: Uint8Array): readonly Element[] {
     if (start + length > bytes.length) throw new RangeError('a DER element is longer than its container');
     found.push({
       tag,
-      whole: bytes.subarray(at, start + length),
+      encoded: bytes.subarray(at, start + length),
       content: bytes.subarray(start, start + length),
     });
     at = start + length;

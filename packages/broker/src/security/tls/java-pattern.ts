@@ -84,8 +84,8 @@ class Translator {
   }
 
   #fail(): never {
-    const place = this.#rest === '' ? 'at its end' : `before "${this.#rest}"`;
-    throw new SyntaxError(`the pattern is invalid or uses an unsupported construct ${place}`);
+    const position = this.#rest === '' ? 'at its end' : `before "${this.#rest}"`;
+    throw new SyntaxError(`the pattern is invalid or uses an unsupported construct ${position}`);
   }
 
   #alternatives(): string {

@@ -10,22 +10,22 @@ import type { Clock, Disk } from '@moldau/runtime';
 import { NodeNetwork } from '@moldau/runtime/node/node-network.ts';
 import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
 import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
-import { replaceWhole } from '@moldau/runtime/small-files.ts';
-import { testAuthority, type TestCertificate } from '@moldau/runtime/testing/test-certificates.ts';
-import { brokerSettingsFrom } from '../../settings/broker-settings.ts';
-import type { TlsSettings } from '../../settings/tls-settings.ts';
+import { replaceFileAtomically } from '@moldau/runtime/small-files.ts';
+import { createTestCa, type TestCertificate } from '@moldau/runtime/testing/test-certificates.ts';
+import { parseBrokerConfig } from '../../settings/broker-settings.ts';
+import type { TlsConfig } from '../../settings/tls-settings.ts';
 import { recordingLogger } from '../../testing/recording-logger.ts';
-import { certificatesFrom } from './certificate-store.ts';
-import { CHECK_MS, ListenerCertificates } from './listener-certificates.ts';
+import { loadCertificates } from './certificate-store.ts';
+import { RELOAD_INTERVAL_MS, ListenerCertificates } from './listener-certificates.ts';
 
-const authority = testAuthority();
-const options = { skip: authority === undefined && 'needs openssl' };
+const ca = createTestCa();
+const options = { skip: ca === undefined && 'needs openssl' };
 const hasKeytool = spawnSync('keytool', ['-help'], { stdio: 'ignore' }).status === 0;
 
-function settingsOf(...sets: string[]): TlsSettings {
-  const { settings, problems } = brokerSettingsFrom('', ['listeners=SSL://:1', ...sets]);
-  assert.deepEqual(problems, []);
-  return settings.listeners[0]!.tls!;
+function tlsConfig(...overrides: string[]): TlsConfig {
+  const { config, errors } = parseBrokerConfig('', ['listeners=SSL://:1', ...overrides]);
+  assert.deepEqual(errors, []);
+  return config.listeners[0]!.tls!;
 }
 
 const pem = ({ key, cert }: TestCertificate): Buffer => Buffer.from(key + cert);
@@ -40,21 +40,21 @@ test(
     await scheduler.run(
       (async () => {
         const disk: Disk = new SimulatedDisk({ scheduler });
-        const write = (bytes: Buffer) => replaceWhole(disk, '/store.pem', bytes);
-        const pass = (ms: number) => new Promise<void>((resolve) => scheduler.clock.setTimer(ms, resolve));
-        await write(pem(authority!.sign('/CN=a')));
-        const settings = settingsOf('ssl.keystore.type=PEM', 'ssl.keystore.location=/store.pem');
-        const surroundings = { disk, clock: scheduler.clock, logger: recordingLogger(logged) };
-        const certificates = await ListenerCertificates.open('SSL', () => settings, surroundings);
+        const write = (bytes: Buffer) => replaceFileAtomically(disk, '/store.pem', bytes);
+        const sleep = (ms: number) => new Promise<void>((resolve) => scheduler.clock.setTimer(ms, resolve));
+        await write(pem(ca!.sign('/CN=a')));
+        const config = tlsConfig('ssl.keystore.type=PEM', 'ssl.keystore.location=/store.pem');
+        const deps = { disk, clock: scheduler.clock, logger: recordingLogger(logged) };
+        const certificates = await ListenerCertificates.open('SSL', () => config, deps);
         const first = certificates.context;
-        await pass(2 * CHECK_MS);
+        await sleep(2 * RELOAD_INTERVAL_MS);
         assert.equal(certificates.context, first);
-        await write(Buffer.from(authority!.sign('/CN=b').key + authority!.sign('/CN=b').cert));
-        await pass(3 * CHECK_MS);
+        await write(Buffer.from(ca!.sign('/CN=b').key + ca!.sign('/CN=b').cert));
+        await sleep(3 * RELOAD_INTERVAL_MS);
         assert.equal(certificates.context, first);
         assert.equal(logged.filter((line) => line.includes('failed to reload')).length, 1, logged.join('\n'));
-        await write(pem(authority!.sign('/CN=c')));
-        await pass(2 * CHECK_MS);
+        await write(pem(ca!.sign('/CN=c')));
+        await sleep(2 * RELOAD_INTERVAL_MS);
         assert.notEqual(certificates.context, first);
         certificates.close();
       })(),
@@ -68,9 +68,9 @@ test('warns once a day about a certificate near expiry', options, async () => {
   const logged: string[] = [];
   await scheduler.run(
     (async () => {
-      const { cert, key } = authority!.sign('/CN=a', 9000);
-      const settings = settingsOf(`ssl.keystore.certificate.chain=${cert}`, `ssl.keystore.key=${key}`);
-      const { validUntilMs } = await certificatesFrom(settings, { keys: undefined, trusted: undefined });
+      const { cert, key } = ca!.sign('/CN=a', 9000);
+      const config = tlsConfig(`ssl.keystore.certificate.chain=${cert}`, `ssl.keystore.key=${key}`);
+      const { validUntilMs } = await loadCertificates(config, { keys: undefined, trusted: undefined });
       let nowMs = validUntilMs - 15 * DAY_MS;
       const { clock: real } = scheduler;
       const clock: Clock = {
@@ -80,11 +80,11 @@ test('warns once a day about a certificate near expiry', options, async () => {
         defer: (callback) => real.defer(callback),
       };
       const disk = new SimulatedDisk({ scheduler });
-      const surroundings = { disk, clock, logger: recordingLogger(logged) };
-      const certificates = await ListenerCertificates.open('SSL', () => settings, surroundings);
+      const deps = { disk, clock, logger: recordingLogger(logged) };
+      const certificates = await ListenerCertificates.open('SSL', () => config, deps);
       const warnings: number[] = [];
       for (let hours = 0; hours < 60; hours += 12) {
-        await new Promise<void>((resolve) => real.setTimer(2 * CHECK_MS, resolve));
+        await new Promise<void>((resolve) => real.setTimer(2 * RELOAD_INTERVAL_MS, resolve));
         warnings.push(logged.length);
         nowMs += DAY_MS / 2;
       }
@@ -96,36 +96,36 @@ test('warns once a day about a certificate near expiry', options, async () => {
 });
 
 test('loads a PKCS12 keystore, and rejects invalid stores without leaking secrets', options, async () => {
-  const own = authority!.sign('/CN=a');
+  const own = ca!.sign('/CN=a');
   const type = 'ssl.keystore.type=PKCS12';
-  const settings = settingsOf(type, 'ssl.keystore.location=/s.p12', 'ssl.keystore.password=planted');
+  const config = tlsConfig(type, 'ssl.keystore.location=/s.p12', 'ssl.keystore.password=planted');
   const trusted = undefined;
-  const keys = authority!.store(own, 'planted');
-  const { validUntilMs } = await certificatesFrom(settings, { keys, trusted });
+  const keys = ca!.toPkcs12(own, 'planted');
+  const { validUntilMs } = await loadCertificates(config, { keys, trusted });
   assert.ok(validUntilMs > Date.now());
-  const refused = (wrong: Uint8Array, said: RegExp): Promise<void> =>
-    assert.rejects(certificatesFrom(settings, { keys: wrong, trusted }), (error: Error) => {
-      assert.match(error.message, said);
+  const assertRejected = (invalid: Uint8Array, expected: RegExp): Promise<void> =>
+    assert.rejects(loadCertificates(config, { keys: invalid, trusted }), (error: Error) => {
+      assert.match(error.message, expected);
       assert.doesNotMatch(`${error.stack}${JSON.stringify(error)}`, /planted|PRIVATE KEY-----\n/);
       return true;
     });
-  await refused(authority!.store(own, 'another'), /s\.p12 cannot be used/);
-  await refused(
+  await assertRejected(ca!.toPkcs12(own, 'another'), /s\.p12 cannot be used/);
+  await assertRejected(
     Buffer.from([0xfe, 0xed, 0xfe, 0xed, 0, 0, 0, 9]),
     /s\.p12 cannot be read as a Java keystore/,
   );
-  await refused(Buffer.from(own.cert), /must contain a private key/);
+  await assertRejected(Buffer.from(own.cert), /must contain a private key/);
 });
 
 test(
   'loads keystores and truststores created by keytool',
   { skip: !hasKeytool && 'needs keytool' },
   async (t) => {
-    const folder = mkdtempSync(join(tmpdir(), 'moldau-jks-'));
-    t.after(() => rmSync(folder, { recursive: true }));
+    const directory = mkdtempSync(join(tmpdir(), 'moldau-jks-'));
+    t.after(() => rmSync(directory, { recursive: true }));
     const password = ['-storepass', 'planted'];
     const keytool = (...args: string[]): void => {
-      execFileSync('keytool', [...args, ...password, '-noprompt'], { cwd: folder, stdio: 'ignore' });
+      execFileSync('keytool', [...args, ...password, '-noprompt'], { cwd: directory, stdio: 'ignore' });
     };
     for (const [algorithm, type] of [
       ['RSA', 'JKS'],
@@ -148,18 +148,18 @@ test(
       );
       keytool('-exportcert', '-alias', 'a', '-keystore', own, '-file', 'a.der');
       keytool('-importcert', '-alias', 'ca', '-file', 'a.der', '-keystore', trusted, '-storetype', type);
-      const settings = settingsOf(
+      const config = tlsConfig(
         ...['ssl.keystore', 'ssl.truststore'].flatMap((name) => [
           `${name}.location=/s`,
           `${name}.password=planted`,
         ]),
       );
       const files = {
-        keys: readFileSync(join(folder, own)),
-        trusted: readFileSync(join(folder, trusted)),
+        keys: readFileSync(join(directory, own)),
+        trusted: readFileSync(join(directory, trusted)),
       };
-      assert.ok((await certificatesFrom(settings, files)).validUntilMs > Date.now(), own);
-      await assert.rejects(certificatesFrom(settings, { ...files, trusted: files.trusted.subarray(0, 90) }), {
+      assert.ok((await loadCertificates(config, files)).validUntilMs > Date.now(), own);
+      await assert.rejects(loadCertificates(config, { ...files, trusted: files.trusted.subarray(0, 90) }), {
         name: 'CertificateError',
       });
     }
@@ -171,9 +171,9 @@ async function withClient(
   maxVersion: SecureVersion,
   use: (client: TLSSocket) => Promise<void>,
 ): Promise<void> {
-  const settings = settingsOf('ssl.keystore.type=PEM', 'ssl.keystore.location=/store.pem');
-  const { context } = await certificatesFrom(settings, {
-    keys: pem(authority!.sign('/CN=server')),
+  const config = tlsConfig('ssl.keystore.type=PEM', 'ssl.keystore.location=/store.pem');
+  const { context } = await loadCertificates(config, {
+    keys: pem(ca!.sign('/CN=server')),
     trusted: undefined,
   });
   const silent = { data: () => {}, drain: () => {}, closed: () => {} };
@@ -181,7 +181,7 @@ async function withClient(
     context: () => context,
     clientAuth: 'none',
   });
-  const client = connect({ ...listener.address, ca: authority!.cert, maxVersion });
+  const client = connect({ ...listener.address, ca: ca!.cert, maxVersion });
   try {
     await once(client, 'secureConnect');
     await use(client);
@@ -196,11 +196,11 @@ test(
   options,
   () =>
     withClient('TLSv1.2', async (client) => {
-      const answer = await new Promise<string>((resolve) => {
+      const outcome = await new Promise<string>((resolve) => {
         client.on('error', (error) => resolve(error.message));
         client.renegotiate({}, () => resolve('renegotiated'));
       });
-      assert.match(answer, /no renegotiation/);
+      assert.match(outcome, /no renegotiation/);
     }),
 );
 

@@ -6,73 +6,73 @@
 // - The listener always has a loadable certificate.
 // - A certificate that is near expiry is reported once a day.
 import type { Clock, Disk, Timer } from '@moldau/runtime';
-import { readWhole } from '@moldau/runtime/small-files.ts';
+import { readFileIfExists } from '@moldau/runtime/small-files.ts';
 import type { SecureContext } from 'node:tls';
 import { isDeepStrictEqual } from 'node:util';
-import type { TlsSettings } from '../../settings/tls-settings.ts';
+import type { TlsConfig } from '../../settings/tls-settings.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import {
   CertificateError,
-  certificatesFrom,
+  loadCertificates,
   type Certificates,
   type StoreFiles,
 } from './certificate-store.ts';
 
-export const CHECK_MS = 10_000;
+export const RELOAD_INTERVAL_MS = 10_000;
 const DAY_MS = 86_400_000;
 /** Warnings start this long before the certificate expires. */
 const WARN_BEFORE_MS = 14 * DAY_MS;
 
-export interface CertificateSurroundings {
+export interface CertificateDeps {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-interface Tried {
-  readonly settings: TlsSettings;
+interface LoadAttempt {
+  readonly config: TlsConfig;
   readonly files: StoreFiles;
 }
 
 export class ListenerCertificates {
   readonly #listener: string;
   /** Returns the current TLS config. */
-  readonly #settings: () => TlsSettings;
-  readonly #surroundings: CertificateSurroundings;
-  #tried: Tried;
+  readonly #config: () => TlsConfig;
+  readonly #deps: CertificateDeps;
+  #lastAttempt: LoadAttempt;
   #current: Certificates;
   /** The last reload error, so that it is logged only once. */
-  #refusal: string | undefined;
+  #lastError: string | undefined;
   #timer: Timer | undefined;
   #warnedMs = -Infinity;
   #closed = false;
 
   private constructor(
     listener: string,
-    settings: () => TlsSettings,
-    surroundings: CertificateSurroundings,
-    tried: Tried,
+    config: () => TlsConfig,
+    deps: CertificateDeps,
+    lastAttempt: LoadAttempt,
     current: Certificates,
   ) {
     this.#listener = listener;
-    this.#settings = settings;
-    this.#surroundings = surroundings;
-    this.#tried = tried;
+    this.#config = config;
+    this.#deps = deps;
+    this.#lastAttempt = lastAttempt;
     this.#current = current;
-    this.#warnBeforeEnd();
-    this.#watch();
+    this.#warnIfExpiring();
+    this.#scheduleReload();
   }
 
   /** @throws CertificateError if the certificates cannot be loaded */
   static async open(
     listener: string,
-    settings: () => TlsSettings,
-    surroundings: CertificateSurroundings,
+    config: () => TlsConfig,
+    deps: CertificateDeps,
   ): Promise<ListenerCertificates> {
-    const now = settings();
-    const files = await readFiles(now, surroundings.disk);
-    const current = await certificatesFrom(now, files);
-    return new ListenerCertificates(listener, settings, surroundings, { settings: now, files }, current);
+    const initialConfig = config();
+    const files = await readFiles(initialConfig, deps.disk);
+    const current = await loadCertificates(initialConfig, files);
+    return new ListenerCertificates(listener, config, deps, { config: initialConfig, files }, current);
   }
 
   get context(): SecureContext {
@@ -84,26 +84,26 @@ export class ListenerCertificates {
     this.#timer?.cancel();
   }
 
-  #watch(): void {
+  #scheduleReload(): void {
     if (this.#closed) return;
-    this.#timer = this.#surroundings.clock.setTimer(CHECK_MS, () => {
-      void this.#renew().then(() => this.#watch());
+    this.#timer = this.#deps.clock.setTimer(RELOAD_INTERVAL_MS, () => {
+      void this.#reload().then(() => this.#scheduleReload());
     });
   }
 
-  async #renew(): Promise<void> {
-    const { disk, logger } = this.#surroundings;
-    const settings = this.#settings();
+  async #reload(): Promise<void> {
+    const { disk, logger } = this.#deps;
+    const config = this.#config();
     const listener = this.#listener;
     try {
-      const files = await readFiles(settings, disk);
-      const before = this.#tried;
-      if (isDeepStrictEqual({ settings, files }, before)) {
-        this.#warnBeforeEnd();
+      const files = await readFiles(config, disk);
+      const previous = this.#lastAttempt;
+      if (isDeepStrictEqual({ config, files }, previous)) {
+        this.#warnIfExpiring();
         return;
       }
-      this.#tried = { settings, files };
-      this.#current = await certificatesFrom(settings, files);
+      this.#lastAttempt = { config, files };
+      this.#current = await loadCertificates(config, files);
       this.#warnedMs = -Infinity;
       logger.info(
         { event: 'tls.certificates_reloaded', listener, validUntil: new Date(this.#current.validUntilMs) },
@@ -111,17 +111,17 @@ export class ListenerCertificates {
       );
     } catch (error) {
       const reason = (error as Error).message;
-      if (this.#refusal === reason) return;
-      this.#refusal = reason;
+      if (this.#lastError === reason) return;
+      this.#lastError = reason;
       logger.warn({ event: 'tls.certificate_reload_failed', listener, reason }, 'failed to reload TLS certificates, keeping the previous ones');
       return;
     }
-    this.#refusal = undefined;
-    this.#warnBeforeEnd();
+    this.#lastError = undefined;
+    this.#warnIfExpiring();
   }
 
-  #warnBeforeEnd(): void {
-    const { clock, logger } = this.#surroundings;
+  #warnIfExpiring(): void {
+    const { clock, logger } = this.#deps;
     const { validUntilMs } = this.#current;
     const nowMs = clock.now();
     if (validUntilMs - nowMs > WARN_BEFORE_MS || nowMs - this.#warnedMs < DAY_MS) return;
@@ -133,10 +133,10 @@ export class ListenerCertificates {
   }
 }
 
-async function readFiles({ keys, trusted }: TlsSettings, disk: Disk): Promise<StoreFiles> {
+async function readFiles({ keys, trusted }: TlsConfig, disk: Disk): Promise<StoreFiles> {
   const read = async (path: string | undefined): Promise<Uint8Array | undefined> => {
     if (path === undefined) return undefined;
-    const bytes = await readWhole(disk, path);
+    const bytes = await readFileIfExists(disk, path);
     if (bytes === undefined)
       throw new CertificateError(`The TLS store file ${path} does not exist. Check the keystore and truststore locations.`);
     return bytes;

@@ -14,7 +14,7 @@ export type PrincipalMapping = (subject: string) => string | undefined;
 const RULE = /\s*(?:(DEFAULT)|RULE:((?:\\.|[^\\/])*)\/((?:\\.|[^\\/])*)\/([LU]?))?\s*(?:,\s*|$)/y;
 
 /** @throws SyntaxError if a rule is invalid */
-export function principalMapping(text: string): PrincipalMapping {
+export function compilePrincipalMapping(text: string): PrincipalMapping {
   const rules: PrincipalMapping[] = [];
   for (let at = 0; at < text.length; at = RULE.lastIndex) {
     RULE.lastIndex = at;

@@ -1,45 +1,45 @@
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
 import { test } from 'node:test';
-import { testAuthority } from '@moldau/runtime/testing/test-certificates.ts';
-import { subjectOf } from './distinguished-name.ts';
-import { principalMapping } from './principal-mapping.ts';
+import { createTestCa } from '@moldau/runtime/testing/test-certificates.ts';
+import { readSubject } from './distinguished-name.ts';
+import { compilePrincipalMapping } from './principal-mapping.ts';
 
-const authority = testAuthority();
+const ca = createTestCa();
 
 test(
   'formats the certificate subject as Java does',
-  { skip: authority === undefined && 'needs openssl' },
+  { skip: ca === undefined && 'needs openssl' },
   () => {
-    const nameOf = (subject: string): string =>
-      subjectOf(new X509Certificate(authority!.sign(subject).cert).raw);
+    const formatSubject = (subject: string): string =>
+      readSubject(new X509Certificate(ca!.sign(subject).cert).raw);
     assert.equal(
-      nameOf('/C=DE/ST=Berlin/O=Example, Inc./OU=Shop/CN=al'),
+      formatSubject('/C=DE/ST=Berlin/O=Example, Inc./OU=Shop/CN=al'),
       'CN=al,OU=Shop,O=Example\\, Inc.,ST=Berlin,C=DE',
     );
-    assert.equal(nameOf('/CN=#Jürgen /UID=u1'), 'UID=u1,CN=\\#Jürgen\\ ');
-    assert.equal(nameOf('/CN=a/emailAddress=a@b'), '1.2.840.113549.1.9.1=#1603614062,CN=a');
+    assert.equal(formatSubject('/CN=#Jürgen /UID=u1'), 'UID=u1,CN=\\#Jürgen\\ ');
+    assert.equal(formatSubject('/CN=a/emailAddress=a@b'), '1.2.840.113549.1.9.1=#1603614062,CN=a');
   },
 );
 
 test(
   'a truncated certificate throws at any length',
-  { skip: authority === undefined && 'needs openssl' },
+  { skip: ca === undefined && 'needs openssl' },
   () => {
-    const der = new X509Certificate(authority!.cert).raw;
+    const der = new X509Certificate(ca!.cert).raw;
     for (let length = 0; length < der.length; length += 7)
-      assert.throws(() => subjectOf(der.subarray(0, length)), RangeError);
+      assert.throws(() => readSubject(der.subarray(0, length)), RangeError);
   },
 );
 
 test('the first rule that matches the whole subject determines the user', () => {
-  const user = principalMapping(
+  const mapping = compilePrincipalMapping(
     'RULE:^CN=(.*?),OU=(Shop|Store).*$/$1@$2/L, RULE:CN=([^,]+),O=x\\/y/$1/U,DEFAULT',
   );
-  assert.equal(user('CN=Al,OU=Shop,O=Example'), 'al@shop');
-  assert.equal(user('CN=Bo,O=x/y'), 'BO');
-  assert.equal(user('CN=Bo,O=x/y,C=DE'), 'CN=Bo,O=x/y,C=DE');
-  assert.equal(principalMapping('RULE:CN=a/b/')('CN=c'), undefined);
-  assert.throws(() => principalMapping('RULE:a/b'), SyntaxError);
-  assert.throws(() => principalMapping('DEFAULT,nonsense'), SyntaxError);
+  assert.equal(mapping('CN=Al,OU=Shop,O=Example'), 'al@shop');
+  assert.equal(mapping('CN=Bo,O=x/y'), 'BO');
+  assert.equal(mapping('CN=Bo,O=x/y,C=DE'), 'CN=Bo,O=x/y,C=DE');
+  assert.equal(compilePrincipalMapping('RULE:CN=a/b/')('CN=c'), undefined);
+  assert.throws(() => compilePrincipalMapping('RULE:a/b'), SyntaxError);
+  assert.throws(() => compilePrincipalMapping('DEFAULT,nonsense'), SyntaxError);
 });

@@ -10,15 +10,15 @@ import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { MetadataChange } from '../../image/change.ts';
 import type { DelegationToken } from '../../image/delegation-token.ts';
 import type { MetadataImage } from '../../image/image.ts';
-import type { TokenSettings } from '../../settings/token-settings.ts';
+import type { DelegationTokenConfig } from '../../settings/token-settings.ts';
 
 /** Size of the cluster's token pool, in slots. A token with names of usual length takes one slot. */
 export const MAX_TOKENS = 10_000;
 /** Slots that one requester may hold. */
-export const MAX_TOKENS_OF_ONE = 1000;
+export const MAX_SLOTS_PER_REQUESTER = 1000;
 /** Valid tokens cannot be evicted, so the end of the pool is reserved for requesters that hold few slots. */
 export const RESERVED_TOKENS = 2000;
-export const MAX_RESERVED_TOKENS_OF_ONE = 5;
+export const MAX_RESERVED_SLOTS_PER_REQUESTER = 5;
 export const MAX_RENEWERS = 100;
 /** A token takes one slot for every so many characters in the names of its principals. */
 const SLOT_CHARACTERS = 512;
@@ -28,10 +28,10 @@ const MAX_NAMES_LENGTH = 32_767;
 export interface TokenDecision {
   readonly changes: readonly MetadataChange[];
   /** The token after the change, or the error. */
-  readonly answer: DelegationToken | ErrorCode;
+  readonly response: DelegationToken | ErrorCode;
 }
 
-export type Lifetimes = Pick<TokenSettings, 'maxLifetimeMs' | 'expiryMs'>;
+export type Lifetimes = Pick<DelegationTokenConfig, 'maxLifetimeMs' | 'expiryMs'>;
 
 type TokenRequest = Pick<DelegationToken, 'id' | 'owner' | 'requester' | 'renewers'>;
 
@@ -49,19 +49,19 @@ export function createToken(
 ): TokenDecision {
   const all = [...image.delegationTokens.values()];
   const valid = all.filter((token) => isValid(token, expiryNowMs));
-  if (!fits(request, valid)) return { changes: [], answer: ErrorCode.POLICY_VIOLATION };
-  const maxMs = later(nowMs, shorter(maxLifetimeMs, lifetimes.maxLifetimeMs));
-  const expiresMs = Math.min(maxMs, later(nowMs, lifetimes.expiryMs));
+  if (!fits(request, valid)) return { changes: [], response: ErrorCode.POLICY_VIOLATION };
+  const maxMs = addSaturating(nowMs, capPeriod(maxLifetimeMs, lifetimes.maxLifetimeMs));
+  const expiresMs = Math.min(maxMs, addSaturating(nowMs, lifetimes.expiryMs));
   const token = { ...request, issuedMs: nowMs, expiresMs, maxMs };
   const removed = all.filter((each) => !isValid(each, expiryNowMs)).map(({ id }) => id);
-  return { changes: [{ kind: 'delegation-tokens-changed', added: [token], removed }], answer: token };
+  return { changes: [{ kind: 'delegation-tokens-changed', added: [token], removed }], response: token };
 }
 
 function fits(request: TokenRequest, valid: readonly DelegationToken[]): boolean {
   if (request.renewers.length > MAX_RENEWERS || namesLength(request) > MAX_NAMES_LENGTH) return false;
   const total = slots([request, ...valid]);
   const own = slots([request, ...valid.filter(({ requester }) => requester === request.requester)]);
-  const ownLimit = total > MAX_TOKENS - RESERVED_TOKENS ? MAX_RESERVED_TOKENS_OF_ONE : MAX_TOKENS_OF_ONE;
+  const ownLimit = total > MAX_TOKENS - RESERVED_TOKENS ? MAX_RESERVED_SLOTS_PER_REQUESTER : MAX_SLOTS_PER_REQUESTER;
   return total <= MAX_TOKENS && own <= ownLimit;
 }
 
@@ -83,7 +83,7 @@ export function renewToken(
   const token = id === undefined ? undefined : image.delegationTokens.get(id);
   if (token === undefined) return failed(ErrorCode.DELEGATION_TOKEN_NOT_FOUND);
   if (!isOwnerOrRenewer(token, principal)) return failed(ErrorCode.DELEGATION_TOKEN_OWNER_MISMATCH);
-  return setExpiry(token, later(nowMs, shorter(periodMs, expiryMs)), nowMs);
+  return setExpiry(token, addSaturating(nowMs, capPeriod(periodMs, expiryMs)), nowMs);
 }
 
 /**
@@ -103,10 +103,10 @@ export function expireToken(
   const mayExtend = isOwnerOrRenewer(token, principal);
   if (!mayExtend && !isAdministrator) return failed(ErrorCode.DELEGATION_TOKEN_OWNER_MISMATCH);
   if (periodMs >= 0)
-    return setExpiry(token, Math.min(later(nowMs, periodMs), mayExtend ? Infinity : token.expiresMs), nowMs);
+    return setExpiry(token, Math.min(addSaturating(nowMs, periodMs), mayExtend ? Infinity : token.expiresMs), nowMs);
   return {
     changes: [{ kind: 'delegation-tokens-changed', added: [], removed: [token.id] }],
-    answer: { ...token, expiresMs: nowMs },
+    response: { ...token, expiresMs: nowMs },
   };
 }
 
@@ -114,7 +114,7 @@ export function expireToken(
  * Removes the tokens of deleted users. That includes tokens they requested for another owner, because the
  * requester received the token's secret.
  */
-export function removeTokensOf(image: MetadataImage, users: ReadonlySet<string>): MetadataChange[] {
+export function removeTokensOfUsers(image: MetadataImage, users: ReadonlySet<string>): MetadataChange[] {
   const removed = [...image.delegationTokens.values()]
     .filter(({ owner, requester }) => users.has(owner) || users.has(requester))
     .map(({ id }) => id);
@@ -126,16 +126,16 @@ export const isValid = ({ expiresMs }: DelegationToken, nowMs: number): boolean 
 function setExpiry(token: DelegationToken, expiresMs: number, nowMs: number): TokenDecision {
   if (!isValid(token, nowMs)) return failed(ErrorCode.DELEGATION_TOKEN_EXPIRED);
   const next = { ...token, expiresMs: Math.min(token.maxMs, expiresMs) };
-  return { changes: [{ kind: 'delegation-tokens-changed', added: [next], removed: [] }], answer: next };
+  return { changes: [{ kind: 'delegation-tokens-changed', added: [next], removed: [] }], response: next };
 }
 
-const failed = (error: ErrorCode): TokenDecision => ({ changes: [], answer: error });
+const failed = (error: ErrorCode): TokenDecision => ({ changes: [], response: error });
 
 const isOwnerOrRenewer = ({ owner, renewers }: DelegationToken, principal: string): boolean =>
   principal === owner || renewers.includes(principal);
 
-const shorter = (requestedMs: number, maxMs: number): number =>
+const capPeriod = (requestedMs: number, maxMs: number): number =>
   requestedMs > 0 ? Math.min(requestedMs, maxMs) : maxMs;
 
 /** Saturates, because the configs are 64-bit values. */
-const later = (nowMs: number, ms: number): number => Math.min(nowMs + ms, Number.MAX_SAFE_INTEGER);
+const addSaturating = (nowMs: number, ms: number): number => Math.min(nowMs + ms, Number.MAX_SAFE_INTEGER);

@@ -6,20 +6,20 @@ import type { Clock, Random } from '@moldau/runtime';
 import type { DelegationToken } from '../../image/delegation-token.ts';
 import type { MetadataImage } from '../../image/image.ts';
 import type { ScramCredential } from '../../image/scram-credential.ts';
-import { credentialOf } from '../scram/alter-credentials.ts';
+import { toScramCredential } from '../scram/alter-credentials.ts';
 import { saltedPassword } from '../scram/salted-password.ts';
 import { isValid } from './change-tokens.ts';
-import { secretOf } from './token-secret.ts';
+import { computeTokenHmac } from './token-secret.ts';
 
 const ITERATIONS = 4096;
 const SALT_BYTES = 24;
 
-export interface TokenLogin {
+export interface TokenCredential {
   readonly credential: ScramCredential;
   readonly token: DelegationToken;
 }
 
-export interface TokenLoginSurroundings {
+export interface TokenCredentialDeps {
   readonly clock: Pick<Clock, 'now'>;
   readonly random: Random;
   /** Returns the current metadata image. */
@@ -27,41 +27,41 @@ export interface TokenLoginSurroundings {
   /** `delegation.token.secret.key` */
   readonly tokenKey: string | undefined;
   /** If false, hashing runs synchronously on the event loop. */
-  readonly threads: boolean;
+  readonly useThreads: boolean;
 }
 
-export class TokenLogins {
+export class TokenCredentials {
   readonly #mechanism: number;
-  readonly #surroundings: TokenLoginSurroundings;
+  readonly #deps: TokenCredentialDeps;
   /** Keyed by token object, which a renewal replaces. */
-  readonly #made = new WeakMap<DelegationToken, Promise<ScramCredential>>();
+  readonly #cache = new WeakMap<DelegationToken, Promise<ScramCredential>>();
 
-  constructor(mechanism: number, surroundings: TokenLoginSurroundings) {
+  constructor(mechanism: number, deps: TokenCredentialDeps) {
     this.#mechanism = mechanism;
-    this.#surroundings = surroundings;
+    this.#deps = deps;
   }
 
   /** Resolves to undefined if the token does not exist or has expired. */
-  async find(id: string): Promise<TokenLogin | undefined> {
-    const { clock, image, tokenKey } = this.#surroundings;
+  async find(id: string): Promise<TokenCredential | undefined> {
+    const { clock, image, tokenKey } = this.#deps;
     const token = image().delegationTokens.get(id);
     if (token === undefined || tokenKey === undefined || !isValid(token, clock.now())) return undefined;
-    let made = this.#made.get(token);
-    if (made === undefined) {
-      made = this.#make(token, tokenKey);
-      this.#made.set(token, made);
+    let derived = this.#cache.get(token);
+    if (derived === undefined) {
+      derived = this.#derive(token, tokenKey);
+      this.#cache.set(token, derived);
     }
-    return { credential: await made, token };
+    return { credential: await derived, token };
   }
 
-  async #make({ id }: DelegationToken, key: string): Promise<ScramCredential> {
-    const { random, threads } = this.#surroundings;
+  async #derive({ id }: DelegationToken, key: string): Promise<ScramCredential> {
+    const { random, useThreads } = this.#deps;
     const salting = { mechanism: this.#mechanism, iterations: ITERATIONS, salt: random.bytes(SALT_BYTES) };
-    const password = secretOf(id, key).toString('base64');
-    return credentialOf({
+    const password = computeTokenHmac(id, key).toString('base64');
+    return toScramCredential({
       name: id,
       ...salting,
-      saltedPassword: await saltedPassword(password, salting, threads),
+      saltedPassword: await saltedPassword(password, salting, useThreads),
     });
   }
 }

@@ -7,20 +7,20 @@
 import { createHmac, timingSafeEqual } from 'node:crypto';
 
 const ID_BYTES = 16;
-const PROOF_BYTES = 48;
+const MAC_BYTES = 48;
 
-export function secretOf(id: string, key: string): Buffer {
+export function computeTokenHmac(id: string, key: string): Buffer {
   const bytes = Buffer.from(id, 'base64url');
-  return Buffer.concat([bytes, createHmac('sha512', key).update(bytes).digest().subarray(0, PROOF_BYTES)]);
+  return Buffer.concat([bytes, createHmac('sha512', key).update(bytes).digest().subarray(0, MAC_BYTES)]);
 }
 
 /** Returns the token ID if the HMAC is valid for the key, else undefined. */
-export function tokenOf(secret: Uint8Array, key: string): string | undefined {
-  if (secret.length !== ID_BYTES + PROOF_BYTES) return undefined;
-  const id = idIn(secret);
-  return timingSafeEqual(secret, secretOf(id, key)) ? id : undefined;
+export function verifyTokenHmac(hmac: Uint8Array, key: string): string | undefined {
+  if (hmac.length !== ID_BYTES + MAC_BYTES) return undefined;
+  const id = extractTokenId(hmac);
+  return timingSafeEqual(hmac, computeTokenHmac(id, key)) ? id : undefined;
 }
 
 /** Extracts the token ID from an HMAC without verifying it. */
-export const idIn = (secret: Uint8Array): string =>
-  Buffer.from(secret.subarray(0, ID_BYTES)).toString('base64url');
+export const extractTokenId = (hmac: Uint8Array): string =>
+  Buffer.from(hmac.subarray(0, ID_BYTES)).toString('base64url');

@@ -3,11 +3,11 @@
 //
 // Each row has the name, type, default, valid values, update mode ('' for read-only), and 'internal' if the
 // config is described only when it is set.
-import type { DynamicScope, SettingDefinition, SettingType } from '../setting.ts';
+import type { DynamicScope, ConfigDefinition, ConfigType } from '../setting.ts';
 
 type Row = readonly [
   name: string,
-  type: SettingType,
+  type: ConfigType,
   defaultText: string | null,
   valid?: string,
   dynamic?: DynamicScope | '',
@@ -216,13 +216,13 @@ const ROWS: readonly Row[] = [
   ['unstable.feature.versions.enable', 'BOOLEAN', 'false', '', '', 'internal'],
 ];
 
-export const ACCEPTED_BROKER_SETTINGS: readonly SettingDefinition[] = ROWS.map(
+export const IGNORED_BROKER_CONFIGS: readonly ConfigDefinition[] = ROWS.map(
   ([name, type, defaultText, valid, dynamic, internal]) => ({
     name,
     type,
     default: defaultText,
     ...(valid === undefined || valid === '' ? {} : { valid }),
-    honoured: false,
+    supported: false,
     dynamic: dynamic === undefined || dynamic === '' ? 'read-only' : dynamic,
     ...(internal === undefined ? {} : { internal: true as const }),
     documentation: '',

@@ -1,12 +1,12 @@
 // The configs of a client metrics subscription (KIP-714).
-import type { SettingDefinition } from '../setting.ts';
+import type { ConfigDefinition } from '../setting.ts';
 
-export const CLIENT_METRICS_SETTINGS: readonly SettingDefinition[] = [
+export const CLIENT_METRICS_CONFIGS: readonly ConfigDefinition[] = [
   {
     name: 'interval.ms',
     type: 'INT',
     default: '300000',
-    honoured: true,
+    supported: true,
     dynamic: 'cluster-wide',
     documentation: 'How often a client pushes its metrics, in ms. The range is 100 to 3600000.',
   },
@@ -14,7 +14,7 @@ export const CLIENT_METRICS_SETTINGS: readonly SettingDefinition[] = [
     name: 'match',
     type: 'LIST',
     default: '',
-    honoured: true,
+    supported: true,
     dynamic: 'cluster-wide',
     documentation:
       'Selects the clients, as a list of `selector=regular expression`. Every expression must match ' + 'its entire value. The selectors are client_instance_id, client_id, client_software_name, ' + 'client_software_version, client_source_address and client_source_port. An empty list matches ' + 'all clients.',
@@ -23,7 +23,7 @@ export const CLIENT_METRICS_SETTINGS: readonly SettingDefinition[] = [
     name: 'metrics',
     type: 'LIST',
     default: '',
-    honoured: true,
+    supported: true,
     dynamic: 'cluster-wide',
     documentation: 'The name prefixes of the metrics that clients push. `*` selects all metrics, and an empty ' + 'list selects none.',
   },

@@ -1,13 +1,13 @@
 // Kafka's broker configs for authentication and connection limits. The SASL configs can be set for one
 // listener with the prefix `listener.name.NAME.`.
-import type { SettingDefinition } from '../setting.ts';
+import type { ConfigDefinition } from '../setting.ts';
 
-export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
+export const SECURITY_BROKER_CONFIGS: readonly ConfigDefinition[] = [
   {
     name: 'config.providers',
     type: 'LIST',
     default: '',
-    honoured: true,
+    supported: true,
     dynamic: 'cluster-wide',
     documentation:
       'Names of the providers (env, file, directory) that resolve placeholders in broker configs. Unlike in Kafka, it can be set only in the static config.',
@@ -17,7 +17,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     type: 'INT',
     default: '100',
     valid: '[0,...]',
-    honoured: true,
+    supported: true,
     dynamic: 'read-only',
     documentation: 'The delay before the broker responds to a failed authentication, in ms.',
   },
@@ -25,7 +25,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     name: 'connections.max.reauth.ms',
     type: 'LONG',
     default: '0',
-    honoured: true,
+    supported: true,
     dynamic: 'read-only',
     documentation:
       'The lifetime of a SASL session, in ms. Clients that support KIP-368 reauthenticate on the ' + 'same connection before it expires. 0 means unlimited. It can be set per listener and per ' + 'mechanism.',
@@ -35,7 +35,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     type: 'LONG',
     default: '86400000',
     valid: '[1,...]',
-    honoured: true,
+    supported: true,
     dynamic: 'read-only',
     documentation: 'The time after which a delegation token expires unless it is renewed, in ms.',
   },
@@ -44,7 +44,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     type: 'LONG',
     default: '604800000',
     valid: '[1,...]',
-    honoured: true,
+    supported: true,
     dynamic: 'read-only',
     documentation: 'The maximum lifetime of a delegation token, regardless of renewals, in ms.',
   },
@@ -52,7 +52,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     name: 'delegation.token.secret.key',
     type: 'PASSWORD',
     default: null,
-    honoured: true,
+    supported: true,
     dynamic: 'read-only',
     documentation:
       'The key from which delegation token secrets are derived. It must be the same on all brokers. ' + 'If it is not set, delegation tokens are disabled. Changing it invalidates all tokens.',
@@ -61,7 +61,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     name: 'inter.broker.listener.name',
     type: 'STRING',
     default: null,
-    honoured: true,
+    supported: true,
     dynamic: 'read-only',
     documentation:
       'The listener for requests between brokers. Default: the first listener that uses ' + 'security.inter.broker.protocol, or else the first listener.',
@@ -71,7 +71,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     type: 'INT',
     default: '2147483647',
     valid: '[0,...]',
-    honoured: true,
+    supported: true,
     dynamic: 'cluster-wide',
     documentation:
       'The maximum number of new connections per second on one broker. Further connections are ' + 'delayed. It can also be set per listener.',
@@ -80,7 +80,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     name: 'max.connections.per.ip.overrides',
     type: 'STRING',
     default: '',
-    honoured: true,
+    supported: true,
     dynamic: 'cluster-wide',
     documentation:
       'Overrides max.connections.per.ip for individual IP addresses, as comma-separated ' + 'address:number pairs. Host names are not supported.',
@@ -89,7 +89,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     name: 'sasl.enabled.mechanisms',
     type: 'LIST',
     default: 'GSSAPI',
-    honoured: true,
+    supported: true,
     dynamic: 'per-broker',
     documentation:
       'The SASL mechanisms of SASL_PLAINTEXT and SASL_SSL listeners: PLAIN, SCRAM-SHA-256, ' + 'SCRAM-SHA-512, OAUTHBEARER. It must be set, because the default, GSSAPI (Kerberos), is not ' + 'supported.',
@@ -98,7 +98,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     name: 'sasl.jaas.config',
     type: 'PASSWORD',
     default: null,
-    honoured: true,
+    supported: true,
     dynamic: 'per-broker',
     documentation:
       'The users and passwords for PLAIN, as user_NAME="PASSWORD" options of PlainLoginModule. If ' + 'there are none, PLAIN authenticates the stored SCRAM users.',
@@ -107,7 +107,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     name: 'sasl.oauthbearer.allow.unverified.audience',
     type: 'BOOLEAN',
     default: 'false',
-    honoured: true,
+    supported: true,
     dynamic: 'read-only',
     documentation:
       'Allows OAUTHBEARER without sasl.oauthbearer.expected.audience. The broker then accepts a JWT with any audience.',
@@ -116,7 +116,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     name: 'sasl.oauthbearer.allow.unverified.issuer',
     type: 'BOOLEAN',
     default: 'false',
-    honoured: true,
+    supported: true,
     dynamic: 'read-only',
     documentation:
       'Allows OAUTHBEARER without sasl.oauthbearer.expected.issuer. The broker then accepts a JWT with any issuer.',
@@ -125,7 +125,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     name: 'sasl.oauthbearer.clock.skew.seconds',
     type: 'INT',
     default: '30',
-    honoured: true,
+    supported: true,
     dynamic: 'read-only',
     documentation: 'The allowed difference between the clocks of the JWT issuer and the broker, in seconds.',
   },
@@ -133,7 +133,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     name: 'sasl.oauthbearer.expected.audience',
     type: 'LIST',
     default: '',
-    honoured: true,
+    supported: true,
     dynamic: 'read-only',
     documentation: 'The accepted audiences. A JWT must have at least one of them.',
   },
@@ -141,7 +141,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     name: 'sasl.oauthbearer.expected.issuer',
     type: 'STRING',
     default: null,
-    honoured: true,
+    supported: true,
     dynamic: 'read-only',
     documentation: 'The issuer that a JWT must have.',
   },
@@ -149,7 +149,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     name: 'sasl.oauthbearer.jwks.endpoint.refresh.ms',
     type: 'LONG',
     default: '3600000',
-    honoured: true,
+    supported: true,
     dynamic: 'read-only',
     documentation: 'How often the JWKS is reloaded, in ms.',
   },
@@ -157,7 +157,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     name: 'sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms',
     type: 'LONG',
     default: '10000',
-    honoured: true,
+    supported: true,
     dynamic: 'read-only',
     documentation: 'The minimum time between two reloads of the JWKS, in ms, regardless of the JWTs that clients send.',
   },
@@ -165,7 +165,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     name: 'sasl.oauthbearer.jwks.endpoint.url',
     type: 'STRING',
     default: null,
-    honoured: true,
+    supported: true,
     dynamic: 'read-only',
     documentation:
       'The https:// or file:// URL of the JWKS that holds the signing keys. OAUTHBEARER requires it, ' + 'because unsigned JWTs are rejected.',
@@ -174,7 +174,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     name: 'sasl.oauthbearer.sub.claim.name',
     type: 'STRING',
     default: 'sub',
-    honoured: true,
+    supported: true,
     dynamic: 'read-only',
     documentation: 'The JWT claim that holds the principal name.',
   },
@@ -182,7 +182,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     name: 'sasl.server.max.receive.size',
     type: 'INT',
     default: '524288',
-    honoured: true,
+    supported: true,
     dynamic: 'read-only',
     documentation: 'The maximum size of a request before the client has authenticated, in bytes.',
   },
@@ -191,7 +191,7 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
     type: 'STRING',
     default: 'PLAINTEXT',
     valid: '[PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL]',
-    honoured: true,
+    supported: true,
     dynamic: 'read-only',
     documentation:
       'The security protocol that selects the inter-broker listener if inter.broker.listener.name is not set.',

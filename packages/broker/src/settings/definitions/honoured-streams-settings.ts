@@ -1,27 +1,27 @@
 // Kafka's broker configs for streams groups (KIP-1071). Most are the defaults or bounds of group configs.
-import type { SettingDefinition } from '../setting.ts';
+import type { ConfigDefinition } from '../setting.ts';
 import { IN_MEMORY_DESCRIPTION_PLUGIN, STICKY_ASSIGNOR } from '../streams-group-config.ts';
 
 const row = (
   name: string,
-  initial: number,
+  defaultValue: number,
   valid: string,
   documentation: string,
-  dynamic: SettingDefinition['dynamic'] = 'read-only',
-): SettingDefinition => ({
+  dynamic: ConfigDefinition['dynamic'] = 'read-only',
+): ConfigDefinition => ({
   name: `group.streams.${name}`,
   type: 'INT',
-  default: String(initial),
+  default: String(defaultValue),
   valid,
-  honoured: true,
+  supported: true,
   dynamic,
   documentation,
 });
 
-const most = (name: string): string => `The maximum value of the group config streams.${name}.`;
-const least = (name: string): string => `The minimum value of the group config streams.${name}.`;
+const upperBoundDoc = (name: string): string => `The maximum value of the group config streams.${name}.`;
+const lowerBoundDoc = (name: string): string => `The minimum value of the group config streams.${name}.`;
 
-export const HONOURED_STREAMS_SETTINGS: readonly SettingDefinition[] = [
+export const STREAMS_BROKER_CONFIGS: readonly ConfigDefinition[] = [
   {
     ...row(
       'acceptable.recovery.lag',
@@ -36,7 +36,7 @@ export const HONOURED_STREAMS_SETTINGS: readonly SettingDefinition[] = [
     name: 'group.streams.assignors',
     type: 'LIST',
     default: STICKY_ASSIGNOR,
-    honoured: true,
+    supported: true,
     dynamic: 'read-only',
     documentation: 'Task assignors of streams groups. Only sticky is supported.',
   },
@@ -44,7 +44,7 @@ export const HONOURED_STREAMS_SETTINGS: readonly SettingDefinition[] = [
     name: 'group.streams.rack.aware.assignment.tags',
     type: 'LIST',
     default: '',
-    honoured: true,
+    supported: true,
     dynamic: 'read-only',
     documentation:
       'Client tags that every member should set. A member that lacks one gets the status MISSING_CLIENT_TAGS. As in Kafka 4.4, the sticky assignor does not use the tags.',
@@ -53,13 +53,13 @@ export const HONOURED_STREAMS_SETTINGS: readonly SettingDefinition[] = [
     name: 'group.streams.topology.description.plugin.class',
     type: 'CLASS',
     default: null,
-    honoured: true,
+    supported: true,
     dynamic: 'read-only',
     documentation: `Set it to ${IN_MEMORY_DESCRIPTION_PLUGIN} to collect topology descriptions (KIP-1331). Other classes are rejected.`,
   },
-  { ...row('max.warmup.replicas', 20, '[0,...]', most('num.warmup.replicas')), internal: true },
+  { ...row('max.warmup.replicas', 20, '[0,...]', upperBoundDoc('num.warmup.replicas')), internal: true },
   {
-    ...row('min.task.offset.interval.ms', 15_000, '[1,...]', least('task.offset.interval.ms')),
+    ...row('min.task.offset.interval.ms', 15_000, '[1,...]', lowerBoundDoc('task.offset.interval.ms')),
     internal: true,
   },
   {
@@ -90,14 +90,14 @@ export const HONOURED_STREAMS_SETTINGS: readonly SettingDefinition[] = [
     '[0,...]',
     'How long the coordinator waits for more members to join an empty streams group before it ' + 'assigns tasks, in ms.',
   ),
-  row('max.assignment.interval.ms', 15_000, '[0,...]', most('assignment.interval.ms')),
-  row('max.heartbeat.interval.ms', 15_000, '[1,...]', most('heartbeat.interval.ms')),
-  row('max.session.timeout.ms', 60_000, '[1,...]', most('session.timeout.ms')),
+  row('max.assignment.interval.ms', 15_000, '[0,...]', upperBoundDoc('assignment.interval.ms')),
+  row('max.heartbeat.interval.ms', 15_000, '[1,...]', upperBoundDoc('heartbeat.interval.ms')),
+  row('max.session.timeout.ms', 60_000, '[1,...]', upperBoundDoc('session.timeout.ms')),
   row('max.size', 2_147_483_647, '[1,...]', 'The maximum number of members of a streams group.'),
-  row('max.standby.replicas', 2, '[0,...]', most('num.standby.replicas')),
-  row('min.assignment.interval.ms', 0, '[0,...]', least('assignment.interval.ms')),
-  row('min.heartbeat.interval.ms', 5000, '[1,...]', least('heartbeat.interval.ms')),
-  row('min.session.timeout.ms', 45_000, '[1,...]', least('session.timeout.ms')),
+  row('max.standby.replicas', 2, '[0,...]', upperBoundDoc('num.standby.replicas')),
+  row('min.assignment.interval.ms', 0, '[0,...]', lowerBoundDoc('assignment.interval.ms')),
+  row('min.heartbeat.interval.ms', 5000, '[1,...]', lowerBoundDoc('heartbeat.interval.ms')),
+  row('min.session.timeout.ms', 45_000, '[1,...]', lowerBoundDoc('session.timeout.ms')),
   row(
     'num.standby.replicas',
     0,

@@ -1,30 +1,30 @@
 // Broker configs that Kafka does not have. Each limit has a name and a default here, so that an operator who
 // reaches it can raise it. To add one, add a row here and a field in broker-settings.ts.
-import type { SettingDefinition } from '../setting.ts';
+import type { ConfigDefinition } from '../setting.ts';
 
-export const MOLDAU_SETTINGS: readonly SettingDefinition[] = [
-  own(
+export const MOLDAU_CONFIGS: readonly ConfigDefinition[] = [
+  moldauConfig(
     'moldau.max.array.length',
     'INT',
     '500000',
     '[1,...]',
     'The maximum total number of array elements in one request. The broker closes a connection ' + 'that exceeds it.',
   ),
-  own(
+  moldauConfig(
     'moldau.max.described.config.bytes',
     'INT',
     '33554432',
     '[1,...]',
     'The maximum size of the configs in one DescribeConfigs response, in bytes. Resources that do ' + 'not fit get POLICY_VIOLATION.',
   ),
-  own(
+  moldauConfig(
     'moldau.memory.max.bytes',
     'LONG',
     '-1',
     '[-1,...]',
     'The maximum memory that the process uses on behalf of clients, in bytes. -1 means a quarter ' + 'of the machine\'s or container\'s memory or half of the heap, whichever is less, within 64 to ' + '512 MB.',
   ),
-  own(
+  moldauConfig(
     'moldau.max.connections.per.user',
     'INT',
     '2147483647',
@@ -32,7 +32,7 @@ export const MOLDAU_SETTINGS: readonly SettingDefinition[] = [
     'The maximum number of connections to one broker per principal that has authenticated with ' + 'SASL or a client certificate. Further connections are closed.',
   ),
   {
-    ...own(
+    ...moldauConfig(
       'moldau.cluster.deletion.grace.ms',
       'LONG',
       '86400000',
@@ -41,98 +41,98 @@ export const MOLDAU_SETTINGS: readonly SettingDefinition[] = [
     ),
     dynamic: 'cluster-wide',
   },
-  own(
+  moldauConfig(
     'moldau.cluster.gc.interval.ms',
     'INT',
     '60000',
     '[100,...,86400000]',
     'Cluster mode: the average time between two garbage collection runs of one broker.',
   ),
-  own(
+  moldauConfig(
     'moldau.max.waiting.fetches',
     'INT',
     '100000',
     '[1,...]',
     'The maximum number of Fetch requests that wait for records on one broker. Further requests ' + 'get an immediate response.',
   ),
-  own(
+  moldauConfig(
     'moldau.max.partitions',
     'INT',
     '200000',
     '[1,...]',
     'The maximum total number of partitions. CreateTopics and CreatePartitions requests that ' + 'exceed it get POLICY_VIOLATION.',
   ),
-  own(
+  moldauConfig(
     'moldau.max.partitions.per.request',
     'INT',
     '10000',
     '[1,...]',
     'The maximum number of partitions that one CreateTopics or CreatePartitions request may add.',
   ),
-  own(
+  moldauConfig(
     'moldau.transaction.max.ids.per.partition',
     'INT',
     '1000000',
     '[1,...]',
     'The maximum number of transactional ids per partition of __transaction_state. Further ids are rejected.',
   ),
-  own(
+  moldauConfig(
     'moldau.transaction.max.pending.requests',
     'INT',
     '100000',
     '[1,...]',
     'The maximum number of pending transaction requests per partition of __transaction_state.',
   ),
-  own(
+  moldauConfig(
     'moldau.group.max.groups.per.partition',
     'INT',
     '100000',
     '[1,...]',
     'The maximum number of groups per partition of __consumer_offsets. Further groups are rejected.',
   ),
-  own(
+  moldauConfig(
     'moldau.group.max.member.metadata.bytes',
     'INT',
     '1048576',
     '[1024,...]',
     'The maximum total size of the protocol names and metadata with which one member joins a group, in bytes.',
   ),
-  own(
+  moldauConfig(
     'moldau.group.max.pending.members',
     'INT',
     '10000',
     '[1,...]',
     'The maximum number of member ids per group that have been issued to clients that have not ' + 'joined with them yet.',
   ),
-  own(
+  moldauConfig(
     'moldau.group.max.pending.requests',
     'INT',
     '100000',
     '[1,...]',
     'The maximum number of pending group requests per partition of __consumer_offsets.',
   ),
-  own(
+  moldauConfig(
     'moldau.metadata.snapshot.after.bytes',
     'INT',
     '1048576',
     '[65536,...]',
     'The size of the metadata changes after which a new metadata snapshot is written, in bytes. ' + 'The changes must also be at least as large as the snapshot.',
   ),
-  own(
+  moldauConfig(
     'moldau.clock.jump.threshold.ms',
     'LONG',
     '3600000',
     '[1000,...]',
     'A forward step of the clock that is larger than this delays time-based deletion. On a single node, downtime counts as a step.',
   ),
-  own(
+  moldauConfig(
     'moldau.clock.jump.delay.ms',
     'LONG',
     '86400000',
     '[0,...]',
     'Running time for which retention, compaction and expiry ignore a forward jump of the clock. 0 trusts the clock immediately.',
   ),
-  own(
+  moldauConfig(
     'moldau.replica.replace.delay.ms',
     'LONG',
     '300000',
@@ -141,12 +141,12 @@ export const MOLDAU_SETTINGS: readonly SettingDefinition[] = [
   ),
 ];
 
-function own(
+function moldauConfig(
   name: string,
   type: 'INT' | 'LONG' | 'BOOLEAN' | 'STRING',
   defaultText: string,
   valid: string,
   documentation: string,
-): SettingDefinition {
-  return { name, type, default: defaultText, valid, honoured: true, dynamic: 'read-only', documentation };
+): ConfigDefinition {
+  return { name, type, default: defaultText, valid, supported: true, dynamic: 'read-only', documentation };
 }

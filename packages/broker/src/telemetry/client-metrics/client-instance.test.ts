@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { errorName } from '@moldau/protocol';
-import { ClientInstance, type Push } from './client-instance.ts';
+import { ClientInstance, type PushInfo } from './client-instance.ts';
 
-const TASK = { subscriptionId: 7, metrics: ['*'], pushIntervalMs: 1000 };
+const SUBSCRIPTION = { subscriptionId: 7, metrics: ['*'], pushIntervalMs: 1000 };
 const limits = { maxBytes: 100, supportsCompression: (type: number) => type <= 4 };
 
 /** One request: its time, 'get' or the fields of a push, and the expected error. */
-type Scene = readonly [at: number, what: 'ask' | Partial<Push>, answer: string];
+type ScenarioStep = readonly [at: number, request: 'get' | Partial<PushInfo>, expected: string];
 
-const scenes: Readonly<Record<string, readonly Scene[]>> = {
+const scenarios: Readonly<Record<string, readonly ScenarioStep[]>> = {
   'allows the first push immediately, then one per interval': [
-    [0, 'ask', 'NONE'],
+    [0, 'get', 'NONE'],
     [1, {}, 'NONE'],
     [500, {}, 'THROTTLING_QUOTA_EXCEEDED'],
     [1000, {}, 'THROTTLING_QUOTA_EXCEEDED'],
@@ -19,32 +19,32 @@ const scenes: Readonly<Record<string, readonly Scene[]>> = {
     [2001, {}, 'NONE'],
   ],
   'throttles an early subscription request': [
-    [0, 'ask', 'NONE'],
-    [999, 'ask', 'THROTTLING_QUOTA_EXCEEDED'],
-    [1000, 'ask', 'NONE'],
+    [0, 'get', 'NONE'],
+    [999, 'get', 'THROTTLING_QUOTA_EXCEEDED'],
+    [1000, 'get', 'NONE'],
     [1500, {}, 'NONE'],
-    [2000, 'ask', 'THROTTLING_QUOTA_EXCEEDED'],
-    [2500, 'ask', 'NONE'],
+    [2000, 'get', 'THROTTLING_QUOTA_EXCEEDED'],
+    [2500, 'get', 'NONE'],
   ],
   'allows an immediate subscription request after a stale subscription ID': [
     [0, { subscriptionId: 6 }, 'UNKNOWN_SUBSCRIPTION_ID'],
-    [1, 'ask', 'NONE'],
+    [1, 'get', 'NONE'],
     [2, {}, 'NONE'],
-    [3, 'ask', 'THROTTLING_QUOTA_EXCEEDED'],
+    [3, 'get', 'THROTTLING_QUOTA_EXCEEDED'],
   ],
   'rejects an unsupported compression type': [
-    [0, 'ask', 'NONE'],
+    [0, 'get', 'NONE'],
     [1, { compressionType: 5 }, 'UNSUPPORTED_COMPRESSION_TYPE'],
-    [2, 'ask', 'NONE'],
+    [2, 'get', 'NONE'],
     [3, { compressionType: 4 }, 'NONE'],
   ],
   'rejects an oversized push': [
-    [0, 'ask', 'NONE'],
+    [0, 'get', 'NONE'],
     [1, { bytes: 101 }, 'TELEMETRY_TOO_LARGE'],
     [1001, { bytes: 100 }, 'NONE'],
   ],
   'allows an early terminating push and rejects the next one': [
-    [0, 'ask', 'NONE'],
+    [0, 'get', 'NONE'],
     [1, {}, 'NONE'],
     [2, { terminating: true }, 'NONE'],
     [5000, { terminating: true }, 'INVALID_REQUEST'],
@@ -52,13 +52,13 @@ const scenes: Readonly<Record<string, readonly Scene[]>> = {
 };
 
 describe('ClientInstance', () => {
-  for (const [name, scene] of Object.entries(scenes)) {
+  for (const [name, steps] of Object.entries(scenarios)) {
     it(name, () => {
-      const instance = new ClientInstance(TASK);
-      for (const [at, what, answer] of scene) {
+      const instance = new ClientInstance(SUBSCRIPTION);
+      for (const [at, request, expected] of steps) {
         const push = { subscriptionId: 7, terminating: false, compressionType: 0, bytes: 10 };
-        const code = what === 'ask' ? instance.ask(at) : instance.push({ ...push, ...what }, at, limits);
-        assert.equal(errorName(code), answer, `at ${at}`);
+        const code = request === 'get' ? instance.onGetSubscriptions(at) : instance.onPush({ ...push, ...request }, at, limits);
+        assert.equal(errorName(code), expected, `at ${at}`);
       }
     });
   }

@@ -7,10 +7,10 @@
 //
 // Invariants: a throttled request does not restart the interval.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import type { ClientTask } from './subscription.ts';
+import type { ResolvedSubscription } from './subscription.ts';
 
 /** The metadata of a PushTelemetry request. */
-export interface Push {
+export interface PushInfo {
   readonly subscriptionId: number;
   readonly terminating: boolean;
   readonly compressionType: number;
@@ -24,20 +24,20 @@ export interface PushLimits {
 }
 
 /** After these errors, the client may request its subscription again immediately. */
-const ASK_AGAIN: ReadonlySet<ErrorCode> = new Set([
+const RESUBSCRIBE_ERRORS: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.UNKNOWN_SUBSCRIPTION_ID,
   ErrorCode.UNSUPPORTED_COMPRESSION_TYPE,
 ]);
 
 export class ClientInstance {
-  readonly task: ClientTask;
-  #lastAskMs = -Infinity;
+  readonly subscription: ResolvedSubscription;
+  #lastGetMs = -Infinity;
   #lastPushMs = -Infinity;
   #lastError: ErrorCode = ErrorCode.NONE;
   #terminating = false;
 
-  constructor(task: ClientTask) {
-    this.task = task;
+  constructor(subscription: ResolvedSubscription) {
+    this.subscription = subscription;
   }
 
   /**
@@ -45,30 +45,30 @@ export class ClientInstance {
    *
    * @param nowMs monotonic time
    */
-  ask(nowMs: number): ErrorCode {
-    const last = Math.max(this.#lastAskMs, this.#lastPushMs);
-    const due = nowMs - last >= this.task.pushIntervalMs;
-    if (!due && !ASK_AGAIN.has(this.#lastError)) return ErrorCode.THROTTLING_QUOTA_EXCEEDED;
-    this.#lastAskMs = nowMs;
+  onGetSubscriptions(nowMs: number): ErrorCode {
+    const last = Math.max(this.#lastGetMs, this.#lastPushMs);
+    const due = nowMs - last >= this.subscription.pushIntervalMs;
+    if (!due && !RESUBSCRIBE_ERRORS.has(this.#lastError)) return ErrorCode.THROTTLING_QUOTA_EXCEEDED;
+    this.#lastGetMs = nowMs;
     this.#lastError = ErrorCode.NONE;
     return ErrorCode.NONE;
   }
 
   /** Validates a PushTelemetry request. */
-  push(push: Push, nowMs: number, limits: PushLimits): ErrorCode {
-    this.#lastError = this.#pushError(push, nowMs, limits);
-    this.#terminating = push.terminating;
+  onPush(onPush: PushInfo, nowMs: number, limits: PushLimits): ErrorCode {
+    this.#lastError = this.#pushError(onPush, nowMs, limits);
+    this.#terminating = onPush.terminating;
     return this.#lastError;
   }
 
-  #pushError(push: Push, nowMs: number, { maxBytes, supportsCompression }: PushLimits): ErrorCode {
+  #pushError(onPush: PushInfo, nowMs: number, { maxBytes, supportsCompression }: PushLimits): ErrorCode {
     if (this.#terminating) return ErrorCode.INVALID_REQUEST;
     // The first push may come at any time, because clients add jitter to it.
-    const due = this.#lastAskMs > this.#lastPushMs || nowMs - this.#lastPushMs >= this.task.pushIntervalMs;
+    const due = this.#lastGetMs > this.#lastPushMs || nowMs - this.#lastPushMs >= this.subscription.pushIntervalMs;
     if (due) this.#lastPushMs = nowMs;
-    else if (!push.terminating) return ErrorCode.THROTTLING_QUOTA_EXCEEDED;
-    if (push.subscriptionId !== this.task.subscriptionId) return ErrorCode.UNKNOWN_SUBSCRIPTION_ID;
-    if (!supportsCompression(push.compressionType)) return ErrorCode.UNSUPPORTED_COMPRESSION_TYPE;
-    return push.bytes > maxBytes ? ErrorCode.TELEMETRY_TOO_LARGE : ErrorCode.NONE;
+    else if (!onPush.terminating) return ErrorCode.THROTTLING_QUOTA_EXCEEDED;
+    if (onPush.subscriptionId !== this.subscription.subscriptionId) return ErrorCode.UNKNOWN_SUBSCRIPTION_ID;
+    if (!supportsCompression(onPush.compressionType)) return ErrorCode.UNSUPPORTED_COMPRESSION_TYPE;
+    return onPush.bytes > maxBytes ? ErrorCode.TELEMETRY_TOO_LARGE : ErrorCode.NONE;
   }
 }

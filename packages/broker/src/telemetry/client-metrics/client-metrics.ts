@@ -16,7 +16,7 @@ export interface ClientMetricValue {
   readonly value: number;
 }
 
-export interface MetricsOfClient {
+export interface ClientMetricsSnapshot {
   readonly client: ClientIdentity;
   /** The time of the last push, in ms since the Unix epoch. */
   readonly pushedAtMs: number;
@@ -30,7 +30,7 @@ export interface ClientMetrics {
    *
    * @param nowMs ms since the Unix epoch
    */
-  read(nowMs: number): MetricsOfClient[];
+  read(nowMs: number): ClientMetricsSnapshot[];
   /** The number of values dropped because of limits since startup. */
   readonly dropped: number;
 }
@@ -39,7 +39,7 @@ export interface ClientMetricsLimits {
   /** The maximum number of client instances. Default 10,000. */
   readonly maxClients?: number;
   /** The maximum number of values per client. Default 1,000. A Java client has a few hundred. */
-  readonly maxValuesOfClient?: number;
+  readonly maxValuesPerClient?: number;
   /** The maximum number of values in total. Default 50,000. */
   readonly maxValues?: number;
   /** The maximum estimated memory use. Default 16 MB. */
@@ -55,7 +55,7 @@ const VALUE_BYTES = 300;
 /** Each name is stored twice: as received and in the key. */
 const CHARACTER_BYTES = 2;
 
-interface Kept {
+interface ClientEntry {
   bytes: number;
   client: ClientIdentity;
   pushedAtMs: number;
@@ -66,7 +66,7 @@ interface Kept {
 export class RecentClientMetrics implements ClientMetrics {
   readonly #limits: Required<ClientMetricsLimits>;
   /** Keyed by client instance ID, least recently updated first. */
-  readonly #clients = new Map<string, Kept>();
+  readonly #clients = new Map<string, ClientEntry>();
   readonly #pool = new FairPool<string>();
   #values = 0;
   #bytes = 0;
@@ -75,7 +75,7 @@ export class RecentClientMetrics implements ClientMetrics {
   constructor(limits: ClientMetricsLimits = {}) {
     this.#limits = {
       maxClients: 10_000,
-      maxValuesOfClient: 1_000,
+      maxValuesPerClient: 1_000,
       maxValues: 50_000,
       maxBytes: 16 * 1024 * 1024,
       maxNameLength: 512,
@@ -92,7 +92,7 @@ export class RecentClientMetrics implements ClientMetrics {
    *
    * @param staleAfterMs how long the values remain visible
    */
-  pushed(
+  record(
     client: ClientIdentity,
     points: readonly MetricPoint[],
     { nowMs, staleAfterMs }: { readonly nowMs: number; readonly staleAfterMs: number },
@@ -102,51 +102,51 @@ export class RecentClientMetrics implements ClientMetrics {
       return;
     }
     const id = client.client_instance_id ?? '';
-    const before = this.#clients.get(id);
-    const kept: Kept = before ?? { bytes: 0, client, pushedAtMs: 0, expiresAtMs: 0, values: new Map() };
-    if (before === undefined) this.#grow(kept, CLIENT_BYTES);
-    this.#grow(kept, bytesOf(client) - bytesOf(before?.client));
-    kept.client = client;
-    kept.pushedAtMs = nowMs;
-    kept.expiresAtMs = nowMs + staleAfterMs;
+    const previous = this.#clients.get(id);
+    const entry: ClientEntry = previous ?? { bytes: 0, client, pushedAtMs: 0, expiresAtMs: 0, values: new Map() };
+    if (previous === undefined) this.#grow(entry, CLIENT_BYTES);
+    this.#grow(entry, identityBytes(client) - identityBytes(previous?.client));
+    entry.client = client;
+    entry.pushedAtMs = nowMs;
+    entry.expiresAtMs = nowMs + staleAfterMs;
     this.#clients.delete(id);
-    this.#clients.set(id, kept);
-    for (const point of points) this.#keep(kept, point);
-    this.#pool.set(id, [client.client_source_address], kept.bytes);
-    this.#makeRoom(nowMs, kept);
+    this.#clients.set(id, entry);
+    for (const point of points) this.#storePoint(entry, point);
+    this.#pool.set(id, [client.client_source_address], entry.bytes);
+    this.#enforceLimits(nowMs, entry);
   }
 
-  read(nowMs: number): MetricsOfClient[] {
+  read(nowMs: number): ClientMetricsSnapshot[] {
     return [...this.#clients.values()]
       .filter(({ expiresAtMs }) => expiresAtMs > nowMs)
       .map(({ client, pushedAtMs, values }) => ({ client, pushedAtMs, values: [...values.values()] }));
   }
 
-  #keep(kept: Kept, { name, attributes, kind, value }: MetricPoint): void {
+  #storePoint(entry: ClientEntry, { name, attributes, kind, value }: MetricPoint): void {
     const key = JSON.stringify([name, attributes]);
-    const before = kept.values.get(key);
-    const full = before === undefined && kept.values.size >= this.#limits.maxValuesOfClient;
+    const previous = entry.values.get(key);
+    const full = previous === undefined && entry.values.size >= this.#limits.maxValuesPerClient;
     if (full || key.length > this.#limits.maxNameLength) {
       this.#dropped += 1;
       return;
     }
-    if (before === undefined) {
+    if (previous === undefined) {
       this.#values += 1;
-      this.#grow(kept, VALUE_BYTES + key.length * CHARACTER_BYTES);
+      this.#grow(entry, VALUE_BYTES + key.length * CHARACTER_BYTES);
     }
-    kept.values.set(key, {
+    entry.values.set(key, {
       name,
       attributes,
       kind: kind === 'gauge' ? 'gauge' : 'total',
-      value: kind === 'delta' ? (before?.value ?? 0) + value : value,
+      value: kind === 'delta' ? (previous?.value ?? 0) + value : value,
     });
   }
 
   /** Removes stale clients, then evicts clients until all limits hold. */
-  #makeRoom(nowMs: number, newest: Kept): void {
+  #enforceLimits(nowMs: number, newest: ClientEntry): void {
     const { maxClients, maxValues, maxBytes } = this.#limits;
-    for (const [id, kept] of this.#clients) {
-      if (kept === newest || kept.expiresAtMs > nowMs) break;
+    for (const [id, entry] of this.#clients) {
+      if (entry === newest || entry.expiresAtMs > nowMs) break;
       this.#remove(id);
     }
     const isFull = () =>
@@ -155,20 +155,20 @@ export class RecentClientMetrics implements ClientMetrics {
   }
 
   #remove(id: string): void {
-    const kept = this.#clients.get(id) as Kept;
+    const entry = this.#clients.get(id) as ClientEntry;
     this.#clients.delete(id);
     this.#pool.delete(id);
-    this.#values -= kept.values.size;
-    this.#bytes -= kept.bytes;
+    this.#values -= entry.values.size;
+    this.#bytes -= entry.bytes;
   }
 
-  #grow(kept: Kept, bytes: number): void {
-    kept.bytes += bytes;
+  #grow(entry: ClientEntry, bytes: number): void {
+    entry.bytes += bytes;
     this.#bytes += bytes;
   }
 }
 
-function bytesOf(client: ClientIdentity | undefined): number {
+function identityBytes(client: ClientIdentity | undefined): number {
   let characters = 0;
   for (const text of Object.values(client ?? {})) characters += text?.length ?? 0;
   return characters * CHARACTER_BYTES;

@@ -4,18 +4,18 @@ import { errorName } from '@moldau/protocol';
 import { codecId } from '@moldau/protocol/compression/codec.ts';
 import { compress } from '@moldau/protocol/compression/compression.ts';
 import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
-import { Decompression } from '../../fairness/decompression.ts';
-import { CountingPlaces } from '../../testing/counting-places.ts';
+import { Decompressor } from '../../fairness/decompression.ts';
+import { CountingSemaphore } from '../../testing/counting-places.ts';
 import { metricsData } from '../../testing/otlp-message.ts';
 import { silentLogger } from '../logger.ts';
 import { ClientTelemetry, INSTANCE_BYTES, MAX_DECOMPRESSED_PUSH_BYTES } from './client-telemetry.ts';
-import { clientNamed as client } from '../../testing/client-identities.ts';
+import { testClientIdentity as client } from '../../testing/client-identities.ts';
 
 const MAX_CLIENT_INSTANCES = 1000;
 
 const MAX_BYTES = 1 << 20;
 
-function newTelemetry(decompression = new Decompression()): ClientTelemetry {
+function newTelemetry(decompression = new Decompressor()): ClientTelemetry {
   const subscriptions = [{ metrics: ['*'], intervalMs: 1000, match: new Map() }];
   return new ClientTelemetry({
     maxBytes: 8 * MAX_CLIENT_INSTANCES * INSTANCE_BYTES,
@@ -27,18 +27,18 @@ function newTelemetry(decompression = new Decompression()): ClientTelemetry {
   });
 }
 
-async function pushed(
-  plain: Uint8Array,
-  decompression?: Decompression,
+async function pushCompressed(
+  payload: Uint8Array,
+  decompression?: Decompressor,
 ): Promise<{ error: string; values: number }> {
   const telemetry = newTelemetry(decompression);
-  const task = telemetry.ask(client('a'));
-  assert.ok(typeof task !== 'number');
+  const subscription = telemetry.getSubscription(client('a'));
+  assert.ok(typeof subscription !== 'number');
   const push = {
-    subscriptionId: task.subscriptionId,
+    subscriptionId: subscription.subscriptionId,
     terminating: false,
     compressionType: codecId('gzip'),
-    metrics: compress('gzip', plain),
+    metrics: compress('gzip', payload),
   };
   const error = errorName(await telemetry.push(client('a'), push, MAX_BYTES));
   return { error, values: telemetry.metrics.read(0).reduce((sum, { values }) => sum + values.length, 0) };
@@ -54,26 +54,26 @@ describe('ClientTelemetry', () => {
     }));
     const bytes = metricsData(...metrics);
     assert.ok(bytes.length > 256 * 1024);
-    assert.deepEqual(await pushed(bytes), { error: 'NONE', values: 900 });
+    assert.deepEqual(await pushCompressed(bytes), { error: 'NONE', values: 900 });
   });
 
   it('acquires a decompression permit for a large push', async () => {
-    const places = new CountingPlaces(1);
-    const { error } = await pushed(new Uint8Array(1_000_000), new Decompression(undefined, places));
+    const semaphore = new CountingSemaphore(1);
+    const { error } = await pushCompressed(new Uint8Array(1_000_000), new Decompressor(undefined, semaphore));
     assert.equal(error, 'INVALID_RECORD');
-    assert.deepEqual([places.taken, places.left], [1, 1]);
+    assert.deepEqual([semaphore.acquired, semaphore.released], [1, 1]);
   });
 
   it('rejects a decompression bomb', async () => {
     const bomb = new Uint8Array(MAX_DECOMPRESSED_PUSH_BYTES + 1);
-    assert.deepEqual(await pushed(bomb), { error: 'INVALID_RECORD', values: 0 });
+    assert.deepEqual(await pushCompressed(bomb), { error: 'INVALID_RECORD', values: 0 });
   });
 
   it('tracks only the most recently seen clients', () => {
     const telemetry = newTelemetry();
-    const ask = (id: string) => typeof telemetry.ask(client(id)) === 'number';
-    for (let i = 0; i <= MAX_CLIENT_INSTANCES; i++) assert.equal(ask(`client-${i}`), false);
-    assert.equal(ask('client-0'), false, 'an evicted client is not throttled');
-    assert.equal(ask(`client-${MAX_CLIENT_INSTANCES}`), true, 'a tracked client is throttled');
+    const isThrottled = (id: string) => typeof telemetry.getSubscription(client(id)) === 'number';
+    for (let i = 0; i <= MAX_CLIENT_INSTANCES; i++) assert.equal(isThrottled(`client-${i}`), false);
+    assert.equal(isThrottled('client-0'), false, 'an evicted client is not throttled');
+    assert.equal(isThrottled(`client-${MAX_CLIENT_INSTANCES}`), true, 'a tracked client is throttled');
   });
 });

@@ -7,7 +7,7 @@
 import { CODEC_NAMES, codecName, CompressionError } from '@moldau/protocol/compression/codec.ts';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { Clock } from '@moldau/runtime';
-import type { Decompression } from '../../fairness/decompression.ts';
+import type { Decompressor } from '../../fairness/decompression.ts';
 import { FairPool } from '../../fairness/fair-pool.ts';
 import type { Logger } from '../logger.ts';
 import { ClientInstance } from './client-instance.ts';
@@ -15,17 +15,17 @@ import { RecentClientMetrics } from './client-metrics.ts';
 import { decodeMetrics, type DecodedMetrics } from './otlp-metrics.ts';
 import { ProtobufError } from './protobuf-reader.ts';
 import {
-  clientTask,
+  resolveSubscription,
   type ClientIdentity,
   type ClientMetricsSubscription,
-  type ClientTask,
+  type ResolvedSubscription,
 } from './subscription.ts';
 
 /** The memory used to track one client instance. */
 export const INSTANCE_BYTES = 600;
 export const MAX_DECOMPRESSED_PUSH_BYTES = 16 * 1024 * 1024;
 /** Further data points in a push are skipped. */
-export const MAX_POINTS_OF_PUSH = 10_000;
+export const MAX_POINTS_PER_PUSH = 10_000;
 /** Values become stale this many push intervals after the last push. */
 const STALE_AFTER_INTERVALS = 3;
 
@@ -41,7 +41,7 @@ export interface ClientTelemetryOptions {
   readonly subscriptions: () => readonly ClientMetricsSubscription[];
   /** The polling interval for clients that match no subscription. */
   readonly defaultIntervalMs: number;
-  readonly decompression: Decompression;
+  readonly decompression: Decompressor;
   /** The memory limit. An eighth is for client instances, and the rest for their metrics. */
   readonly maxBytes: number;
 }
@@ -54,7 +54,7 @@ export interface PushedMetrics {
 }
 
 /** A client instance and the subscriptions that it was computed from. */
-interface Known {
+interface InstanceEntry {
   readonly instance: ClientInstance;
   readonly subscriptions: readonly ClientMetricsSubscription[];
 }
@@ -63,10 +63,10 @@ export class ClientTelemetry {
   readonly #options: ClientTelemetryOptions;
   readonly #maxInstances: number;
   /** Keyed by client instance ID. */
-  readonly #known = new Map<string, Known>();
+  readonly #instances = new Map<string, InstanceEntry>();
   readonly #pool = new FairPool<string>();
   /** The client instance ID that each connection used last. */
-  readonly #spokeFor = new WeakMap<object, string>();
+  readonly #instanceIdByConnection = new WeakMap<object, string>();
   readonly metrics: RecentClientMetrics;
 
   constructor(options: ClientTelemetryOptions) {
@@ -76,10 +76,10 @@ export class ClientTelemetry {
   }
 
   /** Returns the client's subscription, or an error. */
-  ask(client: ClientIdentity): ClientTask | ErrorCode {
+  getSubscription(client: ClientIdentity): ResolvedSubscription | ErrorCode {
     const instance = this.#instance(client);
-    const error = instance.ask(this.#options.clock.monotonic());
-    return error === ErrorCode.NONE ? instance.task : error;
+    const error = instance.onGetSubscriptions(this.#options.clock.monotonic());
+    return error === ErrorCode.NONE ? instance.subscription : error;
   }
 
   /**
@@ -91,7 +91,7 @@ export class ClientTelemetry {
     const { clock, logger } = this.#options;
     const instance = this.#instance(client);
     const { metrics, compressionType } = pushed;
-    const error = instance.push({ ...pushed, bytes: metrics.length }, clock.monotonic(), {
+    const error = instance.onPush({ ...pushed, bytes: metrics.length }, clock.monotonic(), {
       maxBytes,
       supportsCompression: (type) => codecName(type) !== undefined,
     });
@@ -102,9 +102,9 @@ export class ClientTelemetry {
       return ErrorCode.INVALID_RECORD;
     }
     logger.debug({ event: 'telemetry.metrics_received', client, values: decoded.points.length, skipped: decoded.skipped }, 'client metrics received');
-    this.metrics.pushed(client, decoded.points, {
+    this.metrics.record(client, decoded.points, {
       nowMs: clock.now(),
-      staleAfterMs: STALE_AFTER_INTERVALS * instance.task.pushIntervalMs,
+      staleAfterMs: STALE_AFTER_INTERVALS * instance.subscription.pushIntervalMs,
     });
     return ErrorCode.NONE;
   }
@@ -113,15 +113,15 @@ export class ClientTelemetry {
    * Associates the client instance with a connection. When the connection closes, the instance is removed, so
    * the client may request its subscription again immediately. Its metrics remain until they are stale.
    */
-  follow(connection: object, client: ClientIdentity, onClosed: (callback: () => void) => void): void {
-    const followed = this.#spokeFor.has(connection);
-    this.#spokeFor.set(connection, client.client_instance_id ?? '');
-    if (followed) return;
-    onClosed(() => this.#forget(this.#spokeFor.get(connection) ?? ''));
+  trackConnection(connection: object, client: ClientIdentity, onClosed: (callback: () => void) => void): void {
+    const isTracked = this.#instanceIdByConnection.has(connection);
+    this.#instanceIdByConnection.set(connection, client.client_instance_id ?? '');
+    if (isTracked) return;
+    onClosed(() => this.#remove(this.#instanceIdByConnection.get(connection) ?? ''));
   }
 
-  #forget(id: string): void {
-    this.#known.delete(id);
+  #remove(id: string): void {
+    this.#instances.delete(id);
     this.#pool.delete(id);
   }
 
@@ -132,8 +132,8 @@ export class ClientTelemetry {
   ): Promise<DecodedMetrics | CompressionError | ProtobufError> {
     const compressed = { codec, bytes, maxSize: MAX_DECOMPRESSED_PUSH_BYTES };
     try {
-      return await this.#options.decompression.lookInto(compressed, owner, (plain) =>
-        decodeMetrics(plain, MAX_POINTS_OF_PUSH),
+      return await this.#options.decompression.withDecompressed(compressed, owner, (decompressed) =>
+        decodeMetrics(decompressed, MAX_POINTS_PER_PUSH),
       );
     } catch (error) {
       if (error instanceof CompressionError || error instanceof ProtobufError) return error;
@@ -145,17 +145,17 @@ export class ClientTelemetry {
   #instance(client: ClientIdentity): ClientInstance {
     const id = client.client_instance_id ?? '';
     const subscriptions = this.#options.subscriptions();
-    const before = this.#known.get(id);
-    const known =
-      before?.subscriptions === subscriptions
-        ? before
+    const previous = this.#instances.get(id);
+    const entry =
+      previous?.subscriptions === subscriptions
+        ? previous
         : {
-            instance: new ClientInstance(clientTask(client, subscriptions, this.#options.defaultIntervalMs)),
+            instance: new ClientInstance(resolveSubscription(client, subscriptions, this.#options.defaultIntervalMs)),
             subscriptions,
           };
-    this.#known.set(id, known);
+    this.#instances.set(id, entry);
     this.#pool.set(id, [client.client_source_address]);
-    if (this.#known.size > this.#maxInstances) this.#forget(this.#pool.cacheVictim as string);
-    return known.instance;
+    if (this.#instances.size > this.#maxInstances) this.#remove(this.#pool.cacheVictim as string);
+    return entry.instance;
   }
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { message, metricsData, text } from '../../testing/otlp-message.ts';
-import { decodeMetrics, MAX_FIELDS_OF_PUSH } from './otlp-metrics.ts';
+import { decodeMetrics, MAX_FIELDS_PER_PUSH } from './otlp-metrics.ts';
 import { ProtobufError } from './protobuf-reader.ts';
 
 const wrapped = (metric: Uint8Array): Uint8Array => message([1, message([2, message([2, metric])])]);
@@ -41,10 +41,10 @@ describe('decodeMetrics', () => {
   });
 
   it('rejects a message with too many fields at any depth', () => {
-    const many = new Uint8Array(2 * MAX_FIELDS_OF_PUSH + 2);
-    const of = (tag: number) => many.map((_, i) => (i % 2 === 0 ? tag : 0));
-    const attributes = message([5, message([1, of(0x3a)])]);
-    for (const bytes of [of(0x0a), wrapped(of(0x2a)), wrapped(message([9, of(0x0a)])), wrapped(attributes)])
+    const many = new Uint8Array(2 * MAX_FIELDS_PER_PUSH + 2);
+    const fieldsWithTag = (tag: number) => many.map((_, i) => (i % 2 === 0 ? tag : 0));
+    const attributes = message([5, message([1, fieldsWithTag(0x3a)])]);
+    for (const bytes of [fieldsWithTag(0x0a), wrapped(fieldsWithTag(0x2a)), wrapped(message([9, fieldsWithTag(0x0a)])), wrapped(attributes)])
       assert.throws(() => decodeMetrics(bytes, 10), ProtobufError);
   });
 

@@ -19,31 +19,31 @@ const MAX_VARINT_BYTES = 10;
  * The number of fields that may still be read, shared by a message and its nested messages. A field can be as
  * small as two bytes, but costs time and memory.
  */
-export interface FieldsLeft {
-  left: number;
+export interface FieldBudget {
+  remaining: number;
 }
 
 /** Iterates over the fields of one message. Call `next`, then either the matching `read` method or `skip`. */
 export class ProtobufReader {
   readonly #bytes: Uint8Array;
   readonly #view: DataView;
-  readonly #fields: FieldsLeft;
-  #at = 0;
+  readonly #budget: FieldBudget;
+  #position = 0;
   /** The number and wire type of the current field. */
   field = 0;
   wireType = 0;
 
-  constructor(bytes: Uint8Array, fields: FieldsLeft) {
+  constructor(bytes: Uint8Array, budget: FieldBudget) {
     this.#bytes = bytes;
-    this.#fields = fields;
+    this.#budget = budget;
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   }
 
   /** Moves to the next field. Returns false at the end. */
   next(): boolean {
-    if (this.#at >= this.#bytes.length) return false;
-    if (this.#fields.left === 0) throw new ProtobufError('the message has too many fields');
-    this.#fields.left -= 1;
+    if (this.#position >= this.#bytes.length) return false;
+    if (this.#budget.remaining === 0) throw new ProtobufError('the message has too many fields');
+    this.#budget.remaining -= 1;
     const tag = this.#varint();
     this.field = Math.floor(tag / 8);
     this.wireType = tag % 8;
@@ -52,32 +52,32 @@ export class ProtobufReader {
   }
 
   /** Loses precision above 2^53. Negative values are read as unsigned. */
-  takeVarint(): number {
+  readVarint(): number {
     this.#expect(WireType.VARINT);
     return this.#varint();
   }
 
-  takeDouble(): number {
+  readDouble(): number {
     this.#expect(WireType.I64);
     return this.#view.getFloat64(this.#advance(8), true);
   }
 
   /** Reads a signed 64-bit integer. Loses precision above 2^53. */
-  takeFixed64(): number {
+  readFixed64(): number {
     this.#expect(WireType.I64);
     return Number(this.#view.getBigInt64(this.#advance(8), true));
   }
 
   /** Returns a view, not a copy. */
-  takeBytes(): Uint8Array {
+  readBytes(): Uint8Array {
     this.#expect(WireType.LEN);
     const length = this.#varint();
     const start = this.#advance(length);
     return this.#bytes.subarray(start, start + length);
   }
 
-  takeText(): string {
-    const bytes = this.takeBytes();
+  readString(): string {
+    const bytes = this.readBytes();
     return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('utf8');
   }
 
@@ -119,12 +119,12 @@ export class ProtobufReader {
 
   /** Advances by `count` bytes and returns their start position. */
   #advance(count: number): number {
-    const start = this.#at;
+    const start = this.#position;
     if (count > this.#bytes.length - start)
       throw new ProtobufError(
         `${count} bytes are needed at position ${start}, but only ${this.#bytes.length - start} remain`,
       );
-    this.#at = start + count;
+    this.#position = start + count;
     return start;
   }
 }

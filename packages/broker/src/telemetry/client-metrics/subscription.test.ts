@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { RE2JS } from 're2js';
-import { clientTask, type ClientIdentity, type ClientMetricsSubscription } from './subscription.ts';
+import { resolveSubscription, type ClientIdentity, type ClientMetricsSubscription } from './subscription.ts';
 
 const client: ClientIdentity = {
   client_instance_id: 'abc',
@@ -21,12 +21,12 @@ const DEFAULT_MS = 300_000;
 describe('resolveSubscription', () => {
   it('requests no metrics if no subscription matches', () => {
     const other = subscription(['*'], 100, new Map([['client_id', RE2JS.compile('other')]]));
-    const task = clientTask(client, [other], DEFAULT_MS);
-    assert.deepEqual([task.metrics, task.pushIntervalMs], [[], DEFAULT_MS]);
+    const resolved = resolveSubscription(client, [other], DEFAULT_MS);
+    assert.deepEqual([resolved.metrics, resolved.pushIntervalMs], [[], DEFAULT_MS]);
   });
 
   it('merges all matching subscriptions and uses the shortest interval', () => {
-    const task = clientTask(
+    const resolved = resolveSubscription(
       client,
       [
         subscription(['b', 'a'], 500),
@@ -34,11 +34,11 @@ describe('resolveSubscription', () => {
       ],
       DEFAULT_MS,
     );
-    assert.deepEqual([task.metrics, task.pushIntervalMs], [['a', 'b', 'c'], 500]);
+    assert.deepEqual([resolved.metrics, resolved.pushIntervalMs], [['a', 'b', 'c'], 500]);
   });
 
   it('requests only * if any subscription contains it', () => {
-    assert.deepEqual(clientTask(client, [subscription(['a']), subscription(['*'])], DEFAULT_MS).metrics, [
+    assert.deepEqual(resolveSubscription(client, [subscription(['a']), subscription(['*'])], DEFAULT_MS).metrics, [
       '*',
     ]);
   });
@@ -48,14 +48,14 @@ describe('resolveSubscription', () => {
       ['client_id', RE2JS.compile('app-1')],
       ['client_software_name', RE2JS.compile('.*')],
     ] as const);
-    assert.deepEqual(clientTask(client, [subscription(['a'], 1, match)], DEFAULT_MS).metrics, ['a']);
+    assert.deepEqual(resolveSubscription(client, [subscription(['a'], 1, match)], DEFAULT_MS).metrics, ['a']);
     const old = { ...client, client_software_name: undefined };
-    assert.deepEqual(clientTask(old, [subscription(['a'], 1, match)], DEFAULT_MS).metrics, []);
+    assert.deepEqual(resolveSubscription(old, [subscription(['a'], 1, match)], DEFAULT_MS).metrics, []);
   });
 
   it('derives the ID from the instance ID, the metrics and the interval only', () => {
-    const id = (who: ClientIdentity, ...asked: ClientMetricsSubscription[]): number =>
-      clientTask(who, asked, DEFAULT_MS).subscriptionId;
+    const id = (identity: ClientIdentity, ...subscriptions: ClientMetricsSubscription[]): number =>
+      resolveSubscription(identity, subscriptions, DEFAULT_MS).subscriptionId;
     const first = id(client, subscription(['a', 'b']));
     assert.equal(id({ ...client, client_id: 'x' }, subscription(['b']), subscription(['a'])), first);
     assert.notEqual(id(client, subscription(['a'])), first);

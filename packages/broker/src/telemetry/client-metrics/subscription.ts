@@ -37,7 +37,7 @@ export interface ClientMetricsSubscription {
 export type ClientIdentity = Readonly<Record<ClientSelector, string | undefined>>;
 
 /** The merged subscription of one client. */
-export interface ClientTask {
+export interface ResolvedSubscription {
   readonly subscriptionId: number;
   /** Empty if the client should push nothing. */
   readonly metrics: readonly string[];
@@ -45,11 +45,11 @@ export interface ClientTask {
 }
 
 /** @param defaultIntervalMs the polling interval if no subscription matches */
-export function clientTask(
+export function resolveSubscription(
   client: ClientIdentity,
   subscriptions: Iterable<ClientMetricsSubscription>,
   defaultIntervalMs: number,
-): ClientTask {
+): ResolvedSubscription {
   const names = new Set<string>();
   let pushIntervalMs = defaultIntervalMs;
   for (const { metrics, intervalMs, match } of subscriptions) {
@@ -58,9 +58,9 @@ export function clientTask(
     pushIntervalMs = Math.min(pushIntervalMs, intervalMs);
   }
   const metrics = names.has(ALL_METRICS) ? [ALL_METRICS] : [...names].sort();
-  const asked = `${client.client_instance_id}/${pushIntervalMs}/${metrics.join(',')}`;
+  const hashInput = `${client.client_instance_id}/${pushIntervalMs}/${metrics.join(',')}`;
   // The protocol field is a signed 32-bit integer.
-  return { subscriptionId: crc32c(Buffer.from(asked)) | 0, metrics, pushIntervalMs };
+  return { subscriptionId: crc32c(Buffer.from(hashInput)) | 0, metrics, pushIntervalMs };
 }
 
 /** Longer values never match. This bounds the cost of trying every subscription's patterns. */

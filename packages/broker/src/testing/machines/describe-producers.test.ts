@@ -5,7 +5,7 @@ import {
   describeProducersRequest,
   describeProducersResponse,
 } from '@moldau/protocol/generated/describe-producers.ts';
-import { batchOf } from '../batches.ts';
+import { testBatch } from '../batches.ts';
 import { createTopic, describeTopic, newProducerId, produce } from '../calls.ts';
 import { SimulatedMachines } from './simulated-machines.ts';
 
@@ -18,7 +18,7 @@ test('a follower describes the same producers as the leader, and a broker withou
       await createTopic(client, 'topic', 1, {}, 2);
       const { leaderId, replicaNodes } = (await describeTopic(client, 'topic')).partitions[0]!;
       const producerId = await newProducerId(client);
-      const batch = batchOf(['a'], { producerId, producerEpoch: 0, baseSequence: 0 });
+      const batch = testBatch(['a'], { producerId, producerEpoch: 0, baseSequence: 0 });
       await produce(await machines.connect(leaderId), 'topic', batch);
       for (const broker of [0, 1, 2]) {
         const request = { topics: [{ name: 'topic', partitionIndexes: [0] }] };

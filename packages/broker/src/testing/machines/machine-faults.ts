@@ -2,35 +2,35 @@
 // PostgreSQL connection and return as zombies. Object storage becomes unavailable, responses are lost, and
 // the network drops and delays connections.
 import type { FaultObserver } from '../simulation/fault-injector.ts';
-import { violated, type SimulatedRun } from '../simulation/world.ts';
-import { hostOf, type SimulatedMachines } from './simulated-machines.ts';
+import { recordViolation, type SimulatedRun } from '../simulation/world.ts';
+import { machineHost, type SimulatedMachines } from './simulated-machines.ts';
 
 const SUPERVISION_MS = 10;
 /** Sometimes longer than a lease, so that the machine's partitions fail over before it returns. */
-const LONGEST_CUT_MS = 2500;
+const MAX_DISCONNECT_MS = 2500;
 /** The probability that an in-flight operation triggers a fault, and the maximum delay of that fault. */
-const PROVOKED = 0.1;
-const SOON_MS = 50;
+const PROVOKE_PROBABILITY = 0.1;
+const MAX_PROVOKE_DELAY_MS = 50;
 
 export class MachineFaults {
-  readonly #world: SimulatedRun;
+  readonly #state: SimulatedRun;
   readonly #machines: SimulatedMachines;
   readonly #hosts: readonly string[];
   readonly #observer: FaultObserver | undefined;
   readonly #stopping = new Set<number>();
   readonly counts: Record<string, number> = {};
-  #calm = false;
+  #healed = false;
   /** True while faults are being injected. */
   #active = false;
 
   constructor(
-    world: SimulatedRun,
+    state: SimulatedRun,
     machines: SimulatedMachines,
     hosts: readonly string[],
     observer?: FaultObserver,
   ) {
     this.#observer = observer;
-    this.#world = world;
+    this.#state = state;
     this.#machines = machines;
     this.#hosts = hosts;
   }
@@ -38,12 +38,12 @@ export class MachineFaults {
   /** Restarts stopped processes until the run ends. */
   async supervise(): Promise<void> {
     const machines = this.#machines;
-    while (!this.#world.over) {
+    while (!this.#state.finished) {
       for (let machine = 0; machine < machines.machines; machine++) {
         const fatal = machines.process(machine)?.fatal;
         if (fatal !== undefined) {
-          violated(this.#world, `machine ${machine} had a fatal error: ${fatal.stack}`);
-          this.#world.abandon();
+          recordViolation(this.#state, `machine ${machine} had a fatal error: ${fatal.stack}`);
+          this.#state.abandon();
           machines.crash(machine);
         }
         if (machines.process(machine) === undefined && !this.#stopping.has(machine))
@@ -59,9 +59,9 @@ export class MachineFaults {
       await this.#machines.start(machine);
       this.#observer?.started();
     } catch (error) {
-      if (!this.#calm) return;
-      violated(this.#world, `machine ${machine} failed to start: ${(error as Error).stack}`);
-      this.#world.abandon();
+      if (!this.#healed) return;
+      recordViolation(this.#state, `machine ${machine} failed to start: ${(error as Error).stack}`);
+      this.#state.abandon();
     }
   }
 
@@ -72,30 +72,30 @@ export class MachineFaults {
     const end = scheduler.clock.monotonic() + durationMs;
     while (scheduler.clock.monotonic() < end) {
       await this.#machines.sleep(10 + random.integer(600));
-      this.#one();
+      this.#injectFault();
     }
     this.#active = false;
     this.#heal();
-    this.#calm = true;
+    this.#healed = true;
   }
 
   /** May crash or disconnect a machine within the next few milliseconds. */
   provoke(): void {
     const machines = this.#machines;
     const { random, scheduler } = machines;
-    if (!this.#active || !random.chance(PROVOKED)) return;
+    if (!this.#active || !random.chance(PROVOKE_PROBABILITY)) return;
     this.#count('provoked faults');
     const machine = random.integer(machines.machines);
-    scheduler.clock.setTimer(random.integer(SOON_MS), () => {
+    scheduler.clock.setTimer(random.integer(MAX_PROVOKE_DELAY_MS), () => {
       if (!this.#active) return;
       if (random.chance(0.5)) return this.#crash(machine);
-      machines.cutOff(machine);
-      scheduler.clock.setTimer(random.integer(LONGEST_CUT_MS), () => machines.reconnect(machine));
+      machines.disconnectFromDatabase(machine);
+      scheduler.clock.setTimer(random.integer(MAX_DISCONNECT_MS), () => machines.reconnect(machine));
     });
   }
 
   #crash(machine: number): void {
-    this.#observer?.dying();
+    this.#observer?.beforeCrash();
     this.#machines.crash(machine);
   }
 
@@ -107,11 +107,11 @@ export class MachineFaults {
     machines.network.slowDown(1);
     for (let machine = 0; machine < machines.machines; machine++) {
       machines.reconnect(machine);
-      for (const host of this.#hosts) machines.network.heal(host, hostOf(machine));
+      for (const host of this.#hosts) machines.network.heal(host, machineHost(machine));
     }
   }
 
-  #one(): void {
+  #injectFault(): void {
     const machines = this.#machines;
     const { random, network } = machines;
     const machine = random.integer(machines.machines);
@@ -131,15 +131,15 @@ export class MachineFaults {
       case 5:
       case 6:
         this.#count('disconnected from PostgreSQL');
-        machines.cutOff(machine);
-        return later(() => machines.reconnect(machine), LONGEST_CUT_MS);
+        machines.disconnectFromDatabase(machine);
+        return later(() => machines.reconnect(machine), MAX_DISCONNECT_MS);
       case 7:
         this.#count('connections dropped');
-        return network.cut(host, hostOf(machine));
+        return network.resetConnections(host, machineHost(machine));
       case 8:
         this.#count('partitions');
-        network.partition(host, hostOf(machine));
-        return later(() => network.heal(host, hostOf(machine)));
+        network.partition(host, machineHost(machine));
+        return later(() => network.heal(host, machineHost(machine)));
       case 9:
         this.#count('object storage unavailable');
         machines.objects.setAvailable(false);
@@ -155,14 +155,14 @@ export class MachineFaults {
     this.#count('graceful shutdowns');
     this.#stopping.add(machine);
     const stopped = this.#machines.stop(machine).catch((error: unknown) => {
-      violated(this.#world, `machine ${machine} failed to stop: ${(error as Error).stack}`);
+      recordViolation(this.#state, `machine ${machine} failed to stop: ${(error as Error).stack}`);
     });
     await Promise.race([stopped, this.#machines.sleep(5000)]);
     this.#machines.crash(machine);
     this.#stopping.delete(machine);
   }
 
-  #count(what: string): void {
-    this.counts[what] = (this.counts[what] ?? 0) + 1;
+  #count(fault: string): void {
+    this.counts[fault] = (this.counts[fault] ?? 0) + 1;
   }
 }

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
 import type { PartitionData } from '@moldau/protocol/generated/fetch.ts';
-import { batchOf, recordsIn, inOnePiece } from '../batches.ts';
-import { createTopic, fetch, leaderOf, produce } from '../calls.ts';
+import { testBatch, recordsIn, concatRecords } from '../batches.ts';
+import { createTopic, fetch, findLeaderIndex, produce } from '../calls.ts';
 import type { SimulatedClient } from '../simulated-client.ts';
 import { SimulatedMachines } from './simulated-machines.ts';
 
@@ -17,21 +17,21 @@ test('a follower in the rack of the client serves both old and new records', asy
       await machines.startAll();
       const first = await machines.connect();
       await createTopic(first, TOPIC, 1, {}, 3);
-      const leader = await leaderOf(machines, first, TOPIC, 0);
-      const near = (leader + 1) % 3;
-      const rackId = machines.rackOf(near);
+      const leader = await findLeaderIndex(machines, first, TOPIC, 0);
+      const follower = (leader + 1) % 3;
+      const rackId = machines.getRack(follower);
       const atLeader = await machines.connect(leader);
-      await produce(atLeader, TOPIC, batchOf(['before']));
+      await produce(atLeader, TOPIC, testBatch(['before']));
 
-      const sent = await fetch(atLeader, TOPIC, 0, { rackId, maxWaitMs: 5000 });
-      assert.equal(sent.preferredReadReplica, near);
-      assert.deepEqual(valuesOf(sent), []);
+      const redirect = await fetch(atLeader, TOPIC, 0, { rackId, maxWaitMs: 5000 });
+      assert.equal(redirect.preferredReadReplica, follower);
+      assert.deepEqual(recordValues(redirect), []);
 
-      const atNear = await machines.connect(near);
-      assert.deepEqual(valuesOf(await available(machines, atNear, 0, rackId)), ['before']);
-      const coming = fetch(atNear, TOPIC, 1, { rackId, maxWaitMs: 5000 });
-      await produce(atLeader, TOPIC, batchOf(['after']));
-      assert.deepEqual(valuesOf(await coming), ['after']);
+      const atFollower = await machines.connect(follower);
+      assert.deepEqual(recordValues(await fetchWhenAvailable(machines, atFollower, 0, rackId)), ['before']);
+      const pending = fetch(atFollower, TOPIC, 1, { rackId, maxWaitMs: 5000 });
+      await produce(atLeader, TOPIC, testBatch(['after']));
+      assert.deepEqual(recordValues(await pending), ['after']);
     })(),
   );
 });
@@ -43,19 +43,19 @@ test('a lagging follower returns OFFSET_NOT_AVAILABLE until it catches up', asyn
       await machines.startAll();
       const client = await machines.connect();
       await createTopic(client, TOPIC, 1, {}, 2);
-      const leader = await leaderOf(machines, client, TOPIC, 0);
-      const near = 1 - leader;
-      const rackId = machines.rackOf(near);
-      const [atLeader, atNear] = [await machines.connect(leader), await machines.connect(near)];
-      await produce(atLeader, TOPIC, batchOf(['0']));
-      await available(machines, atNear, 0, rackId);
+      const leader = await findLeaderIndex(machines, client, TOPIC, 0);
+      const follower = 1 - leader;
+      const rackId = machines.getRack(follower);
+      const [atLeader, atFollower] = [await machines.connect(leader), await machines.connect(follower)];
+      await produce(atLeader, TOPIC, testBatch(['0']));
+      await fetchWhenAvailable(machines, atFollower, 0, rackId);
 
-      machines.process(near)!.database.pause();
-      for (const value of ['1', '2']) await produce(atLeader, TOPIC, batchOf([value]));
-      const early = await fetch(atNear, TOPIC, 2, { rackId });
+      machines.process(follower)!.database.pause();
+      for (const value of ['1', '2']) await produce(atLeader, TOPIC, testBatch([value]));
+      const early = await fetch(atFollower, TOPIC, 2, { rackId });
       assert.equal(early.errorCode, ErrorCode.OFFSET_NOT_AVAILABLE);
-      machines.process(near)!.database.goOn();
-      assert.deepEqual(valuesOf(await available(machines, atNear, 2, rackId)), ['2']);
+      machines.process(follower)!.database.resume();
+      assert.deepEqual(recordValues(await fetchWhenAvailable(machines, atFollower, 2, rackId)), ['2']);
     })(),
   );
 });
@@ -67,8 +67,8 @@ test('a client without a matching follower rack reads only from the leader', asy
       await machines.startAll();
       const client = await machines.connect();
       await createTopic(client, TOPIC, 1, {}, 2);
-      const leader = await leaderOf(machines, client, TOPIC, 0);
-      for (const rackId of ['', 'far', machines.rackOf(leader)]) {
+      const leader = await findLeaderIndex(machines, client, TOPIC, 0);
+      for (const rackId of ['', 'far', machines.getRack(leader)]) {
         const data = await fetch(await machines.connect(leader), TOPIC, 0, { rackId });
         assert.deepEqual([data.errorCode, data.preferredReadReplica], [ErrorCode.NONE, -1]);
         const elsewhere = await fetch(await machines.connect(1 - leader), TOPIC, 0, { rackId });
@@ -85,23 +85,23 @@ test('a compacted topic is always read from the leader', async () => {
       await machines.startAll();
       const client = await machines.connect();
       await createTopic(client, TOPIC, 1, { 'cleanup.policy': 'compact' }, 2);
-      const leader = await leaderOf(machines, client, TOPIC, 0);
-      const rackId = machines.rackOf(1 - leader);
+      const leader = await findLeaderIndex(machines, client, TOPIC, 0);
+      const rackId = machines.getRack(1 - leader);
       const atLeader = await fetch(await machines.connect(leader), TOPIC, 0, { rackId });
-      const near = await fetch(await machines.connect(1 - leader), TOPIC, 0, { rackId });
+      const follower = await fetch(await machines.connect(1 - leader), TOPIC, 0, { rackId });
       assert.deepEqual(
-        [atLeader.preferredReadReplica, near.errorCode],
+        [atLeader.preferredReadReplica, follower.errorCode],
         [-1, ErrorCode.NOT_LEADER_OR_FOLLOWER],
       );
     })(),
   );
 });
 
-const valuesOf = (data: PartitionData): string[] =>
-  recordsIn(inOnePiece(data.records)).map(({ value }) => value);
+const recordValues = (data: PartitionData): string[] =>
+  recordsIn(concatRecords(data.records)).map(({ value }) => value);
 
 /** Retries on OFFSET_NOT_AVAILABLE, as clients do. */
-async function available(
+async function fetchWhenAvailable(
   machines: SimulatedMachines,
   client: SimulatedClient,
   offset: number,

@@ -9,26 +9,26 @@ import {
 import {
   AclOperation,
   CLUSTER_NAME,
-  EVERYONE,
+  WILDCARD_PRINCIPAL,
   PermissionType,
   ResourceType,
 } from '../../image/acl-binding.ts';
-import { aclOf } from '../acls.ts';
-import { ask } from '../ask.ts';
-import { createTopic, leaderOf, produce } from '../calls.ts';
+import { testAcl } from '../acls.ts';
+import { sendRequest } from '../ask.ts';
+import { createTopic, findLeaderIndex, produce } from '../calls.ts';
 import {
   addPartitions,
   endTransaction,
-  initialized,
+  initProducerWithRetry,
   transactional,
-  transactionCoordinator,
+  connectToTxnCoordinator,
   transactionState,
 } from '../transaction-calls.ts';
 import { SimulatedMachines } from './simulated-machines.ts';
 
 const TOPIC = 'orders';
 
-for (const [what, settings] of [
+for (const [description, config] of [
   ['plaintext listener', []],
   [
     'SASL listener',
@@ -40,14 +40,14 @@ for (const [what, settings] of [
     ],
   ],
 ] as const) {
-  test(`${what}: a transaction across machines completes although CLUSTER_ACTION is denied to all users`, async () => {
+  test(`${description}: a transaction across machines completes although CLUSTER_ACTION is denied to all users`, async () => {
     const machines = new SimulatedMachines({
       seed: 1,
       machines: 3,
-      settings: [
+      config: [
         'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
         'allow.everyone.if.no.acl.found=true',
-        ...settings,
+        ...config,
       ],
     });
     await machines.scheduler.run(
@@ -55,25 +55,25 @@ for (const [what, settings] of [
         await machines.startAll();
         const client = await machines.connect();
         await createTopic(client, TOPIC, 3);
-        const rule = aclOf({
-          principal: EVERYONE,
+        const acl = testAcl({
+          principal: WILDCARD_PRINCIPAL,
           resourceType: ResourceType.CLUSTER,
           resourceName: CLUSTER_NAME,
           operation: AclOperation.CLUSTER_ACTION,
           permissionType: PermissionType.DENY,
         });
-        const creation = newAclCreation({ ...rule, resourcePatternType: rule.patternType });
-        const { results } = await ask(client, createAclsRequest, createAclsResponse, {
+        const creation = newAclCreation({ ...acl, resourcePatternType: acl.patternType });
+        const { results } = await sendRequest(client, createAclsRequest, createAclsResponse, {
           creations: [creation],
         });
         assert.equal(results[0]?.errorCode, 0);
         await machines.sleep(1000);
-        const coordinator = await transactionCoordinator(machines, client, 'copy');
-        const producer = await initialized(machines, coordinator, 'copy');
+        const coordinator = await connectToTxnCoordinator(machines, client, 'copy');
+        const producer = await initProducerWithRetry(machines, coordinator, 'copy');
         await addPartitions(coordinator, producer, TOPIC, [0, 1, 2]);
         const leaders = new Set<number>();
         for (const partition of [0, 1, 2]) {
-          const leader = await leaderOf(machines, client, TOPIC, partition);
+          const leader = await findLeaderIndex(machines, client, TOPIC, partition);
           leaders.add(leader);
           const { errorCode } = await produce(
             await machines.connect(leader),

@@ -6,14 +6,14 @@ import {
   shareGroupHeartbeatRequest,
   shareGroupHeartbeatResponse,
 } from '@moldau/protocol/generated/share-group-heartbeat.ts';
-import { batchOf } from '../batches.ts';
-import { createTopic, leaderOf, produce } from '../calls.ts';
+import { testBatch } from '../batches.ts';
+import { createTopic, findLeaderIndex, produce } from '../calls.ts';
 import { findCoordinator } from '../group-calls.ts';
-import { said, ShareMember } from '../share-calls.ts';
+import { parseAcks, ShareMember } from '../share-calls.ts';
 import { SimulatedMachines } from './simulated-machines.ts';
 
 const TOPIC = 'jobs';
-const SETTINGS = ['share.coordinator.state.topic.num.partitions=3'];
+const CONFIG = ['share.coordinator.state.topic.num.partitions=3'];
 
 /** Sends heartbeats until the coordinator is available and has assigned the topic. */
 async function join(machines: SimulatedMachines, groupId: string): Promise<void> {
@@ -23,39 +23,39 @@ async function join(machines: SimulatedMachines, groupId: string): Promise<void>
       const coordinator = await machines.connect(machines.indexOf(nodeId));
       const message = { groupId, memberId: 'a', memberEpoch: 0, subscribedTopicNames: [TOPIC] };
       const request = newShareGroupHeartbeatRequest(message);
-      const answer = await coordinator.request(
+      const response = await coordinator.request(
         shareGroupHeartbeatRequest,
         shareGroupHeartbeatResponse,
         request,
       );
-      if (answer.errorCode === 0 && (answer.assignment?.topicPartitions.length ?? 0) > 0) return;
+      if (response.errorCode === 0 && (response.assignment?.topicPartitions.length ?? 0) > 0) return;
     }
     await machines.sleep(50);
   }
 }
 
 test('after a failover, only unaccepted records are redelivered', async () => {
-  const machines = new SimulatedMachines({ seed: 1, machines: 3, settings: SETTINGS });
+  const machines = new SimulatedMachines({ seed: 1, machines: 3, config: CONFIG });
   await machines.scheduler.run(
     (async () => {
       await machines.startAll();
       const client = await machines.connect();
       await createTopic(client, TOPIC, 1, {}, 3);
       await join(machines, 'group');
-      const leader = await leaderOf(machines, client, TOPIC, 0);
+      const leader = await findLeaderIndex(machines, client, TOPIC, 0);
       const atLeader = await machines.connect(leader);
-      const member = await ShareMember.of(atLeader, TOPIC, 1);
-      await member.take();
-      for (const value of ['a', 'b', 'c']) await produce(atLeader, TOPIC, batchOf([value]));
-      assert.equal(await member.take([], { maxWaitMs: 5_000, maxRecords: 3 }), 'a x1, b x1, c x1');
-      const accepted = await member.acknowledge(said('0 0 1', '2 2 1'));
+      const member = await ShareMember.create(atLeader, TOPIC, 1);
+      await member.fetchSummary();
+      for (const value of ['a', 'b', 'c']) await produce(atLeader, TOPIC, testBatch([value]));
+      assert.equal(await member.fetchSummary([], { maxWaitMs: 5_000, maxRecords: 3 }), 'a x1, b x1, c x1');
+      const accepted = await member.acknowledge(parseAcks('0 0 1', '2 2 1'));
       assert.equal(accepted.responses[0]?.partitions[0]?.errorCode, 0);
       machines.crash(leader);
       const other = (leader + 1) % 3;
       for (let next = leader; next === leader || next < 0; await machines.sleep(50))
-        next = await leaderOf(machines, await machines.connect(other), TOPIC, 0);
-      const after = await leaderOf(machines, await machines.connect(other), TOPIC, 0);
-      const second = await ShareMember.of(await machines.connect(after), TOPIC, 2);
+        next = await findLeaderIndex(machines, await machines.connect(other), TOPIC, 0);
+      const after = await findLeaderIndex(machines, await machines.connect(other), TOPIC, 0);
+      const second = await ShareMember.create(await machines.connect(after), TOPIC, 2);
       assert.equal(await eventually(machines, second), 'b x1');
     })(),
   );
@@ -64,8 +64,8 @@ test('after a failover, only unaccepted records are redelivered', async () => {
 /** Retries, as clients do, until the share state has been loaded on the new leader. */
 async function eventually(machines: SimulatedMachines, member: ShareMember): Promise<string> {
   for (;;) {
-    const taken = await member.take([], { maxWaitMs: 1_000 });
-    if (taken !== '' && !taken.startsWith('error')) return taken;
+    const summary = await member.fetchSummary([], { maxWaitMs: 1_000 });
+    if (summary !== '' && !summary.startsWith('error')) return summary;
     await machines.sleep(50);
   }
 }

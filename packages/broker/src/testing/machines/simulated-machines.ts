@@ -21,45 +21,45 @@ import {
 import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
 import type { Broker } from '../../broker.ts';
 import { ClusterLogStore } from '../../log/cluster/shared-log-store.ts';
-import { SimulatedSequencer, type LeftOut } from '../../log/cluster/simulated-sequencer.ts';
-import { SimulatedUpkeep } from '../../log/cluster/simulated-upkeep.ts';
+import { SimulatedSequencer, type DisabledChecks } from '../../log/cluster/simulated-sequencer.ts';
+import { SimulatedMaintenance } from '../../log/cluster/simulated-upkeep.ts';
 import { UNGUARDED_DELETION } from '../../log/cluster/sweeper.ts';
-import { databaseFaults, Unreliable } from '../../log/cluster/unreliable.ts';
-import { brokerSettingsFrom } from '../../settings/broker-settings.ts';
+import { databaseFaults, FaultyConnection } from '../../log/cluster/unreliable.ts';
+import { parseBrokerConfig } from '../../settings/broker-settings.ts';
 import { startBrokers, type RunningBrokers } from '../../start-brokers.ts';
 import type { OpenStorage } from '../../storage.ts';
 import { recordingLogger } from '../recording-logger.ts';
 import { SimulatedClient } from '../simulated-client.ts';
-import { CLIENT_HOST, TEST_SETTINGS } from '../simulated-cluster.ts';
+import { CLIENT_HOST, TEST_CONFIG } from '../simulated-cluster.ts';
 import type { SimulatedBrokers } from '../simulation/world.ts';
 import { SimulatedMetadata, type MetadataMember } from './simulated-metadata.ts';
 
 const PORT = 9092;
-const EXPIRY_MS = 50;
+const LEASE_CHECK_INTERVAL_MS = 50;
 /** Background tasks run far more often than in production, because simulations are short. */
-const SETTINGS = { snapshotIntervalMs: 40, mergeIntervalMs: 60, mergeMinRows: 4, sweepIntervalMs: 200 };
+const ENGINE_CONFIG = { snapshotIntervalMs: 40, mergeIntervalMs: 60, mergeMinRows: 4, gcIntervalMs: 200 };
 
 export interface MachinesOptions {
   readonly seed: number;
   readonly machines: number;
   /** Broker configs as `key=value`. `{machine}` is replaced by the machine's host name. */
-  readonly settings?: readonly string[];
+  readonly config?: readonly string[];
   /** A safeguard to disable, to verify that the simulation detects its absence. */
-  readonly leftOut?: LeftOut | undefined;
+  readonly disabledSafeguard?: DisabledChecks | undefined;
 }
 
-interface Process {
+interface MachineProcess {
   readonly clock: SimulatedProcessClock;
   readonly metadata: MetadataMember;
   /** The process's connection to the sequencer tables. */
-  readonly database: Unreliable;
+  readonly database: FaultyConnection;
   readonly objects: SimulatedProcessObjectStore;
   running: RunningBrokers | undefined;
   fatal: Error | undefined;
 }
 
 export class SimulatedMachines implements SimulatedBrokers {
-  readonly lagging = true;
+  readonly hasMetadataLag = true;
   readonly scheduler: SimulatedScheduler;
   readonly network: SimulatedNetwork;
   readonly random: SeededRandom;
@@ -69,20 +69,20 @@ export class SimulatedMachines implements SimulatedBrokers {
   readonly metadata: SimulatedMetadata;
   readonly logged: string[] = [];
   readonly #options: MachinesOptions;
-  readonly #processes: (Process | undefined)[];
+  readonly #processes: (MachineProcess | undefined)[];
 
   constructor(options: MachinesOptions) {
     this.#options = options;
     this.scheduler = SimulatedScheduler.fromSeed(options.seed);
     this.random = this.scheduler.random.fork();
     this.network = new SimulatedNetwork({ scheduler: this.scheduler });
-    this.sequencer = new SimulatedSequencer(options.leftOut, () => this.scheduler.clock.monotonic());
+    this.sequencer = new SimulatedSequencer(options.disabledSafeguard, () => this.scheduler.clock.monotonic());
     this.objects = new SimulatedObjectStore({ scheduler: this.scheduler });
     this.metadata = new SimulatedMetadata(this.scheduler, this.sequencer);
     this.#processes = Array.from({ length: options.machines });
     const expire = (): void => {
       this.metadata.expire();
-      this.scheduler.clock.setTimer(EXPIRY_MS, expire);
+      this.scheduler.clock.setTimer(LEASE_CHECK_INTERVAL_MS, expire);
     };
     expire();
   }
@@ -102,7 +102,7 @@ export class SimulatedMachines implements SimulatedBrokers {
     );
   }
 
-  process(machine: number): Process | undefined {
+  process(machine: number): MachineProcess | undefined {
     return this.#processes[machine];
   }
 
@@ -114,36 +114,36 @@ export class SimulatedMachines implements SimulatedBrokers {
   async start(machine: number): Promise<void> {
     assert(this.#processes[machine] === undefined, 'the machine is already running');
     const { scheduler } = this;
-    const process: Process = {
+    const process: MachineProcess = {
       clock: scheduler.clock.forProcess(),
       metadata: this.metadata.member(),
-      database: new Unreliable({ faults: this.faults, scheduler, random: scheduler.random.fork() }),
+      database: new FaultyConnection({ faults: this.faults, scheduler, random: scheduler.random.fork() }),
       objects: this.objects.forProcess(),
       running: undefined,
       fatal: undefined,
     };
     this.#processes[machine] = process;
-    const { settings, problems } = brokerSettingsFrom('', [
-      ...TEST_SETTINGS,
-      ...(this.#options.settings ?? []).map((setting) => setting.replaceAll('{machine}', hostOf(machine))),
-      `broker.rack=${this.rackOf(machine)}`,
+    const { config, errors } = parseBrokerConfig('', [
+      ...TEST_CONFIG,
+      ...(this.#options.config ?? []).map((line) => line.replaceAll('{machine}', machineHost(machine))),
+      `broker.rack=${this.getRack(machine)}`,
     ]);
-    assert.deepEqual(problems, []);
+    assert.deepEqual(errors, []);
     try {
       process.running = await startBrokers({
         runtime: {
           clock: process.clock,
           random: scheduler.random.fork(),
           disk: new SimulatedDisk({ scheduler }),
-          network: this.network.host(hostOf(machine)),
+          network: this.network.host(machineHost(machine)),
           threads: false,
         },
-        folder: '/data',
+        dir: '/data',
         storage: this.#storage(process, machine),
         listen: this.address(machine),
         brokers: 1,
         durability: 'fsync',
-        settings,
+        config,
         logger: recordingLogger(this.logged),
         onFatal: (reason) => {
           process.fatal ??= reason;
@@ -155,28 +155,28 @@ export class SimulatedMachines implements SimulatedBrokers {
     }
   }
 
-  #storage({ metadata, database, objects, clock }: Process, machine: number): OpenStorage {
+  #storage({ metadata, database, objects, clock }: MachineProcess, machine: number): OpenStorage {
     return async ({ random, onFatal }) => {
-      const sequencer = database.reach(this.sequencer);
-      const upkeep = database.reach(new SimulatedUpkeep(this.sequencer));
+      const sequencer = database.wrap(this.sequencer);
+      const maintenance = database.wrap(new SimulatedMaintenance(this.sequencer));
       const logs = new ClusterLogStore(
-        { objects, clock, random, onFatal, settings: SETTINGS, deletion: UNGUARDED_DELETION },
-        { sequencer, upkeep },
+        { objects, clock, random, onFatal, config: ENGINE_CONFIG, deletion: UNGUARDED_DELETION },
+        { sequencer, maintenance },
       );
       return {
         clock,
         metadata,
         logs,
         shared: logs,
-        members: {
-          id: hostOf(machine),
-          secret: machineSecret(hostOf(machine)),
-          secretOf: async (id) => machineSecret(id),
+        membership: {
+          id: machineHost(machine),
+          secret: machineSecret(machineHost(machine)),
+          findSecret: async (id) => machineSecret(id),
         },
         brokerIds: [machine],
-        place: 's3://simulated',
+        logDir: 's3://simulated',
         join: ([broker]) => metadata.join(broker!),
-        onSilence: (callback) => metadata.onSilence(callback),
+        onClusterUnreachable: (callback) => metadata.onSilence(callback),
         holdsLease: () => metadata.holdsLease,
         ready: async () => {},
         leave: () => metadata.leave(),
@@ -201,18 +201,18 @@ export class SimulatedMachines implements SimulatedBrokers {
     process.metadata.kill();
     process.database.kill();
     process.objects.kill();
-    this.network.crash(hostOf(machine));
+    this.network.crash(machineHost(machine));
   }
 
   /** Disconnects the process from PostgreSQL without stopping it. */
-  cutOff(machine: number): void {
-    this.#processes[machine]?.metadata.cut();
+  disconnectFromDatabase(machine: number): void {
+    this.#processes[machine]?.metadata.disconnect();
     this.#processes[machine]?.database.pause();
   }
 
   reconnect(machine: number): void {
     this.#processes[machine]?.metadata.heal();
-    this.#processes[machine]?.database.goOn();
+    this.#processes[machine]?.database.resume();
   }
 
   connect(broker = 0, host = CLIENT_HOST): Promise<SimulatedClient> {
@@ -220,10 +220,10 @@ export class SimulatedMachines implements SimulatedBrokers {
   }
 
   address(machine: number): Address {
-    return { host: hostOf(machine), port: PORT };
+    return { host: machineHost(machine), port: PORT };
   }
 
-  rackOf(machine: number): string {
+  getRack(machine: number): string {
     return `rack-${machine}`;
   }
 
@@ -240,4 +240,4 @@ export class SimulatedMachines implements SimulatedBrokers {
 
 const machineSecret = (host: string): string => `secret of ${host}`;
 
-export const hostOf = (machine: number): string => `machine-${machine}`;
+export const machineHost = (machine: number): string => `machine-${machine}`;

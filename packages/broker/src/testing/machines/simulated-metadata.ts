@@ -15,17 +15,17 @@ import { applyChanges, emptyImage } from '../../image/apply-change.ts';
 import type { MetadataChange } from '../../image/change.ts';
 import type { BrokerImage, MetadataImage } from '../../image/image.ts';
 import type { SimulatedSequencer } from '../../log/cluster/simulated-sequencer.ts';
-import { brokersForRun } from '../../metadata/brokers-for-run.ts';
+import { planMembershipChange } from '../../metadata/brokers-for-run.ts';
 import { MetadataError, type MetadataStore } from '../../metadata/metadata-store.ts';
-import { PublishedImage, topicsOf } from '../../metadata/published-image.ts';
+import { ImagePublisher, getChangedTopics } from '../../metadata/published-image.ts';
 
 export const LEASE_MS = 500;
 const RENEWAL_MS = 100;
-const ONE_WAY = { minMs: 0.2, maxMs: 3 };
-const PATIENCE_MS = 2_000;
+const ONE_WAY_LATENCY = { minMs: 0.2, maxMs: 3 };
+const REQUEST_TIMEOUT_MS = 2_000;
 const CLUSTER_ID = 'AAAAAAAAAAAAAAAAAAAAAQ';
 
-interface Published {
+interface ImageUpdate {
   readonly image: MetadataImage;
   readonly topics: ReadonlySet<string>;
 }
@@ -55,37 +55,37 @@ export class SimulatedMetadata {
     if (changes.length === 0) return;
     const before = this.image;
     this.image = applyChanges(before, changes);
-    for (const name of topicsOf(changes)) this.#fence(before, name);
-    for (const member of this.members) member.hear({ image: this.image, topics: topicsOf(changes) });
+    for (const name of getChangedTopics(changes)) this.#fence(before, name);
+    for (const member of this.members) member.deliver({ image: this.image, topics: getChangedTopics(changes) });
   }
 
   /** Removes the brokers whose lease has expired. */
   expire(): void {
     const nowMs = this.scheduler.clock.monotonic();
-    const ended = [...this.members].filter((member) => member.joined && nowMs - member.heardAtMs > LEASE_MS);
-    if (ended.length === 0 || ended.length === this.image.brokers.size) return;
-    for (const member of ended) this.#forget(member);
-    this.#setBrokers(new Set(ended.map(({ broker }) => broker.id)));
+    const expired = [...this.members].filter((member) => member.joined && nowMs - member.renewedAtMs > LEASE_MS);
+    if (expired.length === 0 || expired.length === this.image.brokers.size) return;
+    for (const member of expired) this.#removeMember(member);
+    this.#setBrokers(new Set(expired.map(({ broker }) => broker.id)));
   }
 
   join(member: MetadataMember): void {
     for (const other of this.members)
-      if (other !== member && other.joined && other.broker.id === member.broker.id) this.#forget(other);
+      if (other !== member && other.joined && other.broker.id === member.broker.id) this.#removeMember(other);
     // Fence the in-flight writes of the broker's previous process.
     if (this.image.brokers.has(member.broker.id) && this.image.brokers.size > 1)
       this.#setBrokers(new Set([member.broker.id]));
     const others = [...this.image.brokers.values()].filter(({ id }) => id !== member.broker.id);
-    this.change(brokersForRun(this.image, [...others, member.broker]));
+    this.change(planMembershipChange(this.image, [...others, member.broker]));
   }
 
-  #forget(member: MetadataMember): void {
+  #removeMember(member: MetadataMember): void {
     member.joined = false;
     if (!member.alive) this.members.delete(member);
   }
 
-  #setBrokers(gone: ReadonlySet<number>): void {
-    const left = [...this.image.brokers.values()].filter(({ id }) => !gone.has(id));
-    this.change(brokersForRun(this.image, left));
+  #setBrokers(removedIds: ReadonlySet<number>): void {
+    const remaining = [...this.image.brokers.values()].filter(({ id }) => !removedIds.has(id));
+    this.change(planMembershipChange(this.image, remaining));
   }
 
   #fence(before: MetadataImage, name: string): void {
@@ -102,20 +102,20 @@ export class SimulatedMetadata {
 /** The MetadataStore of one process. */
 export class MetadataMember implements MetadataStore {
   readonly #metadata: SimulatedMetadata;
-  readonly #published: PublishedImage;
+  readonly #published: ImagePublisher;
   /** Updates that have not been delivered yet, oldest first. */
-  readonly #coming: Published[] = [];
-  #waiting: { readonly version: number; readonly done: () => void }[] = [];
+  readonly #inbox: ImageUpdate[] = [];
+  #waiters: { readonly version: number; readonly done: () => void }[] = [];
   #broker: BrokerImage | undefined;
-  #onSilence: (silent: boolean) => void = () => {};
+  #onSilence: (unreachable: boolean) => void = () => {};
   #alive = true;
   #disconnected = false;
 joined = false;
-  heardAtMs = 0;
+  renewedAtMs = 0;
 
   constructor(metadata: SimulatedMetadata) {
     this.#metadata = metadata;
-    this.#published = new PublishedImage(metadata.image, (error) => {
+    this.#published = new ImagePublisher(metadata.image, (error) => {
       throw error;
     });
   }
@@ -131,44 +131,44 @@ joined = false;
 
   subscribe: MetadataStore['subscribe'] = (listener) => this.#published.subscribe(listener);
 
-  async propose<Answer>(
+  async propose<Result>(
     decide: (image: MetadataImage) => {
       readonly changes: readonly MetadataChange[];
-      readonly answer: Answer;
+      readonly response: Result;
     },
-  ): Promise<Answer> {
-    await this.#travel();
+  ): Promise<Result> {
+    await this.#networkDelay();
     if (this.#disconnected) {
-      await new Promise<void>((resolve) => this.#later({ minMs: PATIENCE_MS, maxMs: PATIENCE_MS }, resolve));
+      await new Promise<void>((resolve) => this.#later({ minMs: REQUEST_TIMEOUT_MS, maxMs: REQUEST_TIMEOUT_MS }, resolve));
       throw new MetadataError('UNAVAILABLE', 'disconnected (simulated)');
     }
-    const { changes, answer } = decide(this.#metadata.image);
+    const { changes, response } = decide(this.#metadata.image);
     this.#metadata.change(changes);
-    await this.#reached(this.#metadata.image.version);
-    return answer;
+    await this.#waitForVersion(this.#metadata.image.version);
+    return response;
   }
 
   async join(broker: BrokerImage): Promise<void> {
     this.#broker = broker;
     await this.#renew();
-    await this.#reached(this.#metadata.image.version);
+    await this.#waitForVersion(this.#metadata.image.version);
   }
 
-  onSilence(callback: (silent: boolean) => void): void {
+  onSilence(callback: (unreachable: boolean) => void): void {
     this.#onSilence = callback;
   }
 
   get holdsLease(): boolean {
-    return this.#metadata.scheduler.clock.monotonic() - this.heardAtMs <= LEASE_MS;
+    return this.#metadata.scheduler.clock.monotonic() - this.renewedAtMs <= LEASE_MS;
   }
 
   /** Leaves gracefully, so that other brokers take over immediately. */
   async leave(): Promise<void> {
-    await this.#travel();
+    await this.#networkDelay();
     if (this.#disconnected || !this.joined) return;
-    this.heardAtMs = -Infinity;
+    this.renewedAtMs = -Infinity;
     this.#metadata.expire();
-    await this.#reached(this.#metadata.image.version);
+    await this.#waitForVersion(this.#metadata.image.version);
   }
 
   async close(): Promise<void> {
@@ -186,7 +186,7 @@ joined = false;
   }
 
   /** Disconnects the process from the metadata until `heal` is called. */
-  cut(): void {
+  disconnect(): void {
     this.#disconnected = true;
   }
 
@@ -196,28 +196,28 @@ joined = false;
     this.#receive();
   }
 
-  hear(published: Published): void {
-    this.#coming.push(published);
-    this.#later(ONE_WAY, () => this.#receive());
+  deliver(published: ImageUpdate): void {
+    this.#inbox.push(published);
+    this.#later(ONE_WAY_LATENCY, () => this.#receive());
   }
 
   #receive(): void {
     if (this.#disconnected || !this.#alive) return;
-    const next = this.#coming.shift();
+    const next = this.#inbox.shift();
     if (next === undefined) return;
     this.#published.publish(next.image, next.topics);
     const { version } = this.image;
-    const reached = this.#waiting.filter((each) => each.version <= version);
-    this.#waiting = this.#waiting.filter((each) => each.version > version);
-    for (const { done } of reached) done();
-    if (this.#coming.length > 0) this.#later(ONE_WAY, () => this.#receive());
+    const waitForVersion = this.#waiters.filter((waiter) => waiter.version <= version);
+    this.#waiters = this.#waiters.filter((waiter) => waiter.version > version);
+    for (const { done } of waitForVersion) done();
+    if (this.#inbox.length > 0) this.#later(ONE_WAY_LATENCY, () => this.#receive());
   }
 
   async #renew(): Promise<void> {
-    await this.#travel();
+    await this.#networkDelay();
     if (!this.#alive) return;
     if (!this.#disconnected) {
-      this.heardAtMs = this.#metadata.scheduler.clock.monotonic();
+      this.renewedAtMs = this.#metadata.scheduler.clock.monotonic();
       if (!this.joined) {
         this.joined = true;
         this.#metadata.join(this);
@@ -228,13 +228,13 @@ joined = false;
     this.#later({ minMs: RENEWAL_MS, maxMs: RENEWAL_MS }, () => void this.#renew());
   }
 
-  #reached(version: number): Promise<void> {
+  #waitForVersion(version: number): Promise<void> {
     if (this.image.version >= version) return Promise.resolve();
-    return new Promise((done) => this.#waiting.push({ version, done }));
+    return new Promise((done) => this.#waiters.push({ version, done }));
   }
 
-  #travel(): Promise<void> {
-    return new Promise((resolve) => this.#later(ONE_WAY, resolve));
+  #networkDelay(): Promise<void> {
+    return new Promise((resolve) => this.#later(ONE_WAY_LATENCY, resolve));
   }
 
   #later(latency: { readonly minMs: number; readonly maxMs: number }, task: () => void): void {

@@ -10,8 +10,8 @@ import {
   offsetFetchResponse,
 } from '@moldau/protocol/generated/offset-fetch.ts';
 import { listOffsetsRequest, listOffsetsResponse } from '@moldau/protocol/generated/list-offsets.ts';
-import { ask } from '../ask.ts';
-import { createTopic, fetch, leaderOf } from '../calls.ts';
+import { sendRequest } from '../ask.ts';
+import { createTopic, fetch, findLeaderIndex } from '../calls.ts';
 import { findCoordinator } from '../group-calls.ts';
 import { LEASE_MS } from './simulated-metadata.ts';
 import { SimulatedMachines } from './simulated-machines.ts';
@@ -31,13 +31,13 @@ test('a replaced coordinator returns NOT_COORDINATOR in OffsetFetch v1, which ha
       const topics = [newOffsetFetchRequestTopic({ name: 'clicks', partitionIndexes: [0] })];
       const request = newOffsetFetchRequest({ groupId: 'group', topics });
       const offsets = () => coordinator.request(offsetFetchRequest, offsetFetchResponse, request, 1);
-      const errorOf = async () => (await offsets()).topics[0]?.partitions[0]?.errorCode;
-      while ((await errorOf()) !== ErrorCode.NONE) await machines.sleep(10);
+      const offsetFetchError = async () => (await offsets()).topics[0]?.partitions[0]?.errorCode;
+      while ((await offsetFetchError()) !== ErrorCode.NONE) await machines.sleep(10);
 
       // The broker's metadata is frozen, but it can still reach the sequencer.
-      machines.process(found.nodeId)!.metadata.cut();
+      machines.process(found.nodeId)!.metadata.disconnect();
       await machines.sleep(LEASE_MS + 100);
-      assert.equal(await errorOf(), ErrorCode.NOT_COORDINATOR);
+      assert.equal(await offsetFetchError(), ErrorCode.NOT_COORDINATOR);
     })(),
   );
 });
@@ -49,21 +49,21 @@ test('a leader with an expired lease reports neither a log end offset nor OFFSET
       await machines.startAll();
       const first = await machines.connect();
       await createTopic(first, 'clicks', 1, {}, 3);
-      const leader = await machines.connect(await leaderOf(machines, first, 'clicks', 0));
+      const leader = await machines.connect(await findLeaderIndex(machines, first, 'clicks', 0));
       const latest = { topics: [{ name: 'clicks', partitions: [{ partitionIndex: 0, timestamp: -1 }] }] };
-      const errorOfEnd = async (version: number) => {
-        const { topics } = await ask(leader, listOffsetsRequest, listOffsetsResponse, latest, version);
+      const listOffsetsError = async (version: number) => {
+        const { topics } = await sendRequest(leader, listOffsetsRequest, listOffsetsResponse, latest, version);
         return topics[0]?.partitions[0]?.errorCode;
       };
-      const errorAt = async (offset: number) => (await fetch(leader, 'clicks', offset)).errorCode;
+      const fetchError = async (offset: number) => (await fetch(leader, 'clicks', offset)).errorCode;
 
       // The leader cannot know that the other machines are disconnected too.
-      for (const machine of [0, 1, 2]) machines.cutOff(machine);
+      for (const machine of [0, 1, 2]) machines.disconnectFromDatabase(machine);
       await machines.sleep(LEASE_MS + 100);
-      assert.equal(await errorOfEnd(5), ErrorCode.OFFSET_NOT_AVAILABLE);
-      assert.equal(await errorOfEnd(4), ErrorCode.LEADER_NOT_AVAILABLE);
-      assert.equal(await errorAt(1), ErrorCode.NOT_LEADER_OR_FOLLOWER);
-      assert.equal(await errorAt(0), ErrorCode.NONE);
+      assert.equal(await listOffsetsError(5), ErrorCode.OFFSET_NOT_AVAILABLE);
+      assert.equal(await listOffsetsError(4), ErrorCode.LEADER_NOT_AVAILABLE);
+      assert.equal(await fetchError(1), ErrorCode.NOT_LEADER_OR_FOLLOWER);
+      assert.equal(await fetchError(0), ErrorCode.NONE);
     })(),
   );
 });

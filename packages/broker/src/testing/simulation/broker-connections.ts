@@ -8,21 +8,21 @@ import {
   findCoordinatorRequest,
   findCoordinatorResponse,
 } from '@moldau/protocol/generated/find-coordinator.ts';
-import { ask } from '../ask.ts';
+import { sendRequest } from '../ask.ts';
 import { describeTopic } from '../calls.ts';
 import { findCoordinator } from '../group-calls.ts';
-import { Disconnected, type SimulatedClient } from '../simulated-client.ts';
+import { DisconnectedError, type SimulatedClient } from '../simulated-client.ts';
 import type { SimulatedBrokers } from './world.ts';
 
 /** Longer than any network delay. */
-const SETTLING_MS = 40;
-const REQUEST_LIMIT_MS = 5000;
+const RECONNECT_DELAY_MS = 40;
+const REQUEST_TIMEOUT_MS = 5000;
 /** The FindCoordinator key type for transactional IDs. */
-const TRANSACTION = 1;
+const TRANSACTION_KEY_TYPE = 1;
 
 /** No response arrived. The request may or may not have taken effect. */
-export class Unanswered extends Error {
-  override readonly name = 'Unanswered';
+export class NoResponseError extends Error {
+  override readonly name = 'NoResponseError';
 }
 
 export class BrokerConnections {
@@ -47,9 +47,9 @@ export class BrokerConnections {
     response: Codec<Response>,
     message: Request,
     version: number,
-    limitMs = REQUEST_LIMIT_MS,
+    timeoutMs = REQUEST_TIMEOUT_MS,
   ): Promise<Response> {
-    return this.use(broker, (client) => client.request(request, response, message, version), limitMs);
+    return this.use(broker, (client) => client.request(request, response, message, version), timeoutMs);
   }
 
   /**
@@ -60,19 +60,19 @@ export class BrokerConnections {
   async use<Result>(
     broker: number,
     action: (client: SimulatedClient) => Promise<Result>,
-    limitMs = REQUEST_LIMIT_MS,
+    timeoutMs = REQUEST_TIMEOUT_MS,
   ): Promise<Result> {
     const connecting = this.#client(broker);
     let client: SimulatedClient | undefined;
     try {
       client = await connecting;
-      return await this.#within(action(client), limitMs);
+      return await this.#withTimeout(action(client), timeoutMs);
     } catch (error) {
-      if (!(error instanceof Disconnected)) throw error;
+      if (!(error instanceof DisconnectedError)) throw error;
       client?.disconnect();
       if (this.#clients.get(broker) === connecting) this.#clients.delete(broker);
       this.#leaders.clear();
-      throw new Unanswered(error.message, { cause: error });
+      throw new NoResponseError(error.message, { cause: error });
     }
   }
 
@@ -85,14 +85,14 @@ export class BrokerConnections {
     const key = `${topic}/${partition}`;
     const known = this.#leaders.get(key);
     if (known !== undefined) return known;
-    const described = await this.use(this.#any(), (client) => describeTopic(client, topic));
+    const described = await this.use(this.#randomBroker(), (client) => describeTopic(client, topic));
     for (const { partitionIndex, leaderId, leaderEpoch } of described.partitions) {
       const name = `${topic}/${partitionIndex}`;
       if (leaderEpoch < (this.#epochs.get(name) ?? 0)) continue;
       this.#epochs.set(name, leaderEpoch);
-      this.#leaders.set(name, this.#numberOf(leaderId));
+      this.#leaders.set(name, this.#brokerIndex(leaderId));
     }
-    return this.#leaders.get(key) ?? this.#any();
+    return this.#leaders.get(key) ?? this.#randomBroker();
   }
 
   /** Returns the epoch of the cached leader, or -1 if there is none. */
@@ -102,33 +102,33 @@ export class BrokerConnections {
 
   /** @throws NoResponseError */
   async coordinator(group: string): Promise<number> {
-    const { nodeId } = await this.use(this.#any(), (client) => findCoordinator(client, group));
-    return this.#numberOf(nodeId);
+    const { nodeId } = await this.use(this.#randomBroker(), (client) => findCoordinator(client, group));
+    return this.#brokerIndex(nodeId);
   }
 
   /** @throws NoResponseError */
   async transactionCoordinator(transactionalId: string): Promise<number> {
-    const { coordinators } = await this.use(this.#any(), (client) =>
-      ask(client, findCoordinatorRequest, findCoordinatorResponse, {
-        keyType: TRANSACTION,
+    const { coordinators } = await this.use(this.#randomBroker(), (client) =>
+      sendRequest(client, findCoordinatorRequest, findCoordinatorResponse, {
+        keyType: TRANSACTION_KEY_TYPE,
         coordinatorKeys: [transactionalId],
       }),
     );
-    return this.#numberOf(coordinators[0]?.nodeId ?? -1);
+    return this.#brokerIndex(coordinators[0]?.nodeId ?? -1);
   }
 
   /** Clears the leader cache. */
-  forgetLeaders(): void {
+  invalidateLeaders(): void {
     this.#leaders.clear();
   }
 
-  #any(): number {
+  #randomBroker(): number {
     return this.#cluster.random.integer(this.#brokers);
   }
 
   /** Brokers are indexed in ID order, and their IDs do not change across restarts. */
-  #numberOf(brokerId: number): number {
-    return this.#cluster.alive ? Math.max(0, this.#cluster.indexOf(brokerId)) : this.#any();
+  #brokerIndex(brokerId: number): number {
+    return this.#cluster.alive ? Math.max(0, this.#cluster.indexOf(brokerId)) : this.#randomBroker();
   }
 
   #client(broker: number): Promise<SimulatedClient> {
@@ -142,14 +142,14 @@ export class BrokerConnections {
 
   async #connect(broker: number): Promise<SimulatedClient> {
     const client = await this.#cluster.connect(broker, this.#host);
-    await this.#cluster.sleep(SETTLING_MS);
+    await this.#cluster.sleep(RECONNECT_DELAY_MS);
     return client;
   }
 
-  #within<Result>(work: Promise<Result>, limitMs: number): Promise<Result> {
+  #withTimeout<Result>(work: Promise<Result>, timeoutMs: number): Promise<Result> {
     return new Promise((resolve, reject) => {
-      const timer = this.#cluster.scheduler.clock.setTimer(limitMs, () =>
-        reject(new Disconnected('request timed out')),
+      const timer = this.#cluster.scheduler.clock.setTimer(timeoutMs, () =>
+        reject(new DisconnectedError('request timed out')),
       );
       work.finally(() => timer.cancel()).then(resolve, reject);
     });
@@ -160,7 +160,7 @@ export class BrokerConnections {
  * Retries `attempt` with a short backoff until it returns a value or `ended` returns true. NoResponseError
  * causes a retry.
  */
-export async function untilAnswered<Result>(
+export async function retryUntilResponse<Result>(
   cluster: SimulatedBrokers,
   ended: () => boolean,
   attempt: () => Promise<Result | undefined>,
@@ -170,7 +170,7 @@ export async function untilAnswered<Result>(
       const result = await attempt();
       if (result !== undefined) return result;
     } catch (error) {
-      if (!(error instanceof Unanswered)) throw error;
+      if (!(error instanceof NoResponseError)) throw error;
     }
     await cluster.sleep(5 + cluster.random.integer(50));
   }

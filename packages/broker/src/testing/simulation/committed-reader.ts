@@ -5,18 +5,18 @@ import type { PartitionData } from '@moldau/protocol/generated/fetch.ts';
 import { batchNextOffset } from '@moldau/protocol/records/batch-header.ts';
 import { batchPositions } from '@moldau/protocol/records/batch-positions.ts';
 import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import { inOnePiece } from '../batches.ts';
+import { concatRecords } from '../batches.ts';
 import { fetch } from '../calls.ts';
 import { consumedRecords } from '../transaction-calls.ts';
-import { Unanswered, type BrokerConnections } from './broker-connections.ts';
+import { NoResponseError, type BrokerConnections } from './broker-connections.ts';
 import type { CopyHistory } from './copy-history.ts';
-import { mayRetry, violated, type SimulatedRun } from './world.ts';
+import { checkRetriable, recordViolation, type SimulatedRun } from './world.ts';
 
 export const READ_COMMITTED = 1;
 const MAX_PAUSE_MS = 60;
 
 export class CommittedReader {
-  readonly #world: SimulatedRun;
+  readonly #state: SimulatedRun;
   readonly #history: CopyHistory;
   readonly #topic: string;
   readonly #partition: number;
@@ -27,18 +27,18 @@ export class CommittedReader {
   #isStable = false;
 
   constructor(
-    world: SimulatedRun,
+    state: SimulatedRun,
     history: CopyHistory,
     topic: string,
     partition: number,
     connections: BrokerConnections,
   ) {
-    this.#world = world;
+    this.#state = state;
     this.#history = history;
     this.#topic = topic;
     this.#partition = partition;
     this.#connections = connections;
-    this.#random = world.cluster.random.fork();
+    this.#random = state.cluster.random.fork();
   }
 
   get name(): string {
@@ -46,43 +46,43 @@ export class CommittedReader {
   }
 
   /** Why this reader has not converged, or undefined if it has. */
-  get unrest(): string | undefined {
+  get divergenceReason(): string | undefined {
     return this.#isStable
       ? undefined
       : `${this.name} has been read to ${this.#position}, with open transactions after that`;
   }
 
   async run(): Promise<void> {
-    while (!this.#world.over) {
+    while (!this.#state.finished) {
       try {
         await this.#read();
       } catch (error) {
-        if (!(error instanceof Unanswered)) throw error;
+        if (!(error instanceof NoResponseError)) throw error;
       }
-      await this.#world.cluster.sleep(this.#random.integer(MAX_PAUSE_MS));
+      await this.#state.cluster.sleep(this.#random.integer(MAX_PAUSE_MS));
     }
   }
 
   async #read(): Promise<void> {
     const leader = await this.#connections.leader(this.#topic, this.#partition);
-    const rackId = this.#world.cluster.rackOf(this.#random.integer(2));
-    const answer = await this.#fetch(leader, rackId);
-    const near = answer.preferredReadReplica;
-    const data = near < 0 ? answer : await this.#fetch(this.#world.cluster.indexOf(near), rackId);
+    const rackId = this.#state.cluster.getRack(this.#random.integer(2));
+    const response = await this.#fetch(leader, rackId);
+    const preferred = response.preferredReadReplica;
+    const data = preferred < 0 ? response : await this.#fetch(this.#state.cluster.indexOf(preferred), rackId);
     if (data.errorCode !== ErrorCode.NONE) {
-      mayRetry(this.#world, `Fetch of ${this.name} at ${this.#position}`, data.errorCode);
-      this.#connections.forgetLeaders();
+      checkRetriable(this.#state, `Fetch of ${this.name} at ${this.#position}`, data.errorCode);
+      this.#connections.invalidateLeaders();
       return;
     }
     // Followers and replaced leaders may report older offsets, which is not a violation.
-    const problems = this.#world.cluster.lagging
+    const problems = this.#state.cluster.hasMetadataLag
       ? []
       : this.#history.stableOffset(this.name, data.lastStableOffset, data.highWatermark);
     for (const { offset, value } of consumedRecords(data)) {
       if (offset >= this.#position) problems.push(...this.#history.read(this.name, offset, value));
     }
-    for (const problem of problems) violated(this.#world, problem);
-    this.#position = endOf(data) ?? this.#position;
+    for (const error of problems) recordViolation(this.#state, error);
+    this.#position = nextFetchOffset(data) ?? this.#position;
     this.#isStable = data.lastStableOffset === data.highWatermark && this.#position >= data.highWatermark;
   }
 
@@ -99,8 +99,8 @@ export class CommittedReader {
 }
 
 /** Returns the offset after the last batch of a fetch response. */
-export function endOf(data: PartitionData): number | undefined {
-  const bytes = inOnePiece(data.records);
+export function nextFetchOffset(data: PartitionData): number | undefined {
+  const bytes = concatRecords(data.records);
   let end: number | undefined;
   for (const at of batchPositions(bytes)) end = batchNextOffset(bytes, at);
   return end;

@@ -20,15 +20,15 @@ import {
   txnOffsetCommitRequest,
   txnOffsetCommitResponse,
 } from '@moldau/protocol/generated/txn-offset-commit.ts';
-import { ask } from '../ask.ts';
-import { batchOf } from '../batches.ts';
+import { sendRequest } from '../ask.ts';
+import { testBatch } from '../batches.ts';
 import type { BrokerConnections } from './broker-connections.ts';
 
 /**
  * In V1, the client adds partitions and keeps its epoch. In V2 (KIP-890), the broker adds them and each
  * EndTxn bumps the epoch.
  */
-export type Flavour = 'V1' | 'V2';
+export type TransactionVersion = 'V1' | 'V2';
 
 export interface Producer {
   readonly id: number;
@@ -45,7 +45,7 @@ interface Versions {
   readonly endTxn: number;
 }
 
-const VERSIONS: Readonly<Record<Flavour, Versions>> = {
+const VERSIONS: Readonly<Record<TransactionVersion, Versions>> = {
   V1: { initProducerId: 4, produce: 11, txnOffsetCommit: 4, endTxn: 4 },
   V2: { initProducerId: 5, produce: 12, txnOffsetCommit: 5, endTxn: 5 },
 };
@@ -54,7 +54,7 @@ const ADD_PARTITIONS = 3;
 const ADD_OFFSETS = 3;
 /** The last version that identifies topics by name. */
 const OFFSET_FETCH_BY_NAME = 9;
-const PRODUCE_LIMIT_MS = 1000;
+const PRODUCE_TIMEOUT_MS = 1000;
 
 export class CopierCalls {
   readonly #connections: BrokerConnections;
@@ -63,17 +63,17 @@ export class CopierCalls {
   #transactionCoordinator: number | undefined;
   #groupCoordinator: number | undefined;
 
-  constructor(connections: BrokerConnections, transactionalId: string, flavour: Flavour) {
+  constructor(connections: BrokerConnections, transactionalId: string, transactionVersion: TransactionVersion) {
     this.#connections = connections;
     this.#transactionalId = transactionalId;
-    this.#versions = VERSIONS[flavour];
+    this.#versions = VERSIONS[transactionVersion];
   }
 
   /** Clears the cached leaders and coordinators. */
-  lookAgain(): void {
+  invalidateCaches(): void {
     this.#transactionCoordinator = undefined;
     this.#groupCoordinator = undefined;
-    this.#connections.forgetLeaders();
+    this.#connections.invalidateLeaders();
   }
 
   async initProducerId(transactionTimeoutMs: number): Promise<{ error: number; producer: Producer }> {
@@ -85,28 +85,28 @@ export class CopierCalls {
       producerEpoch: -1,
     };
     const { errorCode, producerId, producerEpoch } = await this.#connections.use(broker, (client) =>
-      ask(client, initProducerIdRequest, initProducerIdResponse, fields, this.#versions.initProducerId),
+      sendRequest(client, initProducerIdRequest, initProducerIdResponse, fields, this.#versions.initProducerId),
     );
     return { error: errorCode, producer: { id: producerId, epoch: producerEpoch } };
   }
 
   async addPartitions(producer: Producer, partitions: readonly string[]): Promise<number> {
     const broker = await this.#coordinator();
-    const byTopic = Map.groupBy(partitions.map(partitionOf), ({ topic }) => topic);
+    const byTopic = Map.groupBy(partitions.map(parsePartitionName), ({ topic }) => topic);
     const fields = {
       v3AndBelowTransactionalId: this.#transactionalId,
       v3AndBelowProducerId: producer.id,
       v3AndBelowProducerEpoch: producer.epoch,
-      v3AndBelowTopics: [...byTopic].map(([name, of]) => ({
+      v3AndBelowTopics: [...byTopic].map(([name, entries]) => ({
         name,
-        partitions: of.map(({ partition }) => partition),
+        partitions: entries.map(({ partition }) => partition),
       })),
     };
-    const answer = await this.#connections.use(broker, (client) =>
-      ask(client, addPartitionsToTxnRequest, addPartitionsToTxnResponse, fields, ADD_PARTITIONS),
+    const response = await this.#connections.use(broker, (client) =>
+      sendRequest(client, addPartitionsToTxnRequest, addPartitionsToTxnResponse, fields, ADD_PARTITIONS),
     );
     return firstError(
-      answer.resultsByTopicV3AndBelow.flatMap(({ resultsByPartition }) =>
+      response.resultsByTopicV3AndBelow.flatMap(({ resultsByPartition }) =>
         resultsByPartition.map(({ partitionErrorCode }) => partitionErrorCode),
       ),
     );
@@ -116,7 +116,7 @@ export class CopierCalls {
     const broker = await this.#coordinator();
     const fields = { ...this.#ids(producer), groupId: COPY_GROUP };
     const { errorCode } = await this.#connections.use(broker, (client) =>
-      ask(client, addOffsetsToTxnRequest, addOffsetsToTxnResponse, fields, ADD_OFFSETS),
+      sendRequest(client, addOffsetsToTxnRequest, addOffsetsToTxnResponse, fields, ADD_OFFSETS),
     );
     return errorCode;
   }
@@ -128,9 +128,9 @@ export class CopierCalls {
     values: readonly string[],
     baseSequence: number,
   ): Promise<number> {
-    const { topic, partition } = partitionOf(target);
+    const { topic, partition } = parsePartitionName(target);
     const leader = await this.#connections.leader(topic, partition);
-    const records = batchOf(values, {
+    const records = testBatch(values, {
       producerId: producer.id,
       producerEpoch: producer.epoch,
       baseSequence,
@@ -139,13 +139,13 @@ export class CopierCalls {
     const fields = {
       transactionalId: this.#transactionalId,
       acks: -1,
-      timeoutMs: PRODUCE_LIMIT_MS,
+      timeoutMs: PRODUCE_TIMEOUT_MS,
       topicData: [{ name: topic, partitionData: [{ index: partition, records }] }],
     };
-    const answer = await this.#connections.use(leader, (client) =>
-      ask(client, produceRequest, produceResponse, fields, this.#versions.produce),
+    const response = await this.#connections.use(leader, (client) =>
+      sendRequest(client, produceRequest, produceResponse, fields, this.#versions.produce),
     );
-    return answer.responses[0]?.partitionResponses[0]?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
+    return response.responses[0]?.partitionResponses[0]?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
   }
 
   /** @param offsets keyed by source partition */
@@ -157,10 +157,10 @@ export class CopierCalls {
       committedMetadata: null,
     }));
     const fields = { ...this.#ids(producer), groupId: COPY_GROUP, topics: [{ name: SOURCE, partitions }] };
-    const answer = await this.#connections.use(broker, (client) =>
-      ask(client, txnOffsetCommitRequest, txnOffsetCommitResponse, fields, this.#versions.txnOffsetCommit),
+    const response = await this.#connections.use(broker, (client) =>
+      sendRequest(client, txnOffsetCommitRequest, txnOffsetCommitResponse, fields, this.#versions.txnOffsetCommit),
     );
-    return firstError(answer.topics.flatMap((topic) => topic.partitions.map(({ errorCode }) => errorCode)));
+    return firstError(response.topics.flatMap((topic) => topic.partitions.map(({ errorCode }) => errorCode)));
   }
 
   /**
@@ -181,7 +181,7 @@ export class CopierCalls {
       requireStable: true,
     };
     const { groups } = await this.#connections.use(broker, (client) =>
-      ask(client, offsetFetchRequest, offsetFetchResponse, fields, OFFSET_FETCH_BY_NAME),
+      sendRequest(client, offsetFetchRequest, offsetFetchResponse, fields, OFFSET_FETCH_BY_NAME),
     );
     const partition = groups[0]?.topics[0]?.partitions[0];
     const error = firstError([
@@ -199,12 +199,12 @@ export class CopierCalls {
     const broker = await this.#coordinator();
     const fields = { ...this.#ids(producer), committed };
     const { errorCode, producerId, producerEpoch } = await this.#connections.use(broker, (client) =>
-      ask(client, endTxnRequest, endTxnResponse, fields, this.#versions.endTxn),
+      sendRequest(client, endTxnRequest, endTxnResponse, fields, this.#versions.endTxn),
     );
-    const raised = this.#versions === VERSIONS.V2 && errorCode === ErrorCode.NONE;
+    const bumped = this.#versions === VERSIONS.V2 && errorCode === ErrorCode.NONE;
     return {
       error: errorCode,
-      producer: raised ? { id: producerId, epoch: producerEpoch } : producer,
+      producer: bumped ? { id: producerId, epoch: producerEpoch } : producer,
     };
   }
 
@@ -226,7 +226,7 @@ export class CopierCalls {
 const firstError = (errors: readonly number[]): number =>
   errors.find((error) => error !== ErrorCode.NONE) ?? ErrorCode.NONE;
 
-function partitionOf(name: string): { readonly topic: string; readonly partition: number } {
+function parsePartitionName(name: string): { readonly topic: string; readonly partition: number } {
   const [topic = '', partition] = name.split('/');
   return { topic, partition: Number(partition) };
 }

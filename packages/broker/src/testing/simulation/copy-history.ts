@@ -30,7 +30,7 @@ interface Attempt {
   readonly seen: Map<string, number>;
 }
 
-interface Target {
+interface OutputPartition {
   /** The number of records read, by source. */
   readonly next: Map<number, number>;
   readonly known: Map<number, string>;
@@ -38,11 +38,11 @@ interface Target {
 }
 
 export const AUDIT = 'audit/0';
-export const copyOf = (source: number): string => `copy/${source}`;
+export const copyPartitionName = (source: number): string => `copy/${source}`;
 
 export class CopyHistory {
   readonly #attempts = new Map<number, Attempt>();
-  readonly #targets = new Map<string, Target>();
+  readonly #targets = new Map<string, OutputPartition>();
   /** The highest committed offset that was observed, by source. */
   readonly #committed = new Map<number, number>();
   committedAttempts = 0;
@@ -66,7 +66,7 @@ export class CopyHistory {
     const attempt = this.#attempt(id);
     attempt.outcome = 'committed';
     this.committedAttempts += 1;
-    for (const { source, number } of attempt.positions) this.#raise(source, number + 1);
+    for (const { source, number } of attempt.positions) this.#advanceCommitted(source, number + 1);
     return [];
   }
 
@@ -75,7 +75,7 @@ export class CopyHistory {
     const attempt = this.#attempt(id);
     attempt.outcome = 'aborted';
     this.abortedAttempts += 1;
-    return attempt.seen.size === 0 ? [] : [`${name(attempt)} was read but is aborted`];
+    return attempt.seen.size === 0 ? [] : [`${describeAttempt(attempt)} was read but is aborted`];
   }
 
   /**
@@ -88,24 +88,24 @@ export class CopyHistory {
 
   /** Checks a fetched stable offset against `before`, the known offset when the request was sent. */
   fetched(source: number, offset: number, before: number): string[] {
-    const problems =
+    const violations =
       offset < before
         ? [`offset ${offset} of source ${source} was fetched after ${before} had been committed`]
         : [];
-    this.#raise(source, offset);
-    return problems;
+    this.#advanceCommitted(source, offset);
+    return violations;
   }
 
   /** Checks the offsets that a read_committed fetch reported for an output partition. */
   stableOffset(partition: string, stable: number, highWatermark: number): string[] {
     const target = this.#target(partition);
-    const problems: string[] = [];
+    const violations: string[] = [];
     if (stable < target.stable)
-      problems.push(`the last stable offset of ${partition} went back from ${target.stable} to ${stable}`);
+      violations.push(`the last stable offset of ${partition} went back from ${target.stable} to ${stable}`);
     if (stable > highWatermark)
-      problems.push(`the last stable offset ${stable} of ${partition} is above its high watermark ${highWatermark}`);
+      violations.push(`the last stable offset ${stable} of ${partition} is above its high watermark ${highWatermark}`);
     target.stable = Math.max(target.stable, stable);
-    return problems;
+    return violations;
   }
 
   /** Checks a record that a read_committed consumer received for the first time. */
@@ -113,16 +113,16 @@ export class CopyHistory {
     const target = this.#target(partition);
     target.known.set(offset, value);
     const { source, number, attempt } = parse(value);
-    const problems: string[] = [];
-    const of = this.#attempt(attempt);
-    const what = `${partition} has record ${source}.${number} of ${name(of)} at offset ${offset}`;
-    if (of.outcome === 'open' || of.outcome === 'aborted') problems.push(`${what}, which is ${of.outcome}`);
+    const violations: string[] = [];
+    const writer = this.#attempt(attempt);
+    const description = `${partition} has record ${source}.${number} of ${describeAttempt(writer)} at offset ${offset}`;
+    if (writer.outcome === 'open' || writer.outcome === 'aborted') violations.push(`${description}, which is ${writer.outcome}`);
     const expected = target.next.get(source) ?? 0;
-    if (number < expected) problems.push(`${what}, which is a duplicate`);
-    else if (number > expected) problems.push(`${what}, expected ${source}.${expected}`);
+    if (number < expected) violations.push(`${description}, which is a duplicate`);
+    else if (number > expected) violations.push(`${description}, expected ${source}.${expected}`);
     target.next.set(source, number + 1);
-    of.seen.set(partition, (of.seen.get(partition) ?? 0) + 1);
-    return problems;
+    writer.seen.set(partition, (writer.seen.get(partition) ?? 0) + 1);
+    return violations;
   }
 
   /** Returns how many of the source's records were read from the partition. */
@@ -131,41 +131,41 @@ export class CopyHistory {
   }
 
   /** Checks the final read of an output partition against the earlier reads. */
-  readAgain(
+  verifyReadBack(
     partition: string,
     records: readonly { readonly offset: number; readonly value: string }[],
   ): string[] {
     const before = this.#target(partition).known;
-    const problems: string[] = [];
+    const violations: string[] = [];
     for (const { offset, value } of records) {
       if (before.get(offset) !== value)
-        problems.push(
+        violations.push(
           `${partition} has ${value} at offset ${offset}, where ${before.get(offset)} was read before`,
         );
     }
     if (records.length !== before.size)
-      problems.push(`${partition} has ${records.length} records; ${before.size} were read before`);
-    return problems;
+      violations.push(`${partition} has ${records.length} records; ${before.size} were read before`);
+    return violations;
   }
 
   /** Checks the atomicity of every attempt, once everything has been read. */
   finish(): string[] {
     return [...this.#attempts.values()].flatMap((attempt) => {
-      const wanted = new Map<string, number>([[AUDIT, attempt.positions.length]]);
+      const expectedCounts = new Map<string, number>([[AUDIT, attempt.positions.length]]);
       for (const { source } of attempt.positions)
-        wanted.set(copyOf(source), (wanted.get(copyOf(source)) ?? 0) + 1);
-      const there = [...wanted].map(([partition, count]) => ({
+        expectedCounts.set(copyPartitionName(source), (expectedCounts.get(copyPartitionName(source)) ?? 0) + 1);
+      const counts = [...expectedCounts].map(([partition, count]) => ({
         partition,
         count,
         seen: attempt.seen.get(partition) ?? 0,
       }));
-      if (there.every(({ seen }) => seen === 0))
-        return attempt.outcome === 'committed' ? [`${name(attempt)} was acknowledged but is missing`] : [];
-      return there
+      if (counts.every(({ seen }) => seen === 0))
+        return attempt.outcome === 'committed' ? [`${describeAttempt(attempt)} was acknowledged but is missing`] : [];
+      return counts
         .filter(({ count, seen }) => seen !== count)
         .map(
           ({ partition, count, seen }) =>
-            `${name(attempt)} has only ${seen} of ${count} records in ${partition}`,
+            `${describeAttempt(attempt)} has only ${seen} of ${count} records in ${partition}`,
         );
     });
   }
@@ -176,21 +176,21 @@ export class CopyHistory {
     return attempt;
   }
 
-  #target(partition: string): Target {
+  #target(partition: string): OutputPartition {
     let target = this.#targets.get(partition);
     if (target === undefined)
       this.#targets.set(partition, (target = { next: new Map(), known: new Map(), stable: 0 }));
     return target;
   }
 
-  #raise(source: number, offset: number): void {
+  #advanceCommitted(source: number, offset: number): void {
     this.#committed.set(source, Math.max(this.committedOffset(source), offset));
   }
 }
 
-const name = ({ id, copier }: Attempt): string => `attempt ${id} by ${copier}`;
+const describeAttempt = ({ id, copier }: Attempt): string => `attempt ${id} by ${copier}`;
 
-export const valueOf = ({ source, number }: Position, attempt: number): string =>
+export const encodeCopiedValue = ({ source, number }: Position, attempt: number): string =>
   `${source}.${number}.${attempt}`;
 
 function parse(value: string): Position & { readonly attempt: number } {

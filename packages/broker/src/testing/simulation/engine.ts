@@ -15,7 +15,7 @@ export interface SimulatedEngine {
    *
    * @param hosts the hosts that may be partitioned from the brokers. The array may grow later.
    */
-  faults(world: SimulatedRun, hosts: readonly string[], observer?: FaultObserver): EngineFaults;
+  faults(state: SimulatedRun, hosts: readonly string[], observer?: FaultObserver): EngineFaults;
   /** Crashes all processes and starts them again. */
   restart(): Promise<void>;
   stop(): Promise<void>;
@@ -33,14 +33,14 @@ export interface EngineFaults {
 }
 
 /** The local engine: one process on one disk. */
-export function embeddedEngine(options: ClusterOptions & { readonly brokers: number }): SimulatedEngine {
+export function localEngine(options: ClusterOptions & { readonly brokers: number }): SimulatedEngine {
   const cluster = new SimulatedCluster(options);
   return {
     cluster,
     brokers: options.brokers,
     current: () => (cluster.alive ? cluster.running.brokers : []),
     start: () => cluster.start(),
-    faults: (world, hosts, observer) => new FaultInjector(world, cluster, hosts, observer),
+    faults: (state, hosts, observer) => new FaultInjector(state, cluster, hosts, observer),
     restart: () => {
       if (!cluster.down) cluster.powerCut();
       return cluster.start();

@@ -4,48 +4,48 @@ import { LogError } from '../../log/partition-log.ts';
 import { MetadataError } from '../../metadata/metadata-store.ts';
 import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import { BROKER_HOST, type SimulatedCluster } from '../simulated-cluster.ts';
-import { violated, type SimulatedRun } from './world.ts';
+import { recordViolation, type SimulatedRun } from './world.ts';
 
 const SUPERVISION_MS = 5;
-const STOP_LIMIT_MS = 5000;
-const PLENTY = 2 ** 40;
+const SHUTDOWN_TIMEOUT_MS = 5000;
+const UNLIMITED_CAPACITY = 2 ** 40;
 /**
  * The probability that an in-flight operation triggers a fault, the range of its delay, and the maximum disk
  * slowdown until then.
  */
-const PROVOKED = 0.12;
-const SOONEST_MS = 20;
+const PROVOKE_PROBABILITY = 0.12;
+const MIN_PROVOKE_WINDOW_MS = 20;
 const DOUBLINGS = 5;
-const MAX_SLOWNESS = 60;
+const MAX_SLOWDOWN = 60;
 
 /** Is notified when the broker crashes or starts. */
 export interface FaultObserver {
   /** Called just before a crash. */
-  dying(): void;
+  beforeCrash(): void;
   started(): void;
 }
 
 export class FaultInjector {
-  readonly #world: SimulatedRun;
+  readonly #state: SimulatedRun;
   readonly #cluster: SimulatedCluster;
   readonly #hosts: readonly string[];
   readonly #random: SeededRandom;
   readonly #observer: FaultObserver | undefined;
   /** True once faults have ended. A failed startup is then a violation. */
-  #calm = false;
+  #healed = false;
   #stopping = false;
   /** True while faults are being injected. */
   #active = false;
   readonly counts: Record<string, number> = {};
 
   constructor(
-    world: SimulatedRun,
+    state: SimulatedRun,
     cluster: SimulatedCluster,
     hosts: readonly string[],
     observer?: FaultObserver,
   ) {
     this.#observer = observer;
-    this.#world = world;
+    this.#state = state;
     this.#cluster = cluster;
     this.#hosts = hosts;
     this.#random = cluster.random.fork();
@@ -54,10 +54,10 @@ export class FaultInjector {
   /** Restarts the broker whenever it is down, until the run ends. */
   async supervise(): Promise<void> {
     const cluster = this.#cluster;
-    while (!this.#world.over) {
+    while (!this.#state.finished) {
       if (cluster.fatal !== undefined && !cluster.down) {
         this.#count('fatal disk errors');
-        if (this.#calm) violated(this.#world, `the broker had a fatal error without a fault: ${cluster.fatal.message}`);
+        if (this.#healed) recordViolation(this.#state, `the broker had a fatal error without a fault: ${cluster.fatal.message}`);
         cluster.processCrash();
       }
       if (cluster.down && !this.#stopping) void this.#start();
@@ -74,9 +74,9 @@ export class FaultInjector {
     } catch (error) {
       const corrupt =
         (error instanceof LogError || error instanceof MetadataError) && error.code === 'CORRUPT';
-      if (corrupt || this.#calm) {
-        violated(this.#world, `the broker failed to start: ${(error as Error).message}`);
-        this.#world.abandon();
+      if (corrupt || this.#healed) {
+        recordViolation(this.#state, `the broker failed to start: ${(error as Error).message}`);
+        this.#state.abandon();
       }
       await cluster.sleep(50);
     }
@@ -89,7 +89,7 @@ export class FaultInjector {
     const end = cluster.scheduler.clock.monotonic() + durationMs;
     while (cluster.scheduler.clock.monotonic() < end) {
       await cluster.sleep(10 + this.#random.integer(600));
-      await this.#one();
+      await this.#injectFault();
     }
     this.#active = false;
     this.#heal();
@@ -97,7 +97,7 @@ export class FaultInjector {
     await cluster.sleep(200);
     if (cluster.fatal !== undefined) cluster.processCrash();
     this.#heal();
-    this.#calm = true;
+    this.#healed = true;
   }
 
   /**
@@ -106,9 +106,9 @@ export class FaultInjector {
    */
   provoke(): void {
     const cluster = this.#cluster;
-    if (!this.#active || cluster.down || !this.#random.chance(PROVOKED)) return;
+    if (!this.#active || cluster.down || !this.#random.chance(PROVOKE_PROBABILITY)) return;
     this.#count('provoked faults');
-    cluster.disk.faults.slowDown(1 + this.#random.integer(MAX_SLOWNESS));
+    cluster.disk.faults.slowDown(1 + this.#random.integer(MAX_SLOWDOWN));
     const kind = this.#random.integer(4);
     // The process survives a full disk, and the failed appends are rolled back.
     if (kind === 0)
@@ -118,11 +118,11 @@ export class FaultInjector {
         after: this.#random.integer(4),
         times: 1 + this.#random.integer(3),
       });
-    const withinMs = SOONEST_MS * 2 ** this.#random.integer(DOUBLINGS);
+    const withinMs = MIN_PROVOKE_WINDOW_MS * 2 ** this.#random.integer(DOUBLINGS);
     cluster.scheduler.clock.setTimer(this.#random.integer(withinMs), () => {
       cluster.disk.faults.slowDown(1);
       if (!this.#active) return;
-      if (kind > 0) this.#observer?.dying();
+      if (kind > 0) this.#observer?.beforeCrash();
       if (kind === 1 && !cluster.down) cluster.processCrash();
       else if (kind > 1) cluster.powerCut();
     });
@@ -131,12 +131,12 @@ export class FaultInjector {
   #heal(): void {
     const cluster = this.#cluster;
     cluster.disk.faults.clear();
-    cluster.disk.setCapacity(PLENTY);
+    cluster.disk.setCapacity(UNLIMITED_CAPACITY);
     cluster.network.slowDown(1);
     for (const host of this.#hosts) cluster.network.heal(host, BROKER_HOST);
   }
 
-  async #one(): Promise<void> {
+  async #injectFault(): Promise<void> {
     const cluster = this.#cluster;
     const { disk, network } = cluster;
     const host = this.#hosts[this.#random.integer(this.#hosts.length)]!;
@@ -146,19 +146,19 @@ export class FaultInjector {
       case 1:
       case 2:
         this.#count('power failures');
-        this.#observer?.dying();
+        this.#observer?.beforeCrash();
         return cluster.powerCut();
       case 3:
       case 4:
         if (cluster.down) return undefined;
         this.#count('process crashes');
-        this.#observer?.dying();
+        this.#observer?.beforeCrash();
         return cluster.processCrash();
       case 5:
         return this.#stop();
       case 6:
         this.#count('connections dropped');
-        return network.cut(host, BROKER_HOST);
+        return network.resetConnections(host, BROKER_HOST);
       case 7:
         this.#count('partitions');
         network.partition(host, BROKER_HOST);
@@ -184,7 +184,7 @@ export class FaultInjector {
       default:
         this.#count('full disks');
         disk.setCapacity(this.#random.integer(2_000_000));
-        later(() => cluster.disk.setCapacity(PLENTY));
+        later(() => cluster.disk.setCapacity(UNLIMITED_CAPACITY));
         return undefined;
     }
   }
@@ -198,12 +198,12 @@ export class FaultInjector {
       () => true,
       () => false,
     );
-    const outcome = await Promise.race([ended, cluster.sleep(STOP_LIMIT_MS).then(() => undefined)]);
+    const outcome = await Promise.race([ended, cluster.sleep(SHUTDOWN_TIMEOUT_MS).then(() => undefined)]);
     if (outcome !== true && !cluster.down) cluster.processCrash();
     this.#stopping = false;
   }
 
-  #count(what: string): void {
-    this.counts[what] = (this.counts[what] ?? 0) + 1;
+  #count(fault: string): void {
+    this.counts[fault] = (this.counts[fault] ?? 0) + 1;
   }
 }

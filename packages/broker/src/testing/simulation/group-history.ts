@@ -1,6 +1,6 @@
 // The model of one consumer group: its acknowledged commits and current assignments.
 
-interface Holding {
+interface Assignment {
   readonly generation: number;
   readonly partitions: readonly string[];
 }
@@ -8,7 +8,7 @@ interface Holding {
 export class GroupHistory {
   readonly #committed = new Map<string, number>();
   /** The current assignment of each active member. */
-  readonly #holdings = new Map<string, Holding>();
+  readonly #assignments = new Map<string, Assignment>();
   commits = 0;
   rebalances = 0;
 
@@ -25,28 +25,28 @@ export class GroupHistory {
     this.#committed.set(partition, Math.max(this.committed(partition), offset));
   }
 
-  holds(member: string, generation: number, partitions: readonly string[]): void {
+  onAssigned(member: string, generation: number, partitions: readonly string[]): void {
     this.rebalances += 1;
-    this.#holdings.set(member, { generation, partitions });
+    this.#assignments.set(member, { generation, partitions });
   }
 
-  lets(member: string): void {
-    this.#holdings.delete(member);
+  onRevoked(member: string): void {
+    this.#assignments.delete(member);
   }
 
   /**
    * Returns why the group is not stable. Returns undefined if all members are in one generation and each
    * partition has exactly one owner.
    */
-  unrest(members: number, partitions: readonly string[]): string | undefined {
-    const holdings = [...this.#holdings.values()];
-    if (holdings.length !== members) return `${holdings.length} of ${members} members are active`;
-    if (new Set(holdings.map(({ generation }) => generation)).size !== 1)
+  divergenceReason(members: number, partitions: readonly string[]): string | undefined {
+    const assignments = [...this.#assignments.values()];
+    if (assignments.length !== members) return `${assignments.length} of ${members} members are active`;
+    if (new Set(assignments.map(({ generation }) => generation)).size !== 1)
       return 'members are in different generations';
-    const held = holdings.flatMap((holding) => holding.partitions).sort();
-    const wanted = [...partitions].sort();
-    return held.join() === wanted.join()
+    const assigned = assignments.flatMap((assignment) => assignment.partitions).sort();
+    const expected = [...partitions].sort();
+    return assigned.join() === expected.join()
       ? undefined
-      : `the assigned partitions are ${held.join(' ')}, expected ${wanted.join(' ')}`;
+      : `the assigned partitions are ${assigned.join(' ')}, expected ${expected.join(' ')}`;
   }
 }

@@ -8,15 +8,15 @@ import {
 } from '@moldau/protocol/generated/init-producer-id.ts';
 import { produceRequest, produceResponse } from '@moldau/protocol/generated/produce.ts';
 import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import { sequenced } from '../batches.ts';
-import { PRODUCE_BY_NAME, produceTo } from '../calls.ts';
-import { Unanswered, untilAnswered, type BrokerConnections } from './broker-connections.ts';
+import { idempotentBatch } from '../batches.ts';
+import { PRODUCE_BY_NAME, buildProduceRequest } from '../calls.ts';
+import { NoResponseError, retryUntilResponse, type BrokerConnections } from './broker-connections.ts';
 import type { PartitionHistory } from './partition-history.ts';
-import { between, mayRetry, violated, type World } from './world.ts';
+import { randomBetween, checkRetriable, recordViolation, type ClusterRun } from './world.ts';
 
 const MAX_IN_FLIGHT = 5;
 const MAX_RECORDS = 3;
-const MAX_FILLING = 2000;
+const MAX_PADDING = 2000;
 const MAX_PAUSE_MS = 60;
 
 interface PendingBatch {
@@ -25,74 +25,74 @@ interface PendingBatch {
 }
 
 /** The result of sending a batch: its offset, an error, or undefined if there was no response. */
-type Sent = { readonly baseOffset: number } | { readonly error: number } | undefined;
+type SendResult = { readonly baseOffset: number } | { readonly error: number } | undefined;
 
 export class IdempotentProducer {
-  readonly #world: World;
+  readonly #state: ClusterRun;
   readonly #name: string;
   readonly #connections: BrokerConnections;
   readonly #random: SeededRandom;
 
-  constructor(world: World, name: string, connections: BrokerConnections) {
-    this.#world = world;
+  constructor(state: ClusterRun, name: string, connections: BrokerConnections) {
+    this.#state = state;
     this.#name = name;
     this.#connections = connections;
-    this.#random = world.cluster.random.fork();
+    this.#random = state.cluster.random.fork();
   }
 
   /** Produces to every partition until the run starts draining. Resolves once everything is acknowledged. */
   async run(): Promise<void> {
-    const { cluster } = this.#world;
+    const { cluster } = this.#state;
     const message = newInitProducerIdRequest({ transactionalId: null, transactionTimeoutMs: 1000 });
-    const id = await untilAnswered(
+    const id = await retryUntilResponse(
       cluster,
-      () => this.#world.over,
+      () => this.#state.finished,
       async () => {
-        const answer = await this.#connections.request(
+        const response = await this.#connections.request(
           0,
           initProducerIdRequest,
           initProducerIdResponse,
           message,
           5,
         );
-        if (answer.errorCode === ErrorCode.NONE) return answer.producerId;
-        mayRetry(this.#world, 'InitProducerId', answer.errorCode);
+        if (response.errorCode === ErrorCode.NONE) return response.producerId;
+        checkRetriable(this.#state, 'InitProducerId', response.errorCode);
         return undefined;
       },
     );
     if (id === undefined) return;
-    await Promise.all([...this.#world.partitions.values()].map((partition) => this.#write(partition, id)));
+    await Promise.all([...this.#state.partitions.values()].map((partition) => this.#write(partition, id)));
   }
 
   async #write(partition: PartitionHistory, producerId: number): Promise<void> {
-    const world = this.#world;
+    const state = this.#state;
     const pending: PendingBatch[] = [];
     let next = 0;
     let acknowledged = 0;
-    while (!world.over) {
+    while (!state.finished) {
       // Send the very first batch alone, because a broker accepts any sequence from an unknown producer.
-      const most = acknowledged === 0 ? 1 : between(this.#random, 1, MAX_IN_FLIGHT);
-      while (!world.draining && pending.length < most) {
+      const maxInFlight = acknowledged === 0 ? 1 : randomBetween(this.#random, 1, MAX_IN_FLIGHT);
+      while (!state.draining && pending.length < maxInFlight) {
         const values = this.#values(next);
         pending.push({ sequence: next, values });
         next += values.length;
       }
       if (pending.length === 0) return;
-      const sent = await this.#sendAll(partition, producerId, pending);
-      const done = this.#judge(partition, pending, sent);
+      const results = await this.#sendAll(partition, producerId, pending);
+      const done = this.#checkResults(partition, pending, results);
       pending.splice(0, done);
       acknowledged += done;
-      if (done < sent.length) this.#connections.forgetLeaders();
-      await world.cluster.sleep(this.#random.integer(MAX_PAUSE_MS));
+      if (done < results.length) this.#connections.invalidateLeaders();
+      await state.cluster.sleep(this.#random.integer(MAX_PAUSE_MS));
     }
     if (pending.length > 0)
-      violated(world, `${this.#name} could not write to ${partition.name} after all faults had ended`);
+      recordViolation(state, `${this.#name} could not write to ${partition.name} after all faults had ended`);
   }
 
   #values(first: number): string[] {
-    return Array.from({ length: between(this.#random, 1, MAX_RECORDS) }, (_, i) => {
-      const filling = this.#random.chance(0.02) ? 100_000 : this.#random.integer(MAX_FILLING);
-      return `${this.#name}.${first + i}.`.padEnd(filling, 'x');
+    return Array.from({ length: randomBetween(this.#random, 1, MAX_RECORDS) }, (_, i) => {
+      const padding = this.#random.chance(0.02) ? 100_000 : this.#random.integer(MAX_PADDING);
+      return `${this.#name}.${first + i}.`.padEnd(padding, 'x');
     });
   }
 
@@ -101,12 +101,12 @@ export class IdempotentProducer {
     partition: PartitionHistory,
     producerId: number,
     batches: readonly PendingBatch[],
-  ): Promise<Sent[]> {
+  ): Promise<SendResult[]> {
     try {
       const leader = await this.#connections.leader(partition.topic, partition.index);
       return await Promise.all(batches.map((batch) => this.#send(leader, partition, producerId, batch)));
     } catch (error) {
-      if (error instanceof Unanswered) return batches.map(() => undefined);
+      if (error instanceof NoResponseError) return batches.map(() => undefined);
       throw error;
     }
   }
@@ -116,41 +116,41 @@ export class IdempotentProducer {
     partition: PartitionHistory,
     producerId: number,
     batch: PendingBatch,
-  ): Promise<Sent> {
-    const message = produceTo(
+  ): Promise<SendResult> {
+    const message = buildProduceRequest(
       partition.topic,
       partition.index,
-      sequenced(batch.values, producerId, batch.sequence),
+      idempotentBatch(batch.values, producerId, batch.sequence),
     );
     try {
-      const answer = await this.#connections.request(
+      const response = await this.#connections.request(
         leader,
         produceRequest,
         produceResponse,
         message,
         PRODUCE_BY_NAME,
       );
-      const { errorCode, baseOffset } = answer.responses[0]!.partitionResponses[0]!;
+      const { errorCode, baseOffset } = response.responses[0]!.partitionResponses[0]!;
       return errorCode === ErrorCode.NONE ? { baseOffset } : { error: errorCode };
     } catch (error) {
-      if (error instanceof Unanswered) return undefined;
+      if (error instanceof NoResponseError) return undefined;
       throw error;
     }
   }
 
   /** Checks the results, and returns how many leading batches were acknowledged. */
-  #judge(partition: PartitionHistory, batches: readonly PendingBatch[], sent: readonly Sent[]): number {
+  #checkResults(partition: PartitionHistory, batches: readonly PendingBatch[], results: readonly SendResult[]): number {
     let done = 0;
-    for (const [i, outcome] of sent.entries()) {
-      const what = `sequence ${batches[i]!.sequence} of ${this.#name} for ${partition.name}`;
+    for (const [i, outcome] of results.entries()) {
+      const description = `sequence ${batches[i]!.sequence} of ${this.#name} for ${partition.name}`;
       if (outcome === undefined) continue;
       if ('baseOffset' in outcome) {
-        if (done !== i) violated(this.#world, `${what} was acknowledged although an earlier batch was not`);
-        for (const problem of partition.acknowledge(outcome.baseOffset, batches[i]!.values))
-          violated(this.#world, problem);
+        if (done !== i) recordViolation(this.#state, `${description} was acknowledged although an earlier batch was not`);
+        for (const violation of partition.acknowledge(outcome.baseOffset, batches[i]!.values))
+          recordViolation(this.#state, violation);
         done = i + 1;
       } else {
-        mayRetry(this.#world, what, outcome.error, i > done ? [ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER] : []);
+        checkRetriable(this.#state, description, outcome.error, i > done ? [ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER] : []);
       }
     }
     return done;

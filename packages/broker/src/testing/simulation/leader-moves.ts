@@ -6,8 +6,8 @@ import {
 } from '@moldau/protocol/generated/alter-partition-reassignments.ts';
 import { electLeadersRequest, electLeadersResponse } from '@moldau/protocol/generated/elect-leaders.ts';
 import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import { ask } from '../ask.ts';
-import { Unanswered, type BrokerConnections } from './broker-connections.ts';
+import { sendRequest } from '../ask.ts';
+import { NoResponseError, type BrokerConnections } from './broker-connections.ts';
 import type { SimulatedRun } from './world.ts';
 
 const MAX_PAUSE_MS = 500;
@@ -20,7 +20,7 @@ export interface MovablePartition {
 }
 
 export class LeaderMoves {
-  readonly #world: SimulatedRun;
+  readonly #state: SimulatedRun;
   readonly #connections: BrokerConnections;
   readonly #partitions: readonly MovablePartition[];
   readonly #brokerIds: readonly number[];
@@ -28,26 +28,26 @@ export class LeaderMoves {
   moves = 0;
 
   constructor(
-    world: SimulatedRun,
+    state: SimulatedRun,
     connections: BrokerConnections,
     partitions: readonly MovablePartition[],
     brokerIds: readonly number[],
   ) {
-    this.#world = world;
+    this.#state = state;
     this.#connections = connections;
     this.#partitions = partitions;
     this.#brokerIds = brokerIds;
-    this.#random = world.cluster.random.fork();
+    this.#random = state.cluster.random.fork();
   }
 
   /** Moves leaders until the run starts draining. */
   async run(): Promise<void> {
-    while (!this.#world.draining) {
-      await this.#world.cluster.sleep(this.#random.integer(MAX_PAUSE_MS));
+    while (!this.#state.draining) {
+      await this.#state.cluster.sleep(this.#random.integer(MAX_PAUSE_MS));
       try {
         await this.#move();
       } catch (error) {
-        if (!(error instanceof Unanswered)) throw error;
+        if (!(error instanceof NoResponseError)) throw error;
       }
     }
   }
@@ -62,7 +62,7 @@ export class LeaderMoves {
     };
     const broker = this.#random.integer(this.#brokerIds.length);
     await this.#connections.use(broker, (client) =>
-      ask(client, alterPartitionReassignmentsRequest, alterPartitionReassignmentsResponse, reassignment),
+      sendRequest(client, alterPartitionReassignmentsRequest, alterPartitionReassignmentsResponse, reassignment),
     );
     const election = {
       electionType: PREFERRED,
@@ -70,7 +70,7 @@ export class LeaderMoves {
       timeoutMs: TIMEOUT_MS,
     };
     await this.#connections.use(broker, (client) =>
-      ask(client, electLeadersRequest, electLeadersResponse, election),
+      sendRequest(client, electLeadersRequest, electLeadersResponse, election),
     );
     this.moves += 1;
   }

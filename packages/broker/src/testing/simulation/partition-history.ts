@@ -36,27 +36,27 @@ export class PartitionHistory {
 
   /** Records an acknowledged batch and returns any violations. */
   acknowledge(baseOffset: number, values: readonly string[]): string[] {
-    const problems = values.flatMap((value, i) => this.#note(baseOffset + i, value, 'was acknowledged'));
+    const violations = values.flatMap((value, i) => this.#observe(baseOffset + i, value, 'was acknowledged'));
     for (const value of values) {
       const [producer, number] = identify(value);
       this.#acknowledged.set(producer, number + 1);
     }
-    return problems;
+    return violations;
   }
 
   /** Records consumed records and returns any violations. */
   read(records: readonly ReadRecord[]): string[] {
-    return records.flatMap(({ offset, value }) => this.#note(offset, value, 'was read'));
+    return records.flatMap(({ offset, value }) => this.#observe(offset, value, 'was read'));
   }
 
   /** Checks the final contents of the partition and returns any violations. */
   finish(records: readonly ReadRecord[]): string[] {
-    const problems = this.read(records);
+    const violations = this.read(records);
     const offsets = new Set(records.map(({ offset }) => offset));
     for (const [offset, value] of this.#known) {
       if (!offsets.has(offset))
-        problems.push(
-          `${this.name}: ${brief(value)} at offset ${offset} was acknowledged or read, but is missing`,
+        violations.push(
+          `${this.name}: ${recordLabel(value)} at offset ${offset} was acknowledged or read, but is missing`,
         );
     }
     const next = new Map<string, number>();
@@ -64,27 +64,27 @@ export class PartitionHistory {
       const [producer, number] = identify(value);
       const expected = next.get(producer) ?? 0;
       if (number !== expected)
-        problems.push(
-          `${this.name}: found ${brief(value)} at offset ${offset}, expected number ${expected} of ${producer}`,
+        violations.push(
+          `${this.name}: found ${recordLabel(value)} at offset ${offset}, expected number ${expected} of ${producer}`,
         );
       next.set(producer, number + 1);
     }
     for (const [producer, count] of this.#acknowledged) {
       if ((next.get(producer) ?? 0) < count)
-        problems.push(
+        violations.push(
           `${this.name}: only ${next.get(producer) ?? 0} of ${count} acknowledged records of ${producer} are stored`,
         );
     }
-    return problems;
+    return violations;
   }
 
-  #note(offset: number, value: string, how: string): string[] {
+  #observe(offset: number, value: string, action: string): string[] {
     const known = this.#known.get(offset);
     this.#known.set(offset, value);
     this.#end = Math.max(this.#end, offset + 1);
     return known === undefined || known === value
       ? []
-      : [`${this.name}: ${brief(value)} ${how} at offset ${offset}, which previously held ${brief(known)}`];
+      : [`${this.name}: ${recordLabel(value)} ${action} at offset ${offset}, which previously held ${recordLabel(known)}`];
   }
 }
 
@@ -93,6 +93,6 @@ function identify(value: string): [producer: string, number: number] {
   return [producer, Number(number)];
 }
 
-function brief(value: string): string {
+function recordLabel(value: string): string {
   return identify(value).join('.');
 }

@@ -18,8 +18,8 @@ import {
 import { ErrorCode } from '@moldau/protocol';
 import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import { ConfigResourceType } from '../../settings/config-resource.ts';
-import { untilAnswered, type BrokerConnections } from './broker-connections.ts';
-import { between, mayRetry, type World } from './world.ts';
+import { retryUntilResponse, type BrokerConnections } from './broker-connections.ts';
+import { randomBetween, checkRetriable, type ClusterRun } from './world.ts';
 
 const CODECS = ['producer', 'uncompressed', 'gzip', 'snappy', 'lz4', 'zstd'];
 const SET = 0;
@@ -41,32 +41,32 @@ const QUOTAS: readonly Quota[] = [
   { type: 'ip', key: 'connection_creation_rate', lowest: 2, highest: 20 },
 ];
 
-export class SettingsChurn {
-  readonly #world: World;
+export class ConfigChurn {
+  readonly #state: ClusterRun;
   readonly #connections: BrokerConnections;
   readonly #topics: readonly string[];
   readonly #random: SeededRandom;
   changes = 0;
 
-  constructor(world: World, connections: BrokerConnections, topics: readonly string[]) {
-    this.#world = world;
+  constructor(state: ClusterRun, connections: BrokerConnections, topics: readonly string[]) {
+    this.#state = state;
     this.#connections = connections;
     this.#topics = topics;
-    this.#random = world.cluster.random.fork();
+    this.#random = state.cluster.random.fork();
   }
 
   async run(): Promise<void> {
-    while (!this.#world.draining) {
+    while (!this.#state.draining) {
       const quota = this.#pick(QUOTAS);
-      if (this.#random.chance(0.5)) await this.#compress(this.#pick(this.#topics));
-      else await this.#setQuota(quota, between(this.#random, quota.lowest, quota.highest));
+      if (this.#random.chance(0.5)) await this.#changeCompression(this.#pick(this.#topics));
+      else await this.#setQuota(quota, randomBetween(this.#random, quota.lowest, quota.highest));
       this.changes += 1;
-      await this.#world.cluster.sleep(this.#random.integer(300));
+      await this.#state.cluster.sleep(this.#random.integer(300));
     }
     for (const quota of QUOTAS) await this.#setQuota(quota, undefined);
   }
 
-  async #compress(topic: string): Promise<void> {
+  async #changeCompression(topic: string): Promise<void> {
     const configs = [
       newAlterableConfig({
         name: 'compression.type',
@@ -80,15 +80,15 @@ export class SettingsChurn {
       configs,
     });
     const message = newIncrementalAlterConfigsRequest({ resources: [resource] });
-    await this.#until('IncrementalAlterConfigs', async () => {
-      const answer = await this.#connections.request(
+    await this.#retry('IncrementalAlterConfigs', async () => {
+      const response = await this.#connections.request(
         0,
         incrementalAlterConfigsRequest,
         incrementalAlterConfigsResponse,
         message,
         incrementalAlterConfigsRequest.highestVersion,
       );
-      return answer.responses[0]!.errorCode;
+      return response.responses[0]!.errorCode;
     });
   }
 
@@ -98,15 +98,15 @@ export class SettingsChurn {
       ops: [newOpData({ key, value: value ?? 0, remove: value === undefined })],
     });
     const message = newAlterClientQuotasRequest({ entries: [entry] });
-    await this.#until('AlterClientQuotas', async () => {
-      const answer = await this.#connections.request(
+    await this.#retry('AlterClientQuotas', async () => {
+      const response = await this.#connections.request(
         0,
         alterClientQuotasRequest,
         alterClientQuotasResponse,
         message,
         alterClientQuotasRequest.highestVersion,
       );
-      return answer.entries[0]!.errorCode;
+      return response.entries[0]!.errorCode;
     });
   }
 
@@ -114,14 +114,14 @@ export class SettingsChurn {
     return items[this.#random.integer(items.length)] as Item;
   }
 
-  async #until(what: string, attempt: () => Promise<number>): Promise<void> {
-    await untilAnswered(
-      this.#world.cluster,
-      () => this.#world.over,
+  async #retry(api: string, attempt: () => Promise<number>): Promise<void> {
+    await retryUntilResponse(
+      this.#state.cluster,
+      () => this.#state.finished,
       async () => {
         const code = await attempt();
         if (code === ErrorCode.NONE) return true;
-        return mayRetry(this.#world, what, code) ? undefined : true;
+        return checkRetriable(this.#state, api, code) ? undefined : true;
       },
     );
   }

@@ -9,13 +9,13 @@
 // verifies the results.
 import { ErrorCode, errorName } from '@moldau/protocol';
 import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import { Unanswered, type BrokerConnections } from './broker-connections.ts';
-import { AUDIT, copyOf, valueOf, type CopyHistory, type Position } from './copy-history.ts';
-import { CopierCalls, type Flavour, type Producer } from './copier-calls.ts';
-import { between, violated, type SimulatedRun } from './world.ts';
+import { NoResponseError, type BrokerConnections } from './broker-connections.ts';
+import { AUDIT, copyPartitionName, encodeCopiedValue, type CopyHistory, type Position } from './copy-history.ts';
+import { CopierCalls, type TransactionVersion, type Producer } from './copier-calls.ts';
+import { randomBetween, recordViolation, type SimulatedRun } from './world.ts';
 
 /** The result of a transaction or of one of its requests. `fenced` stops the copier. */
-type Step = 'done' | 'fenced' | 'failed';
+type StepResult = 'done' | 'fenced' | 'failed';
 
 /** The errors which mean that another producer or the coordinator has fenced this producer. */
 const FENCED: ReadonlySet<number> = new Set([
@@ -47,7 +47,7 @@ const MAX_PAUSE_MS = 40;
 /** Long enough for a successor to start or a transaction to time out. */
 const MAX_STALL_MS = 1500;
 /** The attempts per request within a transaction, before the copier stops. */
-const MAX_TRIES = 8;
+const MAX_ATTEMPTS = 8;
 
 export interface CopierOptions {
   readonly name: string;
@@ -55,13 +55,13 @@ export interface CopierOptions {
   readonly sources: readonly number[];
   /** The number of records in each source partition. */
   readonly records: number;
-  readonly flavour: Flavour;
+  readonly transactionVersion: TransactionVersion;
   /** Called just before EndTxn is sent. */
   readonly onEnd: () => void;
 }
 
 export class TransactionalCopier {
-  readonly #world: SimulatedRun;
+  readonly #state: SimulatedRun;
   readonly #history: CopyHistory;
   readonly #options: CopierOptions;
   readonly #calls: CopierCalls;
@@ -71,21 +71,21 @@ export class TransactionalCopier {
   /** The next sequence number, by output partition. */
   readonly #sequences = new Map<string, number>();
   #producer: Producer | undefined;
-  #prepared: Promise<Step> | undefined;
+  #prepared: Promise<StepResult> | undefined;
   /** Set to simulate a crash. The copier stops wherever it is. */
-  dying = false;
+  crashed = false;
 
   constructor(
-    world: SimulatedRun,
+    state: SimulatedRun,
     history: CopyHistory,
     options: CopierOptions,
     connections: BrokerConnections,
   ) {
-    this.#world = world;
+    this.#state = state;
     this.#history = history;
     this.#options = options;
-    this.#random = world.cluster.random.fork();
-    this.#calls = new CopierCalls(connections, options.transactionalId, options.flavour);
+    this.#random = state.cluster.random.fork();
+    this.#calls = new CopierCalls(connections, options.transactionalId, options.transactionVersion);
   }
 
   get name(): string {
@@ -96,7 +96,7 @@ export class TransactionalCopier {
   prepare(): void {
     this.#prepared ??= this.#initialize().then(async (step) => {
       // Connect to the group coordinator in advance.
-      await this.#until('OffsetFetch', 1, async () => {
+      await this.#retry('OffsetFetch', 1, async () => {
         await this.#calls.stableOffset(this.#options.sources[0] ?? 0);
         return ErrorCode.NONE;
       });
@@ -109,36 +109,36 @@ export class TransactionalCopier {
     this.prepare();
     if ((await this.#prepared) !== 'done') return false;
     if ((await this.#fetchPositions()) !== 'done') return false;
-    while (!this.#ended) {
+    while (!this.#isStopped) {
       const positions = this.#choose();
       if (positions.length === 0) return true;
       if ((await this.#transaction(positions)) !== 'done') return false;
-      await this.#pause(1);
+      await this.#yieldIfNeeded(1);
     }
     return false;
   }
 
-  get #ended(): boolean {
-    return this.dying || this.#world.over;
+  get #isStopped(): boolean {
+    return this.crashed || this.#state.finished;
   }
 
-  #initialize(): Promise<Step> {
-    const timeoutMs = between(this.#random, 600, 3000);
-    return this.#until('InitProducerId', Infinity, async () => {
+  #initialize(): Promise<StepResult> {
+    const timeoutMs = randomBetween(this.#random, 600, 3000);
+    return this.#retry('InitProducerId', Infinity, async () => {
       const { error, producer } = await this.#calls.initProducerId(timeoutMs);
       this.#producer = producer;
       return error;
     });
   }
 
-  async #fetchPositions(): Promise<Step> {
+  async #fetchPositions(): Promise<StepResult> {
     for (const source of this.#options.sources) {
-      const step = await this.#until('OffsetFetch', Infinity, async () => {
+      const step = await this.#retry('OffsetFetch', Infinity, async () => {
         const before = this.#history.committedOffset(source);
         const { error, offset } = await this.#calls.stableOffset(source);
         if (error !== ErrorCode.NONE) return error;
         const position = Math.max(0, offset);
-        for (const problem of this.#history.fetched(source, position, before)) violated(this.#world, problem);
+        for (const violation of this.#history.fetched(source, position, before)) recordViolation(this.#state, violation);
         this.#positions.set(source, position);
         return error;
       });
@@ -149,35 +149,35 @@ export class TransactionalCopier {
 
   /** Picks the records for the next transaction. */
   #choose(): Position[] {
-    const left = this.#options.sources.filter((source) => this.#next(source) < this.#options.records);
-    const most = this.#world.draining ? MAX_DRAINING_RECORDS : MAX_RECORDS;
-    const some = left.filter((_, i) => i === 0 || this.#random.chance(0.7));
-    return some.flatMap((source) => {
+    const unfinished = this.#options.sources.filter((source) => this.#next(source) < this.#options.records);
+    const maxRecords = this.#state.draining ? MAX_DRAINING_RECORDS : MAX_RECORDS;
+    const chosen = unfinished.filter((_, i) => i === 0 || this.#random.chance(0.7));
+    return chosen.flatMap((source) => {
       const first = this.#next(source);
-      const count = Math.min(between(this.#random, 1, most), this.#options.records - first);
+      const count = Math.min(randomBetween(this.#random, 1, maxRecords), this.#options.records - first);
       return Array.from({ length: count }, (_, i) => ({ source, number: first + i }));
     });
   }
 
-  async #transaction(positions: readonly Position[]): Promise<Step> {
+  async #transaction(positions: readonly Position[]): Promise<StepResult> {
     const attempt = this.#history.begin(this.name, positions);
     const step = await this.#fill(positions, attempt);
     if (step !== 'done') {
       // The next InitProducerId or the transaction timeout will abort the transaction.
-      for (const problem of this.#history.aborted(attempt)) violated(this.#world, problem);
+      for (const violation of this.#history.aborted(attempt)) recordViolation(this.#state, violation);
       if (step === 'fenced') this.#history.fencedAttempts += 1;
       return step;
     }
-    const aborts = !this.#world.draining && this.#random.chance(0.2);
+    const aborts = !this.#state.draining && this.#random.chance(0.2);
     return aborts ? this.#abort(attempt) : this.#commit(attempt, positions);
   }
 
   /** Writes the records and commits the offsets, in random order. */
-  async #fill(positions: readonly Position[], attempt: number): Promise<Step> {
+  async #fill(positions: readonly Position[], attempt: number): Promise<StepResult> {
     const batches = new Map<string, string[]>();
     for (const position of positions) {
-      for (const partition of [copyOf(position.source), AUDIT])
-        batches.set(partition, [...(batches.get(partition) ?? []), valueOf(position, attempt)]);
+      for (const partition of [copyPartitionName(position.source), AUDIT])
+        batches.set(partition, [...(batches.get(partition) ?? []), encodeCopiedValue(position, attempt)]);
     }
     const writes = [...batches].map(
       ([partition, values]) =>
@@ -186,10 +186,10 @@ export class TransactionalCopier {
     );
     const offsets = () => this.#commitOffsets(positions);
     const steps = this.#random.chance(0.5) ? [offsets, ...writes] : [...writes, offsets];
-    if (this.#options.flavour === 'V1') {
+    if (this.#options.transactionVersion === 'V1') {
       const partitions = [...batches.keys()];
       steps.unshift(() =>
-        this.#until('AddPartitionsToTxn', MAX_TRIES, () =>
+        this.#retry('AddPartitionsToTxn', MAX_ATTEMPTS, () =>
           this.#calls.addPartitions(this.#current, partitions),
         ),
       );
@@ -197,50 +197,50 @@ export class TransactionalCopier {
     for (const step of steps) {
       const outcome = await step();
       if (outcome !== 'done') return outcome;
-      await this.#pause(0.3);
-      if (this.#ended) return 'failed';
+      await this.#yieldIfNeeded(0.3);
+      if (this.#isStopped) return 'failed';
     }
     return 'done';
   }
 
-  async #write(partition: string, values: readonly string[]): Promise<Step> {
+  async #write(partition: string, values: readonly string[]): Promise<StepResult> {
     const sequence = this.#sequences.get(partition) ?? 0;
-    const step = await this.#until(`Produce to ${partition}`, MAX_TRIES, () =>
+    const step = await this.#retry(`Produce to ${partition}`, MAX_ATTEMPTS, () =>
       this.#calls.produce(this.#current, partition, values, sequence),
     );
     if (step === 'done') this.#sequences.set(partition, sequence + values.length);
     return step;
   }
 
-  async #commitOffsets(positions: readonly Position[]): Promise<Step> {
-    if (this.#options.flavour === 'V1') {
-      const added = await this.#until('AddOffsetsToTxn', MAX_TRIES, () =>
+  async #commitOffsets(positions: readonly Position[]): Promise<StepResult> {
+    if (this.#options.transactionVersion === 'V1') {
+      const added = await this.#retry('AddOffsetsToTxn', MAX_ATTEMPTS, () =>
         this.#calls.addOffsets(this.#current),
       );
       if (added !== 'done') return added;
     }
     const offsets = new Map(positions.map(({ source, number }) => [source, number + 1]));
-    return this.#until('TxnOffsetCommit', MAX_TRIES, () => this.#calls.commitOffsets(this.#current, offsets));
+    return this.#retry('TxnOffsetCommit', MAX_ATTEMPTS, () => this.#calls.commitOffsets(this.#current, offsets));
   }
 
-  async #commit(attempt: number, positions: readonly Position[]): Promise<Step> {
+  async #commit(attempt: number, positions: readonly Position[]): Promise<StepResult> {
     this.#history.committing(attempt);
     const step = await this.#end(true);
     if (step !== 'done') return step;
-    for (const problem of this.#history.committed(attempt)) violated(this.#world, problem);
+    for (const violation of this.#history.committed(attempt)) recordViolation(this.#state, violation);
     for (const { source, number } of positions) this.#positions.set(source, number + 1);
     return step;
   }
 
-  async #abort(attempt: number): Promise<Step> {
-    for (const problem of this.#history.aborted(attempt)) violated(this.#world, problem);
+  async #abort(attempt: number): Promise<StepResult> {
+    for (const violation of this.#history.aborted(attempt)) recordViolation(this.#state, violation);
     const step = await this.#end(false);
     return step === 'done' ? this.#fetchPositions() : step;
   }
 
-  #end(committed: boolean): Promise<Step> {
+  #end(committed: boolean): Promise<StepResult> {
     const before = this.#current;
-    return this.#until('EndTxn', Infinity, async () => {
+    return this.#retry('EndTxn', Infinity, async () => {
       this.#options.onEnd();
       const { error, producer } = await this.#calls.endTransaction(before, committed);
       if (error !== ErrorCode.NONE) return error;
@@ -261,30 +261,30 @@ export class TransactionalCopier {
   }
 
   /** Retries a request until it succeeds, fails permanently or runs out of attempts. */
-  async #until(what: string, tries: number, send: () => Promise<number>): Promise<Step> {
-    for (let n = 0; n < tries || this.#world.draining; n++) {
-      if (this.#ended) return 'failed';
+  async #retry(api: string, attempts: number, send: () => Promise<number>): Promise<StepResult> {
+    for (let n = 0; n < attempts || this.#state.draining; n++) {
+      if (this.#isStopped) return 'failed';
       try {
         const error = await send();
         if (error === ErrorCode.NONE) return 'done';
         if (FENCED.has(error)) return 'fenced';
         if (!RETRIABLE.has(error)) {
-          violated(this.#world, `${what} of ${this.name} failed with ${errorName(error)}`);
+          recordViolation(this.#state, `${api} of ${this.name} failed with ${errorName(error)}`);
           return 'failed';
         }
-        this.#calls.lookAgain();
+        this.#calls.invalidateCaches();
       } catch (error) {
-        if (!(error instanceof Unanswered)) throw error;
-        this.#calls.lookAgain();
+        if (!(error instanceof NoResponseError)) throw error;
+        this.#calls.invalidateCaches();
       }
-      await this.#world.cluster.sleep(between(this.#random, 5, 50));
+      await this.#state.cluster.sleep(randomBetween(this.#random, 5, 50));
     }
     return 'failed';
   }
 
-  async #pause(likely: number): Promise<void> {
-    if (this.#world.draining) return;
-    if (this.#random.chance(likely)) await this.#world.cluster.sleep(this.#random.integer(MAX_PAUSE_MS));
-    if (this.#random.chance(0.03)) await this.#world.cluster.sleep(this.#random.integer(MAX_STALL_MS));
+  async #yieldIfNeeded(probability: number): Promise<void> {
+    if (this.#state.draining) return;
+    if (this.#random.chance(probability)) await this.#state.cluster.sleep(this.#random.integer(MAX_PAUSE_MS));
+    if (this.#random.chance(0.03)) await this.#state.cluster.sleep(this.#random.integer(MAX_STALL_MS));
   }
 }

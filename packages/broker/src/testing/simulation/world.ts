@@ -15,9 +15,9 @@ export interface SimulatedBrokers {
   /** True if at least one broker is serving. */
   readonly alive: boolean;
   /** True if brokers receive metadata changes with a delay, so a new topic may be unknown to some. */
-  readonly lagging: boolean;
+  readonly hasMetadataLag: boolean;
   /** Returns the rack of the broker with this index, or an empty string if there are no racks. */
-  rackOf(broker: number): string;
+  getRack(broker: number): string;
   /** Connects to the broker with this zero-based index. */
   connect(broker?: number, host?: string): Promise<SimulatedClient>;
   /** Returns the index of the broker with this ID. */
@@ -32,13 +32,13 @@ export interface SimulatedRun {
   /** Set once faults have ended. Actors then finish their work. */
   draining: boolean;
   /** Set when all actors must stop. */
-  over: boolean;
+  finished: boolean;
   readonly violations: string[];
   /** Ends the run early. */
   readonly abandon: () => void;
 }
 
-export interface World extends SimulatedRun {
+export interface ClusterRun extends SimulatedRun {
   /** Keyed by `topic/partition`. */
   readonly partitions: ReadonlyMap<string, PartitionHistory>;
   readonly group: GroupHistory;
@@ -48,9 +48,9 @@ export interface World extends SimulatedRun {
 const MAX_VIOLATIONS = 20;
 
 /** Records a violated guarantee. */
-export function violated(world: SimulatedRun, what: string): void {
-  world.violations.push(`${world.cluster.scheduler.clock.monotonic().toFixed(2)} ms: ${what}`);
-  if (world.violations.length >= MAX_VIOLATIONS) world.abandon();
+export function recordViolation(state: SimulatedRun, description: string): void {
+  state.violations.push(`${state.cluster.scheduler.clock.monotonic().toFixed(2)} ms: ${description}`);
+  if (state.violations.length >= MAX_VIOLATIONS) state.abandon();
 }
 
 /** The limit on a run's simulated time. */
@@ -59,21 +59,21 @@ const RUN_LIMIT_MS = 1_000_000;
 /**
  * Runs `body` in the simulation until it finishes or is abandoned. An exception is recorded as a violation.
  */
-export async function drive(
-  world: SimulatedRun,
-  everything: () => Promise<void>,
+export async function driveSimulation(
+  state: SimulatedRun,
+  body: () => Promise<void>,
   abandoned: Promise<void>,
 ): Promise<void> {
   try {
-    await world.cluster.scheduler.run(Promise.race([everything(), abandoned]), { limitMs: RUN_LIMIT_MS });
+    await state.cluster.scheduler.run(Promise.race([body(), abandoned]), { limitMs: RUN_LIMIT_MS });
   } catch (error) {
     // An exception or a hang, caused by a bug in the broker or in the simulation.
-    violated(world, `the run failed: ${(error as Error).stack ?? String(error)}`);
+    recordViolation(state, `the run failed: ${(error as Error).stack ?? String(error)}`);
   }
 }
 
 /** The errors that Kafka clients retry. */
-const PASSING: ReadonlySet<number> = new Set([
+const RETRIABLE_ERRORS: ReadonlySet<number> = new Set([
   ErrorCode.NOT_LEADER_OR_FOLLOWER,
   ErrorCode.LEADER_NOT_AVAILABLE,
   ErrorCode.KAFKA_STORAGE_ERROR,
@@ -86,26 +86,26 @@ const PASSING: ReadonlySet<number> = new Set([
 ]);
 
 /** Further errors that are retriable while metadata is propagating. */
-const LAGGING: ReadonlySet<number> = new Set([
+const METADATA_LAG_ERRORS: ReadonlySet<number> = new Set([
   ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
   ErrorCode.OFFSET_NOT_AVAILABLE,
 ]);
 
 /** Returns true if the error is retriable. Records a violation if it is neither retriable nor `expected`. */
-export function mayRetry(
-  world: SimulatedRun,
-  what: string,
+export function checkRetriable(
+  state: SimulatedRun,
+  description: string,
   code: number,
   expected: readonly ErrorCode[] = [],
 ): boolean {
-  if (PASSING.has(code)) return true;
-  if (world.cluster.lagging && LAGGING.has(code)) return true;
+  if (RETRIABLE_ERRORS.has(code)) return true;
+  if (state.cluster.hasMetadataLag && METADATA_LAG_ERRORS.has(code)) return true;
   if (!(expected as readonly number[]).includes(code))
-    violated(world, `${what} failed with ${errorName(code)}`);
+    recordViolation(state, `${description} failed with ${errorName(code)}`);
   return false;
 }
 
 /** Returns a random integer from `from` to `to`, inclusive. */
-export function between(random: SeededRandom, from: number, to: number): number {
+export function randomBetween(random: SeededRandom, from: number, to: number): number {
   return from + random.integer(to - from + 1);
 }

@@ -14,10 +14,10 @@ import {
   newMetadataRequest,
 } from '@moldau/protocol/generated/metadata.ts';
 import type { BrokerInfo } from '../../cluster/cluster.ts';
-import { askOne } from '../core/ask-each.ts';
+import { executeOne } from '../core/ask-each.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
-import { operationsOf, type AclOperation } from '../security/operations.ts';
+import type { AdminContext } from '../core/door.ts';
+import { decodeOperations, type AclOperation } from '../security/operations.ts';
 
 export interface ClusterDescription {
   readonly clusterId: string | null;
@@ -38,46 +38,46 @@ export interface DescribeClusterOptions extends CallOptions {
   readonly authorizedOperations?: boolean;
 }
 
-const api = { request: describeClusterRequest, response: describeClusterResponse };
+const describeClusterApi = { request: describeClusterRequest, response: describeClusterResponse };
 const metadataApi = { request: metadataRequest, response: metadataResponse };
-const WITH_FENCED = 2;
+const FENCED_BROKERS_MIN_VERSION = 2;
 
 export function describeCluster(
-  door: AdminDoor,
+  context: AdminContext,
   options: DescribeClusterOptions = {},
 ): Promise<ClusterDescription> {
-  return askOne(
-    door,
+  return executeOne(
+    context,
     'describing the cluster',
     'any',
     async (target, request) => {
       const fenced = options.fenced ?? false;
       const withOperations = options.authorizedOperations ?? false;
-      if (!fenced && !withOperations && (await door.cluster.version(target, api, request)) === undefined) {
+      if (!fenced && !withOperations && (await context.cluster.version(target, describeClusterApi, request)) === undefined) {
         const message = newMetadataRequest({ topics: [], allowAutoTopicCreation: false });
-        const old = (await door.ask(target, metadataApi, message, { ...request, minVersion: 4 })).message;
-        const brokers = old.brokers.map(({ nodeId, host, port, rack }) => ({
+        const metadata = (await context.request(target, metadataApi, message, { ...request, minVersion: 4 })).message;
+        const brokers = metadata.brokers.map(({ nodeId, host, port, rack }) => ({
           id: nodeId,
           host,
           port,
           rack,
           fenced: false,
         }));
-        return { value: { clusterId: old.clusterId, controller: old.controllerId, brokers } };
+        return { value: { clusterId: metadata.clusterId, controller: metadata.controllerId, brokers } };
       }
       const message = newDescribeClusterRequest({
         includeFencedBrokers: fenced,
         includeClusterAuthorizedOperations: withOperations,
       });
-      const answer = (
-        await door.ask(target, api, message, { ...request, minVersion: fenced ? WITH_FENCED : 0 })
+      const response = (
+        await context.request(target, describeClusterApi, message, { ...request, minVersion: fenced ? FENCED_BROKERS_MIN_VERSION : 0 })
       ).message;
-      if (answer.errorCode !== 0) return { errorCode: answer.errorCode, message: answer.errorMessage };
+      if (response.errorCode !== 0) return { errorCode: response.errorCode, message: response.errorMessage };
       return {
         value: {
-          clusterId: answer.clusterId,
-          controller: answer.controllerId,
-          brokers: answer.brokers.map(({ brokerId, host, port, rack, isFenced }) => ({
+          clusterId: response.clusterId,
+          controller: response.controllerId,
+          brokers: response.brokers.map(({ brokerId, host, port, rack, isFenced }) => ({
             id: brokerId,
             host,
             port,
@@ -85,7 +85,7 @@ export function describeCluster(
             fenced: isFenced,
           })),
           ...(withOperations
-            ? { authorizedOperations: operationsOf(answer.clusterAuthorizedOperations) }
+            ? { authorizedOperations: decodeOperations(response.clusterAuthorizedOperations) }
             : {}),
         },
       };

@@ -11,10 +11,10 @@ import {
   updateFeaturesRequest,
   updateFeaturesResponse,
 } from '@moldau/protocol/generated/update-features.ts';
-import { integerFrom } from '../core/arguments.ts';
-import { askOne } from '../core/ask-each.ts';
+import { requireInteger } from '../core/arguments.ts';
+import { executeOne } from '../core/ask-each.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
+import type { AdminContext } from '../core/door.ts';
 
 export interface Feature {
   /** For example `metadata.version`, `group.version`, `transaction.version` or `share.version`. */
@@ -36,7 +36,7 @@ export interface FeatureUpdate {
 const UPGRADE_TYPES = ['upgrade', 'safe-downgrade', 'unsafe-downgrade'];
 const versionsApi = { request: apiVersionsRequest, response: apiVersionsResponse };
 const updateApi = { request: updateFeaturesRequest, response: updateFeaturesResponse };
-const WITH_TYPES = 1;
+const UPGRADE_TYPE_MIN_VERSION = 1;
 
 export interface DescribeFeaturesOptions extends CallOptions {
   /** The ID of the broker to query. Defaults to any broker. */
@@ -45,22 +45,22 @@ export interface DescribeFeaturesOptions extends CallOptions {
 
 /** Returns the features sorted by name. Brokers before Kafka 2.7 report none. */
 export function describeFeatures(
-  door: AdminDoor,
+  context: AdminContext,
   options: DescribeFeaturesOptions = {},
 ): Promise<readonly Feature[]> {
-  return askOne(
-    door,
+  return executeOne(
+    context,
     'describing features',
-    options.broker === undefined ? 'any' : integerFrom(options.broker, 0, '`broker`'),
+    options.broker === undefined ? 'any' : requireInteger(options.broker, 0, '`broker`'),
     async (target, request) => {
       const message = newApiVersionsRequest({ clientSoftwareName: 'moldau', clientSoftwareVersion: '0' });
-      const answer = (await door.ask(target, versionsApi, message, request)).message;
-      if (answer.errorCode !== 0) return { errorCode: answer.errorCode };
+      const response = (await context.request(target, versionsApi, message, request)).message;
+      if (response.errorCode !== 0) return { errorCode: response.errorCode };
       const levels = new Map(
-        answer.finalizedFeatures.map(({ name, maxVersionLevel }) => [name, maxVersionLevel]),
+        response.finalizedFeatures.map(({ name, maxVersionLevel }) => [name, maxVersionLevel]),
       );
       const supported = new Map(
-        answer.supportedFeatures.map(({ name, minVersion, maxVersion }) => [
+        response.supportedFeatures.map(({ name, minVersion, maxVersion }) => [
           name,
           { min: minVersion, max: maxVersion },
         ]),
@@ -75,17 +75,17 @@ export function describeFeatures(
 }
 
 export function updateFeatures(
-  door: AdminDoor,
+  context: AdminContext,
   updates: readonly FeatureUpdate[],
   options: CallOptions & { readonly validateOnly?: boolean } = {},
 ): Promise<void> {
   const validateOnly = options.validateOnly ?? false;
-  return askOne<void>(
-    door,
+  return executeOne<void>(
+    context,
     'updating features',
     'controller',
     async (target, request) => {
-      const { message } = await door.ask(
+      const { message } = await context.request(
         target,
         updateApi,
         (version) =>
@@ -95,20 +95,20 @@ export function updateFeatures(
             featureUpdates: updates.map(({ name, level, as = 'upgrade' }) =>
               newFeatureUpdateKey({
                 feature: name,
-                maxVersionLevel: integerFrom(level, 0, '`level`'),
-                ...(version < WITH_TYPES
+                maxVersionLevel: requireInteger(level, 0, '`level`'),
+                ...(version < UPGRADE_TYPE_MIN_VERSION
                   ? { allowDowngrade: as !== 'upgrade' }
                   : { upgradeType: UPGRADE_TYPES.indexOf(as) + 1 }),
               }),
             ),
           }),
-        { ...request, minVersion: validateOnly ? WITH_TYPES : 0 },
+        { ...request, minVersion: validateOnly ? UPGRADE_TYPE_MIN_VERSION : 0 },
       );
-      const bad =
+      const failed =
         message.errorCode === 0 ? message.results.find(({ errorCode }) => errorCode !== 0) : message;
-      return bad === undefined
+      return failed === undefined
         ? { value: undefined }
-        : { errorCode: bad.errorCode, message: bad.errorMessage };
+        : { errorCode: failed.errorCode, message: failed.errorMessage };
     },
     options,
   );

@@ -28,10 +28,10 @@ import {
   unregisterControllerRequest,
   unregisterControllerResponse,
 } from '@moldau/protocol/generated/unregister-controller.ts';
-import { integerFrom, uuidOf } from '../core/arguments.ts';
-import { askOne, type Outcome } from '../core/ask-each.ts';
+import { requireInteger, requireUuid } from '../core/arguments.ts';
+import { executeOne, type Outcome } from '../core/ask-each.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
+import type { AdminContext } from '../core/door.ts';
 
 export interface QuorumReplica {
   readonly id: number;
@@ -112,38 +112,38 @@ const unregisterControllerApi = {
   response: unregisterControllerResponse,
 };
 
-export function quorumAdmin(door: AdminDoor): QuorumAdmin {
+export function quorumAdmin(context: AdminContext): QuorumAdmin {
   return {
-    describe: (options = {}) => describeQuorum(door, options),
+    describe: (options = {}) => describeQuorum(context, options),
     addVoter: ({ id, directoryId, listeners }, options = {}) =>
-      askOne<void>(
-        door,
+      executeOne<void>(
+        context,
         'adding a voter',
         'controller',
         async (target, request) => {
           const message = newAddRaftVoterRequest({
             clusterId: options.clusterId ?? null,
             timeoutMs: request.timeout,
-            voterId: integerFrom(id, 0, '`id`'),
-            voterDirectoryId: uuidOf(directoryId, 'a `directoryId`'),
+            voterId: requireInteger(id, 0, '`id`'),
+            voterDirectoryId: requireUuid(directoryId, 'a `directoryId`'),
             listeners: listeners.map(({ name, host, port }) => ({ name, host, port })),
           });
-          return done((await door.ask(target, addApi, message, request)).message);
+          return toOutcome((await context.request(target, addApi, message, request)).message);
         },
         options,
       ),
     removeVoter: ({ id, directoryId }, options = {}) =>
-      askOne<void>(
-        door,
+      executeOne<void>(
+        context,
         'removing a voter',
         'controller',
         async (target, request) => {
           const message = newRemoveRaftVoterRequest({
             clusterId: options.clusterId ?? null,
-            voterId: integerFrom(id, 0, '`id`'),
-            voterDirectoryId: uuidOf(directoryId, 'a `directoryId`'),
+            voterId: requireInteger(id, 0, '`id`'),
+            voterDirectoryId: requireUuid(directoryId, 'a `directoryId`'),
           });
-          return done((await door.ask(target, removeApi, message, request)).message);
+          return toOutcome((await context.request(target, removeApi, message, request)).message);
         },
         options,
       ),
@@ -155,54 +155,54 @@ export function quorumAdmin(door: AdminDoor): QuorumAdmin {
  *
  * @throws KafkaError BROKER_ID_NOT_REGISTERED or CLUSTER_AUTHORIZATION_FAILED
  */
-export function unregisterBroker(door: AdminDoor, id: number, options: CallOptions = {}): Promise<void> {
-  return askOne<void>(
-    door,
+export function unregisterBroker(context: AdminContext, id: number, options: CallOptions = {}): Promise<void> {
+  return executeOne<void>(
+    context,
     'unregistering a broker',
     'controller',
     async (target, request) => {
-      const message = newUnregisterBrokerRequest({ brokerId: integerFrom(id, 0, 'a broker id') });
-      return done((await door.ask(target, unregisterApi, message, request)).message);
+      const message = newUnregisterBrokerRequest({ brokerId: requireInteger(id, 0, 'a broker id') });
+      return toOutcome((await context.request(target, unregisterApi, message, request)).message);
     },
     options,
   );
 }
 
 /** Removes the registration of a controller. See `ClusterAdmin.unregisterController`. */
-export function unregisterController(admin: AdminDoor, id: number, options: CallOptions = {}): Promise<void> {
-  return askOne<void>(
+export function unregisterController(admin: AdminContext, id: number, options: CallOptions = {}): Promise<void> {
+  return executeOne<void>(
     admin,
     'unregistering a controller',
     'controller',
     async (target, request) => {
-      const message = newUnregisterControllerRequest({ controllerId: integerFrom(id, 0, 'a controller id') });
-      return done((await admin.ask(target, unregisterControllerApi, message, request)).message);
+      const message = newUnregisterControllerRequest({ controllerId: requireInteger(id, 0, 'a controller id') });
+      return toOutcome((await admin.request(target, unregisterControllerApi, message, request)).message);
     },
     options,
   );
 }
 
-function done(answer: {
+function toOutcome(response: {
   readonly errorCode: number;
   readonly errorMessage: string | null;
 }): Outcome<undefined> {
-  return answer.errorCode === 0
+  return response.errorCode === 0
     ? { value: undefined }
-    : { errorCode: answer.errorCode, message: answer.errorMessage };
+    : { errorCode: response.errorCode, message: response.errorMessage };
 }
 
-function describeQuorum(door: AdminDoor, options: CallOptions): Promise<QuorumDescription> {
-  return askOne(
-    door,
+function describeQuorum(context: AdminContext, options: CallOptions): Promise<QuorumDescription> {
+  return executeOne(
+    context,
     'describing the quorum',
     'any',
     async (target, request) => {
       const message = newDescribeQuorumRequest({
         topics: [{ topicName: METADATA_TOPIC, partitions: [{ partitionIndex: 0 }] }],
       });
-      const answer = (await door.ask(target, describeApi, message, request)).message;
-      if (answer.errorCode !== 0) return { errorCode: answer.errorCode, message: answer.errorMessage };
-      const partition = answer.topics[0]?.partitions[0];
+      const response = (await context.request(target, describeApi, message, request)).message;
+      if (response.errorCode !== 0) return { errorCode: response.errorCode, message: response.errorMessage };
+      const partition = response.topics[0]?.partitions[0];
       if (partition?.errorCode !== 0) {
         const errorCode = partition?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
         return { errorCode, message: partition?.errorMessage ?? null };
@@ -212,9 +212,9 @@ function describeQuorum(door: AdminDoor, options: CallOptions): Promise<QuorumDe
           leader: partition.leaderId,
           leaderEpoch: partition.leaderEpoch,
           highWatermark: partition.highWatermark,
-          voters: partition.currentVoters.map(replica),
-          observers: partition.observers.map(replica),
-          nodes: answer.nodes.map(({ nodeId, listeners }) => ({
+          voters: partition.currentVoters.map(toQuorumReplica),
+          observers: partition.observers.map(toQuorumReplica),
+          nodes: response.nodes.map(({ nodeId, listeners }) => ({
             id: nodeId,
             listeners: listeners.map(({ name, host, port }) => ({ name, host, port })),
           })),
@@ -225,7 +225,7 @@ function describeQuorum(door: AdminDoor, options: CallOptions): Promise<QuorumDe
   );
 }
 
-function replica(state: ReplicaState): QuorumReplica {
+function toQuorumReplica(state: ReplicaState): QuorumReplica {
   return {
     id: state.replicaId,
     directoryId: isZeroUuid(state.replicaDirectoryId) ? undefined : uuidToString(state.replicaDirectoryId),

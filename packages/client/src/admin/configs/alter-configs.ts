@@ -19,23 +19,23 @@ import {
 } from '@moldau/protocol/generated/incremental-alter-configs.ts';
 import type { RequestOptions, Target } from '../../cluster/cluster.ts';
 import { clientError } from '../../errors/kafka-error.ts';
-import { askEach, type Outcome } from '../core/ask-each.ts';
+import { executeBatch, type Outcome } from '../core/ask-each.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
+import type { AdminContext } from '../core/door.ts';
 import { oneOrMany, type OneOrMany } from '../core/results.ts';
-import type { ConfigText } from '../topics/create-topics.ts';
+import type { ConfigValue } from '../topics/create-topics.ts';
 import { describeConfigs } from './describe-configs.ts';
-import { resourceTarget, resourceText, resourceTypeNumber, type ConfigResource } from './resource.ts';
+import { resourceTarget, formatResource, resourceTypeId, type ConfigResource } from './resource.ts';
 
 /** The changes to one resource. They are applied atomically. */
 export interface ConfigChange extends ConfigResource {
-  readonly set?: Readonly<Record<string, ConfigText>>;
+  readonly set?: Readonly<Record<string, ConfigValue>>;
   /** Configs to reset to their defaults. */
   readonly remove?: readonly string[];
   /** Values to add to list configs such as `cleanup.policy`. */
-  readonly append?: Readonly<Record<string, ConfigText>>;
+  readonly append?: Readonly<Record<string, ConfigValue>>;
   /** Values to remove from list configs. */
-  readonly subtract?: Readonly<Record<string, ConfigText>>;
+  readonly subtract?: Readonly<Record<string, ConfigValue>>;
 }
 
 export interface AlterConfigsOptions extends CallOptions {
@@ -49,27 +49,27 @@ const APPEND = 2;
 const SUBTRACT = 3;
 
 const incrementalApi = { request: incrementalAlterConfigsRequest, response: incrementalAlterConfigsResponse };
-const wholeApi = { request: alterConfigsRequest, response: alterConfigsResponse };
+const legacyApi = { request: alterConfigsRequest, response: alterConfigsResponse };
 
 export function alterConfigs(
-  door: AdminDoor,
+  context: AdminContext,
 ): OneOrMany<ConfigChange, void, AlterConfigsOptions, ConfigResource> {
   return oneOrMany(async (changes, options = {}) => {
-    const items = changes.map((change) => ({ change, configs: operations(change) }));
-    const results = await askEach(
-      door,
+    const items = changes.map((change) => ({ change, configs: toOperations(change) }));
+    const results = await executeBatch(
+      context,
       {
-        what: 'altering configs',
+        description: 'altering configs',
         items,
-        route: (some) => Promise.resolve(some.map(({ change }) => ({ target: resourceTarget(change) }))),
-        send: async (target, some, request) => {
-          const incremental = (await door.cluster.version(target, incrementalApi, request)) !== undefined;
-          const send = incremental ? sendChanges : sendWhole;
-          const answers = await send(door, target, some, options.validateOnly ?? false, request);
-          return some.map(({ change }) => outcome(door, change, answers));
+        route: (batch) => Promise.resolve(batch.map(({ change }) => ({ target: resourceTarget(change) }))),
+        send: async (target, batch, request) => {
+          const incremental = (await context.cluster.version(target, incrementalApi, request)) !== undefined;
+          const send = incremental ? sendIncremental : sendLegacy;
+          const responses = await send(context, target, batch, options.validateOnly ?? false, request);
+          return batch.map(({ change }) => toOutcome(context, change, responses));
         },
-        place: ({ change }) =>
-          change.type === 'topic' ? { topic: change.name } : { hint: `The request was for ${resourceText(change)}.` },
+        errorDetails: ({ change }) =>
+          change.type === 'topic' ? { topic: change.name } : { hint: `The request was for ${formatResource(change)}.` },
       },
       options,
     );
@@ -77,12 +77,12 @@ export function alterConfigs(
   });
 }
 
-interface Item {
+interface PreparedChange {
   readonly change: ConfigChange;
   readonly configs: readonly AlterableConfig[];
 }
 
-interface Answer {
+interface ResourceResponse {
   readonly errorCode: number;
   readonly errorMessage: string | null;
   readonly resourceType: number;
@@ -90,9 +90,9 @@ interface Answer {
 }
 
 /** @throws KafkaError INVALID_ARGUMENT if the change is empty or names a config twice */
-function operations(change: ConfigChange): AlterableConfig[] {
-  const of = (
-    values: Readonly<Record<string, ConfigText>> | undefined,
+function toOperations(change: ConfigChange): AlterableConfig[] {
+  const toEntries = (
+    values: Readonly<Record<string, ConfigValue>> | undefined,
     operation: number,
   ): AlterableConfig[] =>
     Object.entries(values ?? {}).map(([name, value]) => ({
@@ -101,72 +101,72 @@ function operations(change: ConfigChange): AlterableConfig[] {
       value: String(value),
     }));
   const all = [
-    ...of(change.set, SET),
+    ...toEntries(change.set, SET),
     ...(change.remove ?? []).map((name) => ({ name, configOperation: DELETE, value: null })),
-    ...of(change.append, APPEND),
-    ...of(change.subtract, SUBTRACT),
+    ...toEntries(change.append, APPEND),
+    ...toEntries(change.subtract, SUBTRACT),
   ];
   const names = new Set(all.map(({ name }) => name));
   if (all.length === 0)
-    throw clientError('INVALID_ARGUMENT', `no config changes were given for ${resourceText(change)}`);
+    throw clientError('INVALID_ARGUMENT', `no config changes were given for ${formatResource(change)}`);
   if (names.size < all.length)
-    throw clientError('INVALID_ARGUMENT', `a config of ${resourceText(change)} is named twice`);
+    throw clientError('INVALID_ARGUMENT', `a config of ${formatResource(change)} is named twice`);
   return all;
 }
 
-async function sendChanges(
-  door: AdminDoor,
+async function sendIncremental(
+  context: AdminContext,
   target: Target,
-  items: readonly Item[],
+  items: readonly PreparedChange[],
   validateOnly: boolean,
   request: RequestOptions,
-): Promise<readonly Answer[]> {
+): Promise<readonly ResourceResponse[]> {
   const resources = items.map(({ change, configs }) => ({
-    resourceType: resourceTypeNumber(change.type),
+    resourceType: resourceTypeId(change.type),
     resourceName: change.name,
     configs: [...configs],
   }));
   const message = newIncrementalAlterConfigsRequest({ resources, validateOnly });
-  return (await door.ask(target, incrementalApi, message, request)).message.responses;
+  return (await context.request(target, incrementalApi, message, request)).message.responses;
 }
 
-async function sendWhole(
-  door: AdminDoor,
+async function sendLegacy(
+  context: AdminContext,
   target: Target,
-  items: readonly Item[],
+  items: readonly PreparedChange[],
   validateOnly: boolean,
   request: RequestOptions,
-): Promise<readonly Answer[]> {
-  const before = await describeConfigs(door)(
+): Promise<readonly ResourceResponse[]> {
+  const before = await describeConfigs(context)(
     items.map(({ change }) => change),
     request.timeout === undefined ? {} : { timeout: request.timeout, signal: request.signal },
   );
   const resources = items.map(({ change, configs }) => {
     const found = before.get(change);
     if (found?.error !== undefined) throw found.error;
-    const own = [...(found?.value.values() ?? [])].filter(({ source }) => source === change.type);
-    refuseSecrets(change, own);
-    const values = new Map(own.map(({ name, value }) => [name, value]));
-    for (const config of configs) apply(values, config, found?.value.get(config.name)?.value);
+    const overrides = [...(found?.value.values() ?? [])].filter(({ source }) => source === change.type);
+    assertNoSensitiveConfigs(change, overrides);
+    const values = new Map(overrides.map(({ name, value }) => [name, value]));
+    for (const config of configs) applyOperation(values, config, found?.value.get(config.name)?.value);
     return {
-      resourceType: resourceTypeNumber(change.type),
+      resourceType: resourceTypeId(change.type),
       resourceName: change.name,
       configs: Array.from(values, ([name, value]) => ({ name, value })),
     };
   });
   const message = newAlterConfigsRequest({ resources, validateOnly });
-  return (await door.ask(target, wholeApi, message, request)).message.responses;
+  return (await context.request(target, legacyApi, message, request)).message.responses;
 }
 
 /**
  * Throws UNSUPPORTED_BY_BROKER if the resource has sensitive configs. The broker hides their values, so
  * replacing all configs would erase them.
  */
-function refuseSecrets(
+function assertNoSensitiveConfigs(
   change: { readonly type: string; readonly name: string },
-  own: readonly { readonly name: string; readonly sensitive: boolean }[],
+  overrides: readonly { readonly name: string; readonly sensitive: boolean }[],
 ): void {
-  const secrets = own.filter(({ sensitive }) => sensitive).map(({ name }) => name);
+  const secrets = overrides.filter(({ sensitive }) => sensitive).map(({ name }) => name);
   if (secrets.length === 0) return;
   throw clientError(
     'UNSUPPORTED_BY_BROKER',
@@ -181,7 +181,7 @@ function refuseSecrets(
  * @param inherited the effective value if the resource does not override the config. List operations start
  *   from it.
  */
-export function apply(
+export function applyOperation(
   values: Map<string, string | null>,
   config: AlterableConfig,
   inherited?: string | null,
@@ -195,11 +195,11 @@ export function apply(
   else values.set(name, list.filter((part) => !parts.includes(part)).join(','));
 }
 
-function outcome(door: AdminDoor, change: ConfigChange, answers: readonly Answer[]): Outcome<undefined> {
-  const type = resourceTypeNumber(change.type);
-  const answer = answers.find((one) => one.resourceType === type && one.resourceName === change.name);
-  if (answer?.errorCode === 0) return { value: undefined };
-  const errorCode = answer?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
-  const again = errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION && door.isNewTopic(change.name);
-  return { errorCode, message: answer?.errorMessage ?? null, again };
+function toOutcome(context: AdminContext, change: ConfigChange, responses: readonly ResourceResponse[]): Outcome<undefined> {
+  const type = resourceTypeId(change.type);
+  const response = responses.find((candidate) => candidate.resourceType === type && candidate.resourceName === change.name);
+  if (response?.errorCode === 0) return { value: undefined };
+  const errorCode = response?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
+  const retry = errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION && context.isNewTopic(change.name);
+  return { errorCode, message: response?.errorMessage ?? null, retry };
 }

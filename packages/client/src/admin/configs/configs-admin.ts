@@ -1,7 +1,7 @@
 // The `admin.configs` API.
 
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
+import type { AdminContext } from '../core/door.ts';
 import type { OneOrMany } from '../core/results.ts';
 import { alterConfigs, type AlterConfigsOptions, type ConfigChange } from './alter-configs.ts';
 import { describeConfigs, type ConfigEntry, type DescribeConfigsOptions } from './describe-configs.ts';
@@ -36,10 +36,10 @@ export interface ConfigsAdmin {
   ): Promise<readonly ConfigResource[]>;
 }
 
-export function configsAdmin(door: AdminDoor): ConfigsAdmin {
+export function configsAdmin(context: AdminContext): ConfigsAdmin {
   return {
-    describe: describeConfigs(door),
-    alter: alterConfigs(door),
-    listResources: (options) => listConfigResources(door, options),
+    describe: describeConfigs(context),
+    alter: alterConfigs(context),
+    listResources: (options) => listConfigResources(context, options),
   };
 }

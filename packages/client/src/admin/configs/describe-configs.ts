@@ -8,11 +8,11 @@ import {
   newDescribeConfigsRequest,
   type DescribeConfigsResourceResult,
 } from '@moldau/protocol/generated/describe-configs.ts';
-import { askEach } from '../core/ask-each.ts';
+import { executeBatch } from '../core/ask-each.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
+import type { AdminContext } from '../core/door.ts';
 import { oneOrMany, type OneOrMany } from '../core/results.ts';
-import { resourceTarget, resourceText, resourceTypeNumber, type ConfigResource } from './resource.ts';
+import { resourceTarget, formatResource, resourceTypeId, type ConfigResource } from './resource.ts';
 
 /** The level at which a config value is set. */
 export type ConfigSource = (typeof SOURCES)[number];
@@ -73,61 +73,61 @@ export interface DescribeConfigsOptions extends CallOptions {
   readonly documentation?: boolean;
 }
 
-const api = { request: describeConfigsRequest, response: describeConfigsResponse };
+const describeConfigsApi = { request: describeConfigsRequest, response: describeConfigsResponse };
 /** The first version with types and documentation (KIP-569, Kafka 2.6). */
-const DOCUMENTED = 3;
+const DOCUMENTATION_MIN_VERSION = 3;
 
 export function describeConfigs(
-  door: AdminDoor,
+  context: AdminContext,
 ): OneOrMany<ConfigResource, ReadonlyMap<string, ConfigEntry>, DescribeConfigsOptions> {
   return oneOrMany(async (resources, options = {}) =>
-    askEach<ConfigResource, ReadonlyMap<string, ConfigEntry>>(
-      door,
+    executeBatch<ConfigResource, ReadonlyMap<string, ConfigEntry>>(
+      context,
       {
-        what: 'describing configs',
+        description: 'describing configs',
         items: resources,
-        route: (some) => Promise.resolve(some.map((resource) => ({ target: resourceTarget(resource) }))),
-        send: async (target, some, request) => {
-          const { message } = await door.ask(
+        route: (batch) => Promise.resolve(batch.map((resource) => ({ target: resourceTarget(resource) }))),
+        send: async (target, batch, request) => {
+          const { message } = await context.request(
             target,
-            api,
+            describeConfigsApi,
             (version) =>
               newDescribeConfigsRequest({
-                resources: some.map((resource) => ({
-                  resourceType: resourceTypeNumber(resource.type),
+                resources: batch.map((resource) => ({
+                  resourceType: resourceTypeId(resource.type),
                   resourceName: resource.name,
                   configurationKeys: options.names === undefined ? null : [...options.names],
                 })),
                 includeSynonyms: options.synonyms ?? false,
-                includeDocumentation: version >= DOCUMENTED && (options.documentation ?? false),
+                includeDocumentation: version >= DOCUMENTATION_MIN_VERSION && (options.documentation ?? false),
               }),
             request,
           );
-          return some.map((resource) => {
-            const type = resourceTypeNumber(resource.type);
-            const answer = message.results.find(
+          return batch.map((resource) => {
+            const type = resourceTypeId(resource.type);
+            const response = message.results.find(
               (result) => result.resourceType === type && result.resourceName === resource.name,
             );
-            if (answer?.errorCode === 0) {
-              return { value: new Map(answer.configs.map((config) => [config.name, entry(config)])) };
+            if (response?.errorCode === 0) {
+              return { value: new Map(response.configs.map((config) => [config.name, toConfigEntry(config)])) };
             }
-            const errorCode = answer?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
-            const again =
-              errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION && door.isNewTopic(resource.name);
-            return { errorCode, message: answer?.errorMessage ?? null, again };
+            const errorCode = response?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
+            const retry =
+              errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION && context.isNewTopic(resource.name);
+            return { errorCode, message: response?.errorMessage ?? null, retry };
           });
         },
-        place: (resource) =>
+        errorDetails: (resource) =>
           resource.type === 'topic'
             ? { topic: resource.name }
-            : { hint: `The request was for ${resourceText(resource)}.` },
+            : { hint: `The request was for ${formatResource(resource)}.` },
       },
       options,
     ),
   );
 }
 
-function entry(config: DescribeConfigsResourceResult): ConfigEntry {
+function toConfigEntry(config: DescribeConfigsResourceResult): ConfigEntry {
   const source = SOURCES[config.configSource] ?? 'unknown';
   return {
     name: config.name,

@@ -4,7 +4,7 @@ import type { Target } from '../../cluster/cluster.ts';
 import { clientError } from '../../errors/kafka-error.ts';
 
 /** The protocol value of each resource type. */
-const TYPES = {
+const RESOURCE_TYPE_IDS = {
   topic: 2,
   broker: 4,
   'broker-logger': 8,
@@ -12,7 +12,7 @@ const TYPES = {
   group: 32,
 } as const;
 
-export type ConfigResourceType = keyof typeof TYPES;
+export type ConfigResourceType = keyof typeof RESOURCE_TYPE_IDS;
 
 /**
  * A resource that has configs. A `broker` with an empty name is the cluster-wide default. A `broker-logger`
@@ -24,11 +24,11 @@ export interface ConfigResource {
   readonly name: string;
 }
 
-export const RESOURCE_TYPES: readonly ConfigResourceType[] = Object.keys(TYPES) as ConfigResourceType[];
+export const RESOURCE_TYPES: readonly ConfigResourceType[] = Object.keys(RESOURCE_TYPE_IDS) as ConfigResourceType[];
 
 /** @throws KafkaError INVALID_ARGUMENT */
-export function resourceTypeNumber(type: ConfigResourceType): number {
-  const number: number | undefined = TYPES[type];
+export function resourceTypeId(type: ConfigResourceType): number {
+  const number: number | undefined = RESOURCE_TYPE_IDS[type];
   if (number === undefined) {
     throw clientError(
       'INVALID_ARGUMENT',
@@ -38,8 +38,8 @@ export function resourceTypeNumber(type: ConfigResourceType): number {
   return number;
 }
 
-export function resourceTypeOf(number: number): ConfigResourceType | undefined {
-  return RESOURCE_TYPES.find((type) => TYPES[type] === number);
+export function resourceTypeFromId(number: number): ConfigResourceType | undefined {
+  return RESOURCE_TYPES.find((type) => RESOURCE_TYPE_IDS[type] === number);
 }
 
 /**
@@ -61,6 +61,6 @@ export function resourceTarget({ type, name }: ConfigResource): Target {
   return id;
 }
 
-export function resourceText({ type, name }: ConfigResource): string {
+export function formatResource({ type, name }: ConfigResource): string {
   return `${type} ${name}`;
 }

@@ -13,44 +13,44 @@ export type TopicName = string | AnyTopic;
  * @throws KafkaError INVALID_ARGUMENT if the name is missing or empty
  */
 export function topicName(topic: TopicName): string {
-  return nonEmpty(typeof topic === 'string' ? topic : topic?.name, 'a topic name');
+  return requireNonEmpty(typeof topic === 'string' ? topic : topic?.name, 'a topic name');
 }
 
-export function nonEmpty(text: unknown, what: string): string {
+export function requireNonEmpty(text: unknown, label: string): string {
   if (typeof text === 'string' && text !== '') return text;
-  throw clientError('INVALID_ARGUMENT', `expected ${what}, got ${JSON.stringify(text) ?? 'undefined'}`);
+  throw clientError('INVALID_ARGUMENT', `expected ${label}, got ${JSON.stringify(text) ?? 'undefined'}`);
 }
 
-export function integerFrom(value: unknown, low: number, what: string): number {
-  if (Number.isSafeInteger(value) && (value as number) >= low) return value as number;
-  throw clientError('INVALID_ARGUMENT', `${what} must be an integer of at least ${low}, not ${String(value)}`);
+export function requireInteger(value: unknown, min: number, label: string): number {
+  if (Number.isSafeInteger(value) && (value as number) >= min) return value as number;
+  throw clientError('INVALID_ARGUMENT', `${label} must be an integer of at least ${min}, not ${String(value)}`);
 }
 
 /** @throws KafkaError INVALID_ARGUMENT if the text is not a Kafka UUID */
-export function uuidOf(text: string, what: string): Uint8Array {
+export function requireUuid(text: string, label: string): Uint8Array {
   try {
     return uuidFromString(text);
   } catch (cause) {
-    throw clientError('INVALID_ARGUMENT', `${what} must be a UUID of 22 characters, not ${JSON.stringify(text)}`, {
+    throw clientError('INVALID_ARGUMENT', `${label} must be a UUID of 22 characters, not ${JSON.stringify(text)}`, {
       cause,
     });
   }
 }
 
-export function oneOf<T extends string>(value: string, allowed: readonly T[], what: string): T {
+export function requireOneOf<T extends string>(value: string, allowed: readonly T[], label: string): T {
   const found = allowed.find((candidate) => candidate === value);
   if (found !== undefined) return found;
   throw clientError(
     'INVALID_ARGUMENT',
-    `${what} must be one of ${allowed.join(', ')}, not ${JSON.stringify(value)}`,
+    `${label} must be one of ${allowed.join(', ')}, not ${JSON.stringify(value)}`,
   );
 }
 
 /** Groups items by key. Keys are in order of first appearance. */
-export function groupBy<Key, Item>(items: Iterable<Item>, keyOf: (item: Item) => Key): Map<Key, Item[]> {
+export function groupBy<Key, Item>(items: Iterable<Item>, getKey: (item: Item) => Key): Map<Key, Item[]> {
   const groups = new Map<Key, Item[]>();
   for (const item of items) {
-    const key = keyOf(item);
+    const key = getKey(item);
     const group = groups.get(key);
     if (group === undefined) groups.set(key, [item]);
     else group.push(item);

@@ -4,15 +4,15 @@ import { inspect } from 'node:util';
 import { ErrorCode } from '@moldau/protocol';
 import type { Cluster, Target } from '../../cluster/cluster.ts';
 import { clientError } from '../../errors/kafka-error.ts';
-import { askEach, type Job, type Outcome } from './ask-each.ts';
-import { AdminDoor } from './door.ts';
+import { executeBatch, type BatchOperation, type Outcome } from './ask-each.ts';
+import { AdminContext } from './door.ts';
 import { ItemErrors, oneOrMany, Results } from './results.ts';
 
 /**
  * Creates a fake cluster with only a clock, a random source and metadata refreshes. Timers fire without real
  * delay.
  */
-function world(): { door: AdminDoor; refreshes: string[]; now: () => number; close: () => void } {
+function createFixture(): { context: AdminContext; refreshes: string[]; now: () => number; close: () => void } {
   let now = 0;
   const refreshes: string[] = [];
   const closing = new AbortController();
@@ -39,74 +39,74 @@ function world(): { door: AdminDoor; refreshes: string[]; now: () => number; clo
       return Promise.resolve();
     },
   } as unknown as Cluster;
-  return { door: new AdminDoor(cluster), refreshes, now: () => now, close: () => closing.abort() };
+  return { context: new AdminContext(cluster), refreshes, now: () => now, close: () => closing.abort() };
 }
 
 /**
  * Creates an operation that records each request in `requests`. `responses` holds the outcomes of each
  * request.
  */
-function job(
+function createOperation(
   items: readonly string[],
-  asked: string[],
-  answers: (Outcome<string>[] | Error)[],
-  extra: Partial<Job<string, string>> = {},
-): Job<string, string> {
+  requests: string[],
+  responses: (Outcome<string>[] | Error)[],
+  extra: Partial<BatchOperation<string, string>> = {},
+): BatchOperation<string, string> {
   return {
-    what: 'testing',
+    description: 'testing',
     items,
-    send: (target: Target, some: readonly string[]) => {
-      asked.push(`${JSON.stringify(target)}: ${some.join()}`);
-      const answer = answers.shift() ?? new Error('too many requests');
-      return answer instanceof Error ? Promise.reject(answer) : Promise.resolve(answer);
+    send: (target: Target, batch: readonly string[]) => {
+      requests.push(`${JSON.stringify(target)}: ${batch.join()}`);
+      const response = responses.shift() ?? new Error('too many requests');
+      return response instanceof Error ? Promise.reject(response) : Promise.resolve(response);
     },
     ...extra,
   };
 }
 
 test('sends one request per target and retries only retriable items', async () => {
-  const { door, refreshes } = world();
-  const asked: string[] = [];
+  const { context, refreshes } = createFixture();
+  const requests: string[] = [];
   let leader = 1;
-  const results = await askEach(
-    door,
-    job(
+  const results = await executeBatch(
+    context,
+    createOperation(
       ['a', 'b', 'c'],
-      asked,
+      requests,
       [
         [{ value: 'A' }, { errorCode: ErrorCode.NOT_LEADER_OR_FOLLOWER }],
         [{ errorCode: ErrorCode.INVALID_TOPIC_EXCEPTION, message: 'why' }],
         [{ value: 'B' }],
       ],
       {
-        route: (some) => Promise.resolve(some.map((item) => ({ target: item === 'c' ? 9 : leader++ && 1 }))),
-        place: (item) => ({ topic: item }),
+        route: (batch) => Promise.resolve(batch.map((item) => ({ target: item === 'c' ? 9 : leader++ && 1 }))),
+        errorDetails: (item) => ({ topic: item }),
       },
     ),
   );
-  assert.deepEqual(asked, ['1: a,b', '9: c', '1: b']);
+  assert.deepEqual(requests, ['1: a,b', '9: c', '1: b']);
   assert.deepEqual(refreshes, ['testing']);
   assert.deepEqual(results.values, ['A', 'B']);
   assert.equal(results.get('c')?.error?.message, 'INVALID_TOPIC_EXCEPTION: why (topic c)');
 });
 
 test('retries a lost connection until the timeout and then reports it', async () => {
-  const { door, now } = world();
-  const asked: string[] = [];
+  const { context, now } = createFixture();
+  const requests: string[] = [];
   const lost = clientError('CONNECTION_FAILED', 'lost', { retriable: true });
-  const answers = Array.from({ length: 100 }, () => lost);
-  const results = await askEach(door, job(['a'], asked, answers), { timeout: 2_000 });
+  const responses = Array.from({ length: 100 }, () => lost);
+  const results = await executeBatch(context, createOperation(['a'], requests, responses), { timeout: 2_000 });
   assert.equal(results.errors[0]?.code, 'CONNECTION_FAILED');
-  assert.ok(asked.length > 3 && asked.length < 10, `${asked.length} attempts`);
+  assert.ok(requests.length > 3 && requests.length < 10, `${requests.length} attempts`);
   assert.ok(now() <= 2_000);
 });
 
 test('strips the internal request dump from an error message', async () => {
-  const insides = 'Request Request(processor=3, session=Session@2428a962, buffer=null, envelope=None)';
+  const requestDump = 'Request Request(processor=3, session=Session@2428a962, buffer=null, envelope=None)';
   const codes = [ErrorCode.CLUSTER_AUTHORIZATION_FAILED, ErrorCode.CLUSTER_AUTHORIZATION_FAILED];
-  const answers = [`${insides} needs DESCRIBE permission.`, 'Not now, Request Request(1) needs it.'];
-  const refusals = codes.map((errorCode, index) => ({ errorCode, message: answers[index]! }));
-  const results = await askEach(world().door, job(['a', 'b'], [], [refusals]));
+  const responses = [`${requestDump} needs DESCRIBE permission.`, 'Not now, Request Request(1) needs it.'];
+  const failures = codes.map((errorCode, index) => ({ errorCode, message: responses[index]! }));
+  const results = await executeBatch(createFixture().context, createOperation(['a', 'b'], [], [failures]));
   assert.deepEqual(
     results.errors.map(({ message }) => message.replace(/^\w+: /, '')),
     ['The request needs DESCRIBE permission.', 'Not now, Request Request(1) needs it.'],
@@ -114,20 +114,20 @@ test('strips the internal request dump from an error message', async () => {
 });
 
 test('fails the entire call on an error that affects all items', async () => {
-  const { door, close } = world();
-  const old = clientError('UNSUPPORTED_BY_BROKER', 'too old');
-  await assert.rejects(askEach(door, job(['a', 'b'], [], [old])), { code: 'UNSUPPORTED_BY_BROKER' });
-  const again: Outcome<string>[] = [{ errorCode: ErrorCode.NOT_CONTROLLER }];
+  const { context, close } = createFixture();
+  const unsupported = clientError('UNSUPPORTED_BY_BROKER', 'too old');
+  await assert.rejects(executeBatch(context, createOperation(['a', 'b'], [], [unsupported])), { code: 'UNSUPPORTED_BY_BROKER' });
+  const retriable: Outcome<string>[] = [{ errorCode: ErrorCode.NOT_CONTROLLER }];
   close();
-  await assert.rejects(askEach(door, job(['a'], [], [again, again])), { code: 'CLOSED' });
+  await assert.rejects(executeBatch(context, createOperation(['a'], [], [retriable, retriable])), { code: 'CLOSED' });
   const signal = AbortSignal.abort(new Error('enough'));
-  await assert.rejects(askEach(world().door, job(['a'], [], [again, again]), { signal }), {
+  await assert.rejects(executeBatch(createFixture().context, createOperation(['a'], [], [retriable, retriable]), { signal }), {
     code: 'ABORTED',
   });
 });
 
 test('returns or throws for a single item and returns Results for an array', async () => {
-  const ask = oneOrMany((items: readonly string[]) =>
+  const call = oneOrMany((items: readonly string[]) =>
     Promise.resolve(
       new Results(
         items.map((item) =>
@@ -136,9 +136,9 @@ test('returns or throws for a single item and returns Results for an array', asy
       ),
     ),
   );
-  assert.equal(await ask('good'), 1);
-  await assert.rejects(ask('bad'), { code: 'TIMED_OUT' });
-  const results = await ask(['bad', 'good', 'worse']);
+  assert.equal(await call('good'), 1);
+  await assert.rejects(call('bad'), { code: 'TIMED_OUT' });
+  const results = await call(['bad', 'good', 'worse']);
   assert.deepEqual(results.values, [1]);
   assert.match(inspect(results), /^Results \[.*item: 'bad'.*bad is late.*item: 'good', value: 1/s);
   assert.deepEqual(JSON.parse(JSON.stringify(results)), [

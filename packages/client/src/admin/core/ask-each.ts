@@ -13,29 +13,29 @@
 
 import { ErrorCode } from '@moldau/protocol';
 import type { RequestOptions, Target } from '../../cluster/cluster.ts';
-import { pause } from '../../cluster/pause.ts';
+import { cancellableSleep } from '../../cluster/pause.ts';
 import { backoff } from '../../connection/backoff.ts';
 import { KafkaError, brokerError, clientError, type KafkaErrorDetails } from '../../errors/kafka-error.ts';
 import { Deadline, type CallOptions } from './call-options.ts';
-import type { AdminDoor } from './door.ts';
+import type { AdminContext } from './door.ts';
 import { Results, type ItemResult } from './results.ts';
 
 /** The result that a broker returns for one item. */
-export type Outcome<Value> = { readonly value: Value } | Refusal;
+export type Outcome<Value> = { readonly value: Value } | ItemFailure;
 
-export interface Refusal {
+export interface ItemFailure {
   readonly errorCode: number;
   readonly message?: string | null;
   /** Overrides the retry policy for this error code. `true` forces a retry and `never` prevents one. */
-  readonly again?: boolean | 'never';
+  readonly retry?: boolean | 'never';
 }
 
 /** The target for an item, or the error that prevented routing it. */
-export type Route = { readonly target: Target } | Refusal;
+export type Route = { readonly target: Target } | ItemFailure;
 
-export interface Job<Item, Value> {
+export interface BatchOperation<Item, Value> {
   /** Describes the operation in error messages, for example `deleting topics`. */
-  readonly what: string;
+  readonly description: string;
   readonly items: readonly Item[];
   /** Returns a route for each item, in order. Called again on each retry. Defaults to any broker. */
   readonly route?: (items: readonly Item[], options: RequestOptions) => Promise<readonly Route[]>;
@@ -46,16 +46,16 @@ export interface Job<Item, Value> {
     options: RequestOptions & { readonly timeout: number },
   ) => Promise<readonly Outcome<Value>[]>;
   /** Called before an item is retried, so that the caller can invalidate a cached coordinator. */
-  readonly moved?: (item: Item, errorCode: number) => void;
+  readonly onRetry?: (item: Item, errorCode: number) => void;
   /** Returns the details to attach to the error of an item. */
-  readonly place?: (item: Item) => Pick<KafkaErrorDetails, 'topic' | 'partition' | 'group' | 'hint'>;
+  readonly errorDetails?: (item: Item) => Pick<KafkaErrorDetails, 'topic' | 'partition' | 'group' | 'hint'>;
 }
 
 /**
  * The errors that an admin call retries. UNKNOWN_TOPIC_OR_PARTITION is excluded, because it usually means
  * that the topic does not exist.
  */
-const AGAIN: ReadonlySet<number> = new Set([
+const RETRIABLE_CODES: ReadonlySet<number> = new Set([
   ErrorCode.NOT_CONTROLLER,
   ErrorCode.STALE_CONTROLLER_EPOCH,
   ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
@@ -74,7 +74,7 @@ const AGAIN: ReadonlySet<number> = new Set([
   ErrorCode.THROTTLING_QUOTA_EXCEEDED,
 ]);
 
-const METADATA_MOVED: ReadonlySet<number> = new Set([
+const STALE_METADATA_CODES: ReadonlySet<number> = new Set([
   ErrorCode.NOT_CONTROLLER,
   ErrorCode.LEADER_NOT_AVAILABLE,
   ErrorCode.NOT_LEADER_OR_FOLLOWER,
@@ -87,26 +87,26 @@ const METADATA_MOVED: ReadonlySet<number> = new Set([
  *
  * @throws KafkaError if the entire call fails
  */
-export async function askEach<Item, Value>(
-  door: AdminDoor,
-  job: Job<Item, Value>,
+export async function executeBatch<Item, Value>(
+  context: AdminContext,
+  operation: BatchOperation<Item, Value>,
   call: CallOptions = {},
 ): Promise<Results<Item, Value>> {
-  const { cluster } = door;
+  const { cluster } = context;
   const deadline = new Deadline(cluster.clock, call);
-  const outcomes: (Outcome<Value> | KafkaError)[] = Array.from(job.items, () => notAsked(job.what));
-  let pending = job.items.map((_, index) => index);
+  const outcomes: (Outcome<Value> | KafkaError)[] = Array.from(operation.items, () => notSentError(operation.description));
+  let pending = operation.items.map((_, index) => index);
   for (let attempt = 1; pending.length > 0; attempt++) {
-    const timeout = Math.min(deadline.left, cluster.requestTimeout);
-    await askOnce(job, pending, outcomes, { timeout, signal: call.signal });
-    pending = pending.filter((index) => isWorthAnother(outcomes[index]!));
+    const timeout = Math.min(deadline.remainingMs, cluster.requestTimeout);
+    await runAttempt(operation, pending, outcomes, { timeout, signal: call.signal });
+    pending = pending.filter((index) => shouldRetry(outcomes[index]!));
     if (pending.length === 0) break;
     const wait = backoff(cluster.retryBackoff, attempt, cluster.random);
-    if (wait >= deadline.left) break;
-    await lookAgain(door, job, pending, outcomes);
-    await pause(cluster, wait, call.signal, job.what);
+    if (wait >= deadline.remainingMs) break;
+    await refreshRouting(context, operation, pending, outcomes);
+    await cancellableSleep(cluster, wait, call.signal, operation.description);
   }
-  return new Results(job.items.map((item, index) => resultOf(job, item, outcomes[index]!)));
+  return new Results(operation.items.map((item, index) => toItemResult(operation, item, outcomes[index]!)));
 }
 
 /**
@@ -114,46 +114,46 @@ export async function askEach<Item, Value>(
  *
  * @throws KafkaError
  */
-export async function askOne<Value>(
-  door: AdminDoor,
-  what: string,
+export async function executeOne<Value>(
+  context: AdminContext,
+  description: string,
   target: Target,
   send: (target: Target, options: RequestOptions & { readonly timeout: number }) => Promise<Outcome<Value>>,
   call: CallOptions = {},
 ): Promise<Value> {
-  const results = await askEach<Target, Value>(
-    door,
+  const results = await executeBatch<Target, Value>(
+    context,
     {
-      what,
+      description,
       items: [target],
       route: (items) => Promise.resolve(items.map((item) => ({ target: item }))),
       send: async (to, _, options) => [await send(to, options)],
-      moved: (item, code) => coordinatorMoved(door, item, code),
+      onRetry: (item, code) => coordinatorMoved(context, item, code),
     },
     call,
   );
   return results.orThrow()[0]!;
 }
 
-function coordinatorMoved(door: AdminDoor, target: Target, errorCode: number): void {
-  const moved = errorCode === ErrorCode.NOT_COORDINATOR || errorCode === ErrorCode.COORDINATOR_NOT_AVAILABLE;
-  if (moved && typeof target === 'object') door.cluster.coordinatorMoved(target.coordinator, target.key);
+function coordinatorMoved(context: AdminContext, target: Target, errorCode: number): void {
+  const hasMoved = errorCode === ErrorCode.NOT_COORDINATOR || errorCode === ErrorCode.COORDINATOR_NOT_AVAILABLE;
+  if (hasMoved && typeof target === 'object') context.cluster.invalidateCoordinator(target.coordinator, target.key);
 }
 
-async function askOnce<Item, Value>(
-  job: Job<Item, Value>,
+async function runAttempt<Item, Value>(
+  operation: BatchOperation<Item, Value>,
   pending: readonly number[],
   outcomes: (Outcome<Value> | KafkaError)[],
   options: RequestOptions & { readonly timeout: number },
 ): Promise<void> {
   const groups = new Map<string, { target: Target; indexes: number[] }>();
-  const failed = (indexes: readonly number[], error: unknown): void => {
-    if (!(error instanceof KafkaError) || !isOfTheMoment(error)) throw error;
+  const recordFailure = (indexes: readonly number[], error: unknown): void => {
+    if (!(error instanceof KafkaError) || !isTransient(error)) throw error;
     for (const index of indexes) outcomes[index] = error;
   };
   try {
-    const items = pending.map((index) => job.items[index]!);
-    const routes = job.route === undefined ? items.map(() => ANY) : await job.route(items, options);
+    const items = pending.map((index) => operation.items[index]!);
+    const routes = operation.route === undefined ? items.map(() => ANY_BROKER) : await operation.route(items, options);
     for (const [at, index] of pending.entries()) {
       const route = routes[at]!;
       if (!('target' in route)) {
@@ -166,49 +166,49 @@ async function askOnce<Item, Value>(
       group.indexes.push(index);
     }
   } catch (error) {
-    failed(pending, error);
+    recordFailure(pending, error);
     return;
   }
   await Promise.all(
     Array.from(groups.values(), async ({ target, indexes }) => {
       try {
-        const answers = await job.send(
+        const responses = await operation.send(
           target,
-          indexes.map((index) => job.items[index]!),
+          indexes.map((index) => operation.items[index]!),
           options,
         );
-        for (const [at, index] of indexes.entries()) outcomes[index] = answers[at] ?? NO_ANSWER;
+        for (const [at, index] of indexes.entries()) outcomes[index] = responses[at] ?? MISSING_FROM_RESPONSE;
       } catch (error) {
-        failed(indexes, error);
+        recordFailure(indexes, error);
       }
     }),
   );
 }
 
-const ANY: Route = { target: 'any' };
-const NO_ANSWER: Refusal = {
+const ANY_BROKER: Route = { target: 'any' };
+const MISSING_FROM_RESPONSE: ItemFailure = {
   errorCode: ErrorCode.UNKNOWN_SERVER_ERROR,
   message: 'the response of the broker does not include this item',
 };
 
-function notAsked(what: string): KafkaError {
-  return clientError('TIMED_OUT', `${what}: timed out before the request was sent`, { retriable: true });
+function notSentError(description: string): KafkaError {
+  return clientError('TIMED_OUT', `${description}: timed out before the request was sent`, { retriable: true });
 }
 
 /** Whether the error is a temporary failure to reach a broker. */
-function isOfTheMoment(error: KafkaError): boolean {
+function isTransient(error: KafkaError): boolean {
   return error.retriable && error.code !== 'CLOSED' && error.code !== 'ABORTED';
 }
 
-function isWorthAnother(outcome: Outcome<unknown> | KafkaError): boolean {
+function shouldRetry(outcome: Outcome<unknown> | KafkaError): boolean {
   if (outcome instanceof KafkaError) return true;
-  if (!('errorCode' in outcome) || outcome.again === 'never') return false;
-  return outcome.again === true || AGAIN.has(outcome.errorCode);
+  if (!('errorCode' in outcome) || outcome.retry === 'never') return false;
+  return outcome.retry === true || RETRIABLE_CODES.has(outcome.errorCode);
 }
 
-async function lookAgain<Item, Value>(
-  door: AdminDoor,
-  job: Job<Item, Value>,
+async function refreshRouting<Item, Value>(
+  context: AdminContext,
+  operation: BatchOperation<Item, Value>,
   pending: readonly number[],
   outcomes: readonly (Outcome<Value> | KafkaError)[],
 ): Promise<void> {
@@ -216,19 +216,19 @@ async function lookAgain<Item, Value>(
   for (const index of pending) {
     const outcome = outcomes[index]!;
     if (outcome instanceof KafkaError || !('errorCode' in outcome)) continue;
-    job.moved?.(job.items[index]!, outcome.errorCode);
-    refresh ||= outcome.again === true || METADATA_MOVED.has(outcome.errorCode);
+    operation.onRetry?.(operation.items[index]!, outcome.errorCode);
+    refresh ||= outcome.retry === true || STALE_METADATA_CODES.has(outcome.errorCode);
   }
   if (!refresh) return;
   try {
-    await door.cluster.refreshMetadata(job.what);
+    await context.cluster.refreshMetadata(operation.description);
   } catch (error) {
-    if (!(error instanceof KafkaError) || !isOfTheMoment(error)) throw error;
+    if (!(error instanceof KafkaError) || !isTransient(error)) throw error;
   }
 }
 
-function resultOf<Item, Value>(
-  job: Job<Item, Value>,
+function toItemResult<Item, Value>(
+  operation: BatchOperation<Item, Value>,
   item: Item,
   outcome: Outcome<Value> | KafkaError,
 ): ItemResult<Item, Value> {
@@ -237,8 +237,8 @@ function resultOf<Item, Value>(
   return {
     item,
     error: brokerError(outcome.errorCode, {
-      message: withoutInsides(outcome.message ?? null),
-      ...job.place?.(item),
+      message: stripRequestDump(outcome.message ?? null),
+      ...operation.errorDetails?.(item),
     }),
   };
 }
@@ -247,6 +247,6 @@ function resultOf<Item, Value>(
  * Removes the dump of the internal request object from Kafka's authorization errors, as in `Request
  * Request(processor=1, …) needs DESCRIBE permission.`
  */
-function withoutInsides(message: string | null): string | null {
+function stripRequestDump(message: string | null): string | null {
   return message?.replace(/^Request Request\(.*\) (?=needs |is not )/, 'The request ') ?? null;
 }

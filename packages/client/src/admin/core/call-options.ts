@@ -23,7 +23,7 @@ export class Deadline {
   }
 
   /** The remaining milliseconds, or 0 after the deadline. */
-  get left(): number {
+  get remainingMs(): number {
     // Round up, because requests carry the timeout as an integer.
     return Math.max(0, Math.ceil(this.#end - this.#clock.monotonic()));
   }
@@ -33,12 +33,12 @@ export class Deadline {
  * Returns the options for the steps of a multi-step call. Their `timeout` is always the time that remains for
  * the entire call.
  */
-export function partsOf(clock: Clock, call: CallOptions): CallOptions {
+export function withSharedDeadline(clock: Clock, call: CallOptions): CallOptions {
   const deadline = new Deadline(clock, call);
   return {
     signal: call.signal,
     get timeout() {
-      return deadline.left;
+      return deadline.remainingMs;
     },
   };
 }

@@ -7,30 +7,30 @@ import {
   newMetadataRequest,
 } from '@moldau/protocol/generated/metadata.ts';
 import type { CallOptions } from './call-options.ts';
-import { askEach, askOne, type Outcome } from './ask-each.ts';
-import type { AdminDoor } from './door.ts';
+import { executeBatch, executeOne, type Outcome } from './ask-each.ts';
+import type { AdminContext } from './door.ts';
 import type { RequestOptions } from '../../cluster/cluster.ts';
 import type { Results } from './results.ts';
 
 /** Fetches the IDs of the current brokers. */
-export async function brokerIds(
-  door: AdminDoor,
-  what: string,
+export async function fetchBrokerIds(
+  context: AdminContext,
+  description: string,
   call: CallOptions = {},
 ): Promise<readonly number[]> {
-  const ids = await askOne(
-    door,
-    what,
+  const ids = await executeOne(
+    context,
+    description,
     'any',
     async (target, options) => {
       const message = newMetadataRequest({ topics: [], allowAutoTopicCreation: false });
-      const answer = await door.ask(target, metadataApi, message, { ...options, minVersion: 4 });
-      return { value: answer.message.brokers.map(({ nodeId }) => nodeId) };
+      const response = await context.request(target, metadataApi, message, { ...options, minVersion: 4 });
+      return { value: response.message.brokers.map(({ nodeId }) => nodeId) };
     },
     call,
   );
   // Requests are routed by cached metadata, so refresh it if a broker is new.
-  if (ids.some((id) => !door.cluster.image.brokers.has(id))) await door.cluster.refreshMetadata(what);
+  if (ids.some((id) => !context.cluster.image.brokers.has(id))) await context.cluster.refreshMetadata(description);
   return ids;
 }
 
@@ -40,20 +40,20 @@ const metadataApi = { request: metadataRequest, response: metadataResponse };
  * Sends a request to each broker. A broker that stays unreachable until the timeout gets its own error
  * result.
  */
-export async function askBrokers<Value>(
-  door: AdminDoor,
-  what: string,
+export async function executeOnBrokers<Value>(
+  context: AdminContext,
+  description: string,
   brokers: readonly number[],
   send: (broker: number, options: RequestOptions & { readonly timeout: number }) => Promise<Outcome<Value>>,
   call: CallOptions,
 ): Promise<Results<number, Value>> {
-  return askEach<number, Value>(
-    door,
+  return executeBatch<number, Value>(
+    context,
     {
-      what,
+      description,
       items: brokers,
-      route: (some) => Promise.resolve(some.map((broker) => ({ target: broker }))),
-      send: async (_, some, options) => Promise.all(some.map((broker) => send(broker, options))),
+      route: (batch) => Promise.resolve(batch.map((broker) => ({ target: broker }))),
+      send: async (_, batch, options) => Promise.all(batch.map((broker) => send(broker, options))),
     },
     call,
   );

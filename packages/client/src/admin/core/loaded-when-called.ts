@@ -11,7 +11,7 @@ type Call = (...args: unknown[]) => unknown;
  * Returns an object that forwards each method to the result of `load`. The type checker ensures that `names`
  * lists every method.
  */
-export function loadedWhenCalled<Methods extends object>(
+export function lazyLoad<Methods extends object>(
   names: Readonly<Record<keyof Methods, true>>,
   load: () => Promise<Methods>,
 ): Methods {

@@ -26,10 +26,10 @@ export class ItemErrors extends KafkaError {
   constructor(errors: readonly KafkaError[]) {
     const [first] = errors;
     const messages = [...new Set(errors.map(({ message }) => message))];
-    const alike = first !== undefined && errors.every((error) => error.code === first.code);
-    super(alike ? first.code : 'SEVERAL_ERRORS', {
+    const sameCode = first !== undefined && errors.every((error) => error.code === first.code);
+    super(sameCode ? first.code : 'SEVERAL_ERRORS', {
       message: `${errors.length} failed: ${messages.slice(0, 3).join('; ')}${messages.length > 3 ? '; …' : ''}`,
-      ...(alike && first.errorCode !== undefined ? { errorCode: first.errorCode } : {}),
+      ...(sameCode && first.errorCode !== undefined ? { errorCode: first.errorCode } : {}),
       retriable: errors.every((error) => error.retriable),
       cause: new AggregateError(errors),
     });
@@ -96,22 +96,22 @@ export class Results<Item, Value> implements Iterable<ItemResult<Item, Value>> {
   }
 
   /** Returns a copy with each item transformed. */
-  mapItems<Other>(change: (item: Item) => Other): Results<Other, Value> {
+  mapItems<Other>(transform: (item: Item) => Other): Results<Other, Value> {
     return new Results(
       this.#results.map((result) =>
         result.error === undefined
-          ? { item: change(result.item), value: result.value }
-          : { item: change(result.item), error: result.error },
+          ? { item: transform(result.item), value: result.value }
+          : { item: transform(result.item), error: result.error },
       ),
     );
   }
 
   /** Returns a copy with each value transformed. Errors are unchanged. */
-  map<Other>(change: (value: Value, item: Item) => Other): Results<Item, Other> {
+  map<Other>(transform: (value: Value, item: Item) => Other): Results<Item, Other> {
     return new Results(
       this.#results.map((result) =>
         result.error === undefined
-          ? { item: result.item, value: change(result.value, result.item) }
+          ? { item: result.item, value: transform(result.value, result.item) }
           : { item: result.item, error: result.error },
       ),
     );
@@ -119,29 +119,29 @@ export class Results<Item, Value> implements Iterable<ItemResult<Item, Value>> {
 }
 
 /** An admin method that accepts a single item or an array. */
-export interface OneOrMany<Given, Value, Options, Item = Given> {
+export interface OneOrMany<Input, Value, Options, Item = Input> {
   /**
    * Returns the value for one item.
    *
    * @throws KafkaError
    */
-  (one: Given, options?: Options): Promise<Value>;
+  (item: Input, options?: Options): Promise<Value>;
   /**
    * Returns a value or an error for each item.
    *
    * @throws KafkaError if the entire call fails
    */
-  (several: readonly Given[], options?: Options): Promise<Results<Item, Value>>;
+  (items: readonly Input[], options?: Options): Promise<Results<Item, Value>>;
 }
 
 /** Adds the single-item form to a function that accepts an array. */
-export function oneOrMany<Given, Value, Options, Item = Given>(
-  ask: (items: readonly Given[], options: Options | undefined) => Promise<Results<Item, Value>>,
-): OneOrMany<Given, Value, Options, Item> {
-  const call = async (given: Given | readonly Given[], options?: Options): Promise<unknown> => {
-    if (Array.isArray(given)) return ask(given as readonly Given[], options);
-    const [value] = (await ask([given as Given], options)).orThrow();
+export function oneOrMany<Input, Value, Options, Item = Input>(
+  execute: (items: readonly Input[], options: Options | undefined) => Promise<Results<Item, Value>>,
+): OneOrMany<Input, Value, Options, Item> {
+  const call = async (input: Input | readonly Input[], options?: Options): Promise<unknown> => {
+    if (Array.isArray(input)) return execute(input as readonly Input[], options);
+    const [value] = (await execute([input as Input], options)).orThrow();
     return value;
   };
-  return call as OneOrMany<Given, Value, Options, Item>;
+  return call as OneOrMany<Input, Value, Options, Item>;
 }

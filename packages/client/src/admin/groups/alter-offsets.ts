@@ -9,10 +9,10 @@ import {
   offsetCommitResponse,
 } from '@moldau/protocol/generated/offset-commit.ts';
 import type { TopicPartition } from '../../record.ts';
-import { groupBy, integerFrom, nonEmpty, partitionKey } from '../core/arguments.ts';
-import { askEach } from '../core/ask-each.ts';
+import { groupBy, requireInteger, requireNonEmpty, partitionKey } from '../core/arguments.ts';
+import { executeBatch } from '../core/ask-each.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
+import type { AdminContext } from '../core/door.ts';
 import type { Results } from '../core/results.ts';
 
 export interface OffsetToSet extends TopicPartition {
@@ -23,48 +23,48 @@ export interface OffsetToSet extends TopicPartition {
   readonly metadata?: string;
 }
 
-const api = { request: offsetCommitRequest, response: offsetCommitResponse };
+const offsetCommitApi = { request: offsetCommitRequest, response: offsetCommitResponse };
 /** The last version that uses topic names instead of topic IDs. */
-const NAMED = 9;
-const HINT = 'Offsets can be set only while the group has no members. Stop its consumers first.';
+const COMMIT_BY_NAME_MAX_VERSION = 9;
+const GROUP_NOT_EMPTY_HINT = 'Offsets can be set only while the group has no members. Stop its consumers first.';
 
 /**
  * The errors that a non-member gets while the group has members. Older brokers return REBALANCE_IN_PROGRESS
  * while members are joining.
  */
-const HAS_MEMBERS: ReadonlySet<number | undefined> = new Set([
+const GROUP_NOT_EMPTY_CODES: ReadonlySet<number | undefined> = new Set([
   ErrorCode.UNKNOWN_MEMBER_ID,
   ErrorCode.REBALANCE_IN_PROGRESS,
 ]);
 
 export async function alterOffsets(
-  door: AdminDoor,
+  context: AdminContext,
   group: string,
   offsets: readonly OffsetToSet[],
   options: CallOptions = {},
 ): Promise<Results<TopicPartition, void>> {
-  const key = nonEmpty(group, 'a group id');
+  const key = requireNonEmpty(group, 'a group id');
   for (const { partition, offset } of offsets) {
-    integerFrom(partition, 0, '`partition`');
-    integerFrom(offset, 0, '`offset`');
+    requireInteger(partition, 0, '`partition`');
+    requireInteger(offset, 0, '`offset`');
   }
   const codes = new Map<string, number>();
-  const results = await askEach<OffsetToSet, void>(
-    door,
+  const results = await executeBatch<OffsetToSet, void>(
+    context,
     {
-      what: `setting offsets of group ${key}`,
+      description: `setting offsets of group ${key}`,
       items: offsets,
-      route: (some) => Promise.resolve(some.map(() => ({ target: { coordinator: 'group', key } }))),
-      moved: (_, errorCode) => {
-        if (errorCode === ErrorCode.NOT_COORDINATOR) door.cluster.coordinatorMoved('group', key);
+      route: (batch) => Promise.resolve(batch.map(() => ({ target: { coordinator: 'group', key } }))),
+      onRetry: (_, errorCode) => {
+        if (errorCode === ErrorCode.NOT_COORDINATOR) context.cluster.invalidateCoordinator('group', key);
       },
-      send: async (target, some, request) => {
+      send: async (target, batch, request) => {
         const topics = Array.from(
-          groupBy(some, ({ topic }) => topic),
-          ([name, those]) =>
+          groupBy(batch, ({ topic }) => topic),
+          ([name, entries]) =>
             newOffsetCommitRequestTopic({
               name,
-              partitions: those.map(({ partition, offset, leaderEpoch, metadata }) =>
+              partitions: entries.map(({ partition, offset, leaderEpoch, metadata }) =>
                 newOffsetCommitRequestPartition({
                   partitionIndex: partition,
                   committedOffset: offset,
@@ -80,21 +80,21 @@ export async function alterOffsets(
           memberId: '',
           topics,
         });
-        const answer = await door.ask(target, api, message, { ...request, maxVersion: NAMED });
-        for (const { name, partitions } of answer.message.topics) {
+        const response = await context.request(target, offsetCommitApi, message, { ...request, maxVersion: COMMIT_BY_NAME_MAX_VERSION });
+        for (const { name, partitions } of response.message.topics) {
           for (const { partitionIndex, errorCode } of partitions)
             codes.set(partitionKey(name, partitionIndex), errorCode);
         }
-        return some.map(({ topic, partition }) => {
+        return batch.map(({ topic, partition }) => {
           const errorCode = codes.get(partitionKey(topic, partition)) ?? ErrorCode.UNKNOWN_SERVER_ERROR;
           return errorCode === 0 ? { value: undefined } : { errorCode };
         });
       },
-      place: ({ topic, partition }) => ({
+      errorDetails: ({ topic, partition }) => ({
         topic,
         partition,
         group: key,
-        hint: HAS_MEMBERS.has(codes.get(partitionKey(topic, partition))) ? HINT : undefined,
+        hint: GROUP_NOT_EMPTY_CODES.has(codes.get(partitionKey(topic, partition))) ? GROUP_NOT_EMPTY_HINT : undefined,
       }),
     },
     options,

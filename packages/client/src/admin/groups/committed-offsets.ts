@@ -15,13 +15,13 @@ import {
 } from '@moldau/protocol/generated/offset-fetch.ts';
 import type { RequestOptions, Target } from '../../cluster/cluster.ts';
 import type { TopicPartition } from '../../record.ts';
-import { groupBy, nonEmpty } from '../core/arguments.ts';
-import { askEach, type Outcome } from '../core/ask-each.ts';
+import { groupBy, requireNonEmpty } from '../core/arguments.ts';
+import { executeBatch, type Outcome } from '../core/ask-each.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
+import type { AdminContext } from '../core/door.ts';
 import { oneOrMany, type OneOrMany } from '../core/results.ts';
-import { toCoordinators } from '../core/routes.ts';
-import { movedGroup } from './moved-group.ts';
+import { routeToCoordinators } from '../core/routes.ts';
+import { invalidateGroupCoordinator } from './moved-group.ts';
 
 export interface CommittedOffset extends TopicPartition {
   /** The offset of the next record to read. */
@@ -41,32 +41,32 @@ export interface CommittedOffsetsOptions extends CallOptions {
   readonly requireStable?: boolean;
 }
 
-const api = { request: offsetFetchRequest, response: offsetFetchResponse };
-const BATCHED = 8;
+const offsetFetchApi = { request: offsetFetchRequest, response: offsetFetchResponse };
+const BATCHED_FETCH_MIN_VERSION = 8;
 /** The last version that uses topic names instead of topic IDs. */
-const NAMED = 9;
-const STABLE = 7;
+const FETCH_BY_NAME_MAX_VERSION = 9;
+const REQUIRE_STABLE_MIN_VERSION = 7;
 
 export function committedOffsets(
-  door: AdminDoor,
+  context: AdminContext,
 ): OneOrMany<string, readonly CommittedOffset[], CommittedOffsetsOptions> {
   return oneOrMany((groups, options = {}) =>
-    askEach<string, readonly CommittedOffset[]>(
-      door,
+    executeBatch<string, readonly CommittedOffset[]>(
+      context,
       {
-        what: 'reading committed offsets',
-        items: groups.map((group) => nonEmpty(group, 'a group id')),
-        route: toCoordinators(door, 'group', (group) => group),
-        moved: movedGroup(door),
-        send: async (target, some, request) => {
-          const version = await door.cluster.version(target, api, request);
-          if (version !== undefined && version >= BATCHED)
-            return fetchAll(door, target, some, options, request);
+        description: 'reading committed offsets',
+        items: groups.map((group) => requireNonEmpty(group, 'a group id')),
+        route: routeToCoordinators(context, 'group', (group) => group),
+        onRetry: invalidateGroupCoordinator(context),
+        send: async (target, batch, request) => {
+          const version = await context.cluster.version(target, offsetFetchApi, request);
+          if (version !== undefined && version >= BATCHED_FETCH_MIN_VERSION)
+            return fetchAll(context, target, batch, options, request);
           const outcomes: Outcome<readonly CommittedOffset[]>[] = [];
-          for (const group of some) outcomes.push(await fetchOne(door, target, group, options, request));
+          for (const group of batch) outcomes.push(await fetchOne(context, target, group, options, request));
           return outcomes;
         },
-        place: (group) => ({ group }),
+        errorDetails: (group) => ({ group }),
       },
       options,
     ),
@@ -74,13 +74,13 @@ export function committedOffsets(
 }
 
 async function fetchAll(
-  door: AdminDoor,
+  context: AdminContext,
   target: Target,
   groups: readonly string[],
   options: CommittedOffsetsOptions,
   request: RequestOptions,
 ): Promise<Outcome<readonly CommittedOffset[]>[]> {
-  const topics = wanted(options);
+  const topics = requestedTopics(options);
   const message = newOffsetFetchRequest({
     groups: groups.map((groupId) =>
       newOffsetFetchRequestGroup({
@@ -90,39 +90,39 @@ async function fetchAll(
     ),
     requireStable: options.requireStable ?? false,
   });
-  const limits = { ...request, minVersion: BATCHED, maxVersion: NAMED };
-  const answer = await door.ask<OffsetFetchRequest, OffsetFetchResponse>(target, api, message, limits);
-  const found = new Map(answer.message.groups.map((group) => [group.groupId, group]));
+  const limits = { ...request, minVersion: BATCHED_FETCH_MIN_VERSION, maxVersion: FETCH_BY_NAME_MAX_VERSION };
+  const response = await context.request<OffsetFetchRequest, OffsetFetchResponse>(target, offsetFetchApi, message, limits);
+  const found = new Map(response.message.groups.map((group) => [group.groupId, group]));
   return groups.map((group) => {
-    const one = found.get(group);
-    return one === undefined
+    const groupResponse = found.get(group);
+    return groupResponse === undefined
       ? { errorCode: ErrorCode.UNKNOWN_SERVER_ERROR }
-      : outcome(one.errorCode, one.topics);
+      : toOffsetsOutcome(groupResponse.errorCode, groupResponse.topics);
   });
 }
 
 async function fetchOne(
-  door: AdminDoor,
+  context: AdminContext,
   target: Target,
   groupId: string,
   options: CommittedOffsetsOptions,
   request: RequestOptions,
 ): Promise<Outcome<readonly CommittedOffset[]>> {
-  const answer = await door.ask<OffsetFetchRequest, OffsetFetchResponse>(
+  const response = await context.request<OffsetFetchRequest, OffsetFetchResponse>(
     target,
-    api,
+    offsetFetchApi,
     (version) =>
       newOffsetFetchRequest({
         groupId,
-        topics: wanted(options) ?? null,
-        requireStable: version >= STABLE && (options.requireStable ?? false),
+        topics: requestedTopics(options) ?? null,
+        requireStable: version >= REQUIRE_STABLE_MIN_VERSION && (options.requireStable ?? false),
       }),
-    { ...request, minVersion: 2, maxVersion: STABLE },
+    { ...request, minVersion: 2, maxVersion: REQUIRE_STABLE_MIN_VERSION },
   );
-  return outcome(answer.message.errorCode, answer.message.topics);
+  return toOffsetsOutcome(response.message.errorCode, response.message.topics);
 }
 
-function wanted(
+function requestedTopics(
   options: CommittedOffsetsOptions,
 ): { name: string; partitionIndexes: number[] }[] | undefined {
   if (options.partitions === undefined) return undefined;
@@ -135,7 +135,7 @@ function wanted(
   );
 }
 
-function outcome(
+function toOffsetsOutcome(
   errorCode: number,
   topics: readonly (OffsetFetchResponseTopic | OffsetFetchResponseTopics)[],
 ): Outcome<readonly CommittedOffset[]> {

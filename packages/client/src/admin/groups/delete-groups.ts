@@ -4,30 +4,30 @@ import {
   deleteGroupsResponse,
   newDeleteGroupsRequest,
 } from '@moldau/protocol/generated/delete-groups.ts';
-import { nonEmpty } from '../core/arguments.ts';
-import { askEach } from '../core/ask-each.ts';
+import { requireNonEmpty } from '../core/arguments.ts';
+import { executeBatch } from '../core/ask-each.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
+import type { AdminContext } from '../core/door.ts';
 import { oneOrMany, type OneOrMany } from '../core/results.ts';
-import { toCoordinators } from '../core/routes.ts';
-import { movedGroup } from './moved-group.ts';
+import { routeToCoordinators } from '../core/routes.ts';
+import { invalidateGroupCoordinator } from './moved-group.ts';
 
-const api = { request: deleteGroupsRequest, response: deleteGroupsResponse };
+const deleteGroupsApi = { request: deleteGroupsRequest, response: deleteGroupsResponse };
 
-export function deleteGroups(door: AdminDoor): OneOrMany<string, void, CallOptions> {
+export function deleteGroups(context: AdminContext): OneOrMany<string, void, CallOptions> {
   return oneOrMany((groups, options = {}) =>
-    askEach<string, void>(
-      door,
+    executeBatch<string, void>(
+      context,
       {
-        what: 'deleting groups',
-        items: groups.map((group) => nonEmpty(group, 'a group id')),
-        route: toCoordinators(door, 'group', (group) => group),
-        moved: movedGroup(door),
-        send: async (target, some, request) => {
-          const message = newDeleteGroupsRequest({ groupsNames: [...some] });
-          const answer = await door.ask(target, api, message, request);
-          const results = new Map(answer.message.results.map((result) => [result.groupId, result]));
-          return some.map((group) => {
+        description: 'deleting groups',
+        items: groups.map((group) => requireNonEmpty(group, 'a group id')),
+        route: routeToCoordinators(context, 'group', (group) => group),
+        onRetry: invalidateGroupCoordinator(context),
+        send: async (target, batch, request) => {
+          const message = newDeleteGroupsRequest({ groupsNames: [...batch] });
+          const response = await context.request(target, deleteGroupsApi, message, request);
+          const results = new Map(response.message.results.map((result) => [result.groupId, result]));
+          return batch.map((group) => {
             const result = results.get(group);
             const errorCode = result?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
             return errorCode === 0
@@ -35,7 +35,7 @@ export function deleteGroups(door: AdminDoor): OneOrMany<string, void, CallOptio
               : { errorCode, message: result?.errorMessage ?? null };
           });
         },
-        place: (group) => ({ group }),
+        errorDetails: (group) => ({ group }),
       },
       options,
     ),

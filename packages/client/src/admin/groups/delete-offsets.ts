@@ -7,58 +7,58 @@ import {
   offsetDeleteResponse,
 } from '@moldau/protocol/generated/offset-delete.ts';
 import type { TopicPartition } from '../../record.ts';
-import { groupBy, nonEmpty, partitionKey } from '../core/arguments.ts';
-import { askEach } from '../core/ask-each.ts';
+import { groupBy, requireNonEmpty, partitionKey } from '../core/arguments.ts';
+import { executeBatch } from '../core/ask-each.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
+import type { AdminContext } from '../core/door.ts';
 import type { Results } from '../core/results.ts';
 
-const api = { request: offsetDeleteRequest, response: offsetDeleteResponse };
+const offsetDeleteApi = { request: offsetDeleteRequest, response: offsetDeleteResponse };
 
 export function deleteOffsets(
-  door: AdminDoor,
+  context: AdminContext,
   group: string,
   partitions: readonly TopicPartition[],
   options: CallOptions = {},
 ): Promise<Results<TopicPartition, void>> {
-  const key = nonEmpty(group, 'a group id');
-  return askEach<TopicPartition, void>(
-    door,
+  const key = requireNonEmpty(group, 'a group id');
+  return executeBatch<TopicPartition, void>(
+    context,
     {
-      what: `deleting offsets of group ${key}`,
+      description: `deleting offsets of group ${key}`,
       items: partitions,
-      route: (some) => Promise.resolve(some.map(() => ({ target: { coordinator: 'group', key } }))),
-      moved: (_, errorCode) => {
-        if (errorCode === ErrorCode.NOT_COORDINATOR) door.cluster.coordinatorMoved('group', key);
+      route: (batch) => Promise.resolve(batch.map(() => ({ target: { coordinator: 'group', key } }))),
+      onRetry: (_, errorCode) => {
+        if (errorCode === ErrorCode.NOT_COORDINATOR) context.cluster.invalidateCoordinator('group', key);
       },
-      send: async (target, some, request) => {
+      send: async (target, batch, request) => {
         const topics = Array.from(
-          groupBy(some, ({ topic }) => topic),
-          ([name, those]) => ({
+          groupBy(batch, ({ topic }) => topic),
+          ([name, entries]) => ({
             name,
-            partitions: those.map(({ partition }) => ({ partitionIndex: partition })),
+            partitions: entries.map(({ partition }) => ({ partitionIndex: partition })),
           }),
         );
-        const { message } = await door.ask(
+        const { message } = await context.request(
           target,
-          api,
+          offsetDeleteApi,
           newOffsetDeleteRequest({ groupId: key, topics }),
           request,
         );
-        if (message.errorCode !== 0) return some.map(() => ({ errorCode: message.errorCode }));
+        if (message.errorCode !== 0) return batch.map(() => ({ errorCode: message.errorCode }));
         const codes = new Map(
-          message.topics.flatMap(({ name, partitions: answers }) =>
-            answers.map(
+          message.topics.flatMap(({ name, partitions: responses }) =>
+            responses.map(
               ({ partitionIndex, errorCode }) => [partitionKey(name, partitionIndex), errorCode] as const,
             ),
           ),
         );
-        return some.map(({ topic, partition }) => {
+        return batch.map(({ topic, partition }) => {
           const errorCode = codes.get(partitionKey(topic, partition)) ?? ErrorCode.UNKNOWN_SERVER_ERROR;
           return errorCode === 0 ? { value: undefined } : { errorCode };
         });
       },
-      place: ({ topic, partition }) => ({ topic, partition, group: key }),
+      errorDetails: ({ topic, partition }) => ({ topic, partition, group: key }),
     },
     options,
   );

@@ -35,14 +35,14 @@ import {
 } from '@moldau/protocol/generated/streams-group-describe.ts';
 import type { ApiCodecs, RequestOptions, Target } from '../../cluster/cluster.ts';
 import type { TopicPartition } from '../../record.ts';
-import { nonEmpty } from '../core/arguments.ts';
-import { askEach, type Outcome } from '../core/ask-each.ts';
+import { requireNonEmpty } from '../core/arguments.ts';
+import { executeBatch, type Outcome } from '../core/ask-each.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
+import type { AdminContext } from '../core/door.ts';
 import { oneOrMany, type OneOrMany } from '../core/results.ts';
-import { toCoordinators } from '../core/routes.ts';
-import { operationsOf, type AclOperation } from '../security/operations.ts';
-import { movedGroup } from './moved-group.ts';
+import { routeToCoordinators } from '../core/routes.ts';
+import { decodeOperations, type AclOperation } from '../security/operations.ts';
+import { invalidateGroupCoordinator } from './moved-group.ts';
 import type { GroupType } from './list-groups.ts';
 
 export interface GroupMember {
@@ -85,35 +85,35 @@ const consumerApi = { request: consumerGroupDescribeRequest, response: consumerG
 const shareApi = { request: shareGroupDescribeRequest, response: shareGroupDescribeResponse };
 const streamsApi = { request: streamsGroupDescribeRequest, response: streamsGroupDescribeResponse };
 const classicApi = { request: describeGroupsRequest, response: describeGroupsResponse };
-const CLASSIC_WITH_OPERATIONS = 3;
+const CLASSIC_OPERATIONS_MIN_VERSION = 3;
 
-export function describeGroups(door: AdminDoor): OneOrMany<string, GroupDescription, DescribeGroupsOptions> {
+export function describeGroups(context: AdminContext): OneOrMany<string, GroupDescription, DescribeGroupsOptions> {
   return oneOrMany((groups, options = {}) =>
-    askEach<string, GroupDescription>(
-      door,
+    executeBatch<string, GroupDescription>(
+      context,
       {
-        what: 'describing groups',
-        items: groups.map((group) => nonEmpty(group, 'a group id')),
-        route: toCoordinators(door, 'group', (group) => group),
-        moved: movedGroup(door),
-        send: async (target, some, request) => {
+        description: 'describing groups',
+        items: groups.map((group) => requireNonEmpty(group, 'a group id')),
+        route: routeToCoordinators(context, 'group', (group) => group),
+        onRetry: invalidateGroupCoordinator(context),
+        send: async (target, batch, request) => {
           const found = new Map<string, Outcome<GroupDescription>>();
-          for (const kind of KINDS) {
-            const rest = some.filter((group) => isOpen(found.get(group)));
+          for (const describer of DESCRIBERS) {
+            const unresolved = batch.filter((group) => isUnresolved(found.get(group)));
             const withOperations = options.authorizedOperations ?? false;
-            if (rest.length > 0) await kind(door, target, rest, withOperations, request, found);
+            if (unresolved.length > 0) await describer(context, target, unresolved, withOperations, request, found);
           }
-          return some.map((group) => found.get(group) ?? { errorCode: ErrorCode.GROUP_ID_NOT_FOUND });
+          return batch.map((group) => found.get(group) ?? { errorCode: ErrorCode.GROUP_ID_NOT_FOUND });
         },
-        place: (group) => ({ group }),
+        errorDetails: (group) => ({ group }),
       },
       options,
     ),
   );
 }
 
-type Ask = (
-  door: AdminDoor,
+type GroupDescriber = (
+  context: AdminContext,
   target: Target,
   groups: string[],
   withOperations: boolean,
@@ -122,7 +122,7 @@ type Ask = (
 ) => Promise<void>;
 
 /** Whether none of the APIs tried so far has recognized the group. */
-function isOpen(outcome: Outcome<GroupDescription> | undefined): boolean {
+function isUnresolved(outcome: Outcome<GroupDescription> | undefined): boolean {
   return (
     outcome === undefined ||
     ('errorCode' in outcome &&
@@ -138,20 +138,20 @@ interface Described {
   readonly authorizedOperations: number;
 }
 
-function kind<Request, Group extends Described>(
+function createDescriber<Request, Group extends Described>(
   api: ApiCodecs<Request, { readonly groups: readonly Group[] }>,
   message: (groups: string[], includeAuthorizedOperations: boolean) => Request,
   describe: (group: Group) => GroupDescription | undefined,
-): Ask {
-  return async (door, target, groups, withOperations, request, found) => {
-    if ((await door.cluster.version(target, api, request)) === undefined) return;
+): GroupDescriber {
+  return async (context, target, groups, withOperations, request, found) => {
+    if ((await context.cluster.version(target, api, request)) === undefined) return;
     const isClassic = api.request.apiKey === classicApi.request.apiKey;
-    const minVersion = withOperations && isClassic ? CLASSIC_WITH_OPERATIONS : 0;
-    const answer = await door.ask(target, api, message(groups, withOperations), { ...request, minVersion });
-    for (const group of answer.message.groups) {
+    const minVersion = withOperations && isClassic ? CLASSIC_OPERATIONS_MIN_VERSION : 0;
+    const response = await context.request(target, api, message(groups, withOperations), { ...request, minVersion });
+    for (const group of response.message.groups) {
       const value = group.errorCode === 0 ? describe(group) : undefined;
       const operations = withOperations
-        ? { authorizedOperations: operationsOf(group.authorizedOperations) }
+        ? { authorizedOperations: decodeOperations(group.authorizedOperations) }
         : {};
       if (value !== undefined) found.set(group.groupId, { value: { ...value, ...operations } });
       else {
@@ -162,26 +162,26 @@ function kind<Request, Group extends Described>(
   };
 }
 
-const KINDS: readonly Ask[] = [
-  kind(
+const DESCRIBERS: readonly GroupDescriber[] = [
+  createDescriber(
     consumerApi,
     (groupIds, includeAuthorizedOperations) =>
       newConsumerGroupDescribeRequest({ groupIds, includeAuthorizedOperations }),
     describeConsumer,
   ),
-  kind(
+  createDescriber(
     shareApi,
     (groupIds, includeAuthorizedOperations) =>
       newShareGroupDescribeRequest({ groupIds, includeAuthorizedOperations }),
     describeShare,
   ),
-  kind(
+  createDescriber(
     streamsApi,
     (groupIds, includeAuthorizedOperations) =>
       newStreamsGroupDescribeRequest({ groupIds, includeAuthorizedOperations }),
     describeStreams,
   ),
-  kind(
+  createDescriber(
     classicApi,
     (groups, includeAuthorizedOperations) =>
       newDescribeGroupsRequest({ groups, includeAuthorizedOperations }),
@@ -206,8 +206,8 @@ function describeConsumer(group: DescribedConsumerGroup): GroupDescription {
       memberEpoch: member.memberEpoch,
       subscribedTopics: member.subscribedTopicNames,
       subscribedPattern: member.subscribedTopicRegex ?? undefined,
-      assignment: partitionsOf(member.assignment),
-      targetAssignment: partitionsOf(member.targetAssignment),
+      assignment: toTopicPartitions(member.assignment),
+      targetAssignment: toTopicPartitions(member.targetAssignment),
     })),
   };
 }
@@ -229,7 +229,7 @@ function describeShare(group: DescribedShareGroup): GroupDescription {
       memberEpoch: member.memberEpoch,
       subscribedTopics: member.subscribedTopicNames,
       subscribedPattern: undefined,
-      assignment: partitionsOf(member.assignment),
+      assignment: toTopicPartitions(member.assignment),
       targetAssignment: undefined,
     })),
   };
@@ -270,7 +270,7 @@ const DEAD = 'Dead';
 
 function describeClassic(group: DescribedClassicGroup): GroupDescription | undefined {
   if (group.groupState === DEAD) return undefined;
-  const ofConsumers = group.protocolType === 'consumer';
+  const isConsumerGroup = group.protocolType === 'consumer';
   return {
     group: group.groupId,
     type: 'classic',
@@ -285,12 +285,12 @@ function describeClassic(group: DescribedClassicGroup): GroupDescription | undef
       clientHost: member.clientHost,
       rack: undefined,
       memberEpoch: undefined,
-      subscribedTopics: ofConsumers
-        ? (embedded(consumerProtocolSubscription, member.memberMetadata)?.topics ?? [])
+      subscribedTopics: isConsumerGroup
+        ? (decodeEmbedded(consumerProtocolSubscription, member.memberMetadata)?.topics ?? [])
         : [],
       subscribedPattern: undefined,
-      assignment: ofConsumers
-        ? (embedded(consumerProtocolAssignment, member.memberAssignment)?.assignedPartitions ?? []).flatMap(
+      assignment: isConsumerGroup
+        ? (decodeEmbedded(consumerProtocolAssignment, member.memberAssignment)?.assignedPartitions ?? []).flatMap(
             ({ topic, partitions }) => partitions.map((partition) => ({ topic, partition })),
           )
         : [],
@@ -303,7 +303,7 @@ function describeClassic(group: DescribedClassicGroup): GroupDescription | undef
  * Decodes a version-prefixed message of the classic consumer protocol. Returns undefined if it is empty or
  * malformed.
  */
-function embedded<T>(codec: Codec<T>, bytes: Uint8Array): T | undefined {
+function decodeEmbedded<T>(codec: Codec<T>, bytes: Uint8Array): T | undefined {
   if (bytes.length < 2) return undefined;
   try {
     const reader = new Reader(bytes);
@@ -314,7 +314,7 @@ function embedded<T>(codec: Codec<T>, bytes: Uint8Array): T | undefined {
   }
 }
 
-function partitionsOf(assignment: Assignment): TopicPartition[] {
+function toTopicPartitions(assignment: Assignment): TopicPartition[] {
   return assignment.topicPartitions.flatMap(({ topicName, partitions }) =>
     partitions.map((partition) => ({ topic: topicName, partition })),
   );

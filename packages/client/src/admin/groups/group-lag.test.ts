@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { lagOf } from './group-lag.ts';
+import { computeLag } from './group-lag.ts';
 
 test('lag counts only the retained records between the committed offset and the end', () => {
   const committed = [
@@ -19,7 +19,7 @@ test('lag counts only the retained records between the committed offset and the 
     ['t-1', 6],
     ['t-2', 3],
   ]);
-  const lag = lagOf('g', committed, new Set(['t', 'gone']), partitions, starts, ends);
+  const lag = computeLag('g', committed, new Set(['t', 'gone']), partitions, starts, ends);
   assert.deepEqual(
     lag.partitions.map((row) => [row.topic, row.partition, row.committed, row.lag]),
     [

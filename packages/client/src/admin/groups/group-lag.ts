@@ -9,10 +9,10 @@ import { ErrorCode } from '@moldau/protocol';
 import type { KafkaError } from '../../errors/kafka-error.ts';
 import type { TopicPartition } from '../../record.ts';
 import { partitionKey } from '../core/arguments.ts';
-import { partsOf, type CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
+import { withSharedDeadline, type CallOptions } from '../core/call-options.ts';
+import type { AdminContext } from '../core/door.ts';
 import { oneOrMany, Results, type OneOrMany } from '../core/results.ts';
-import { knownTopics } from '../core/routes.ts';
+import { getTopicMetadata } from '../core/routes.ts';
 import { listOffsets } from '../offsets/list-offsets.ts';
 import { committedOffsets, type CommittedOffset } from './committed-offsets.ts';
 import { describeGroups } from './describe-groups.ts';
@@ -50,24 +50,24 @@ export interface LagOptions extends CallOptions {
   readonly topics?: readonly string[];
 }
 
-export function groupLag(door: AdminDoor): OneOrMany<string, GroupLag, LagOptions> {
+export function groupLag(context: AdminContext): OneOrMany<string, GroupLag, LagOptions> {
   return oneOrMany(async (groups, options = {}) => {
-    const call = partsOf(door.cluster.clock, options);
-    const committed = await existingOnly(door, await committedOffsets(door)(groups, call), call);
+    const call = withSharedDeadline(context.cluster.clock, options);
+    const committed = await failUnknownGroups(context, await committedOffsets(context)(groups, call), call);
     const wanted = new Set(
       options.topics ?? committed.values.flatMap((offsets) => offsets.map(({ topic }) => topic)),
     );
-    const partitions = await partitionsOf(door, [...wanted], call);
+    const partitions = await listPartitions(context, [...wanted], call);
     const [starts, ends] = await Promise.all([
-      offsetsAt(door, partitions, 'earliest', call),
-      offsetsAt(door, partitions, 'latest', { ...call, isolation: options.isolation ?? 'read_committed' }),
+      offsetsAt(context, partitions, 'earliest', call),
+      offsetsAt(context, partitions, 'latest', { ...call, isolation: options.isolation ?? 'read_committed' }),
     ]);
     return new Results(
       Array.from(committed, (result) => {
         if (result.error !== undefined) return result;
         const topics = new Set(options.topics ?? result.value.map(({ topic }) => topic));
-        const mine = result.value.filter(({ topic }) => topics.has(topic));
-        return { item: result.item, value: lagOf(result.item, mine, topics, partitions, starts, ends) };
+        const groupOffsets = result.value.filter(({ topic }) => topics.has(topic));
+        return { item: result.item, value: computeLag(result.item, groupOffsets, topics, partitions, starts, ends) };
       }),
     );
   });
@@ -76,11 +76,11 @@ export function groupLag(door: AdminDoor): OneOrMany<string, GroupLag, LagOption
 type Committed = Results<string, readonly CommittedOffset[]>;
 
 /** Replaces the result of each group that does not exist with an error. */
-async function existingOnly(door: AdminDoor, committed: Committed, call: CallOptions): Promise<Committed> {
-  const doubtful = Array.from(committed).flatMap(({ item, value }) => (value?.length === 0 ? [item] : []));
-  if (doubtful.length === 0) return committed;
+async function failUnknownGroups(context: AdminContext, committed: Committed, call: CallOptions): Promise<Committed> {
+  const emptyGroups = Array.from(committed).flatMap(({ item, value }) => (value?.length === 0 ? [item] : []));
+  if (emptyGroups.length === 0) return committed;
   const missing = new Map<string, KafkaError>();
-  for (const { item, error } of await describeGroups(door)(doubtful, call))
+  for (const { item, error } of await describeGroups(context)(emptyGroups, call))
     if (error?.errorCode === ErrorCode.GROUP_ID_NOT_FOUND) missing.set(item, error);
   return new Results(
     Array.from(committed, (result) => {
@@ -90,25 +90,25 @@ async function existingOnly(door: AdminDoor, committed: Committed, call: CallOpt
   );
 }
 
-async function partitionsOf(
-  door: AdminDoor,
+async function listPartitions(
+  context: AdminContext,
   topics: readonly string[],
   call: CallOptions,
 ): Promise<readonly TopicPartition[]> {
   if (topics.length === 0) return [];
-  const known = await knownTopics(door, topics, call);
+  const known = await getTopicMetadata(context, topics, call);
   return Array.from(known.values()).flatMap(({ name, partitions }) =>
     partitions.map(({ partition }) => ({ topic: name, partition })),
   );
 }
 
 async function offsetsAt(
-  door: AdminDoor,
+  context: AdminContext,
   partitions: readonly TopicPartition[],
   at: 'earliest' | 'latest',
   options: Parameters<ReturnType<typeof listOffsets>>[1] & object,
 ): Promise<ReadonlyMap<string, number>> {
-  const results = await listOffsets(door)(
+  const results = await listOffsets(context)(
     partitions.map((partition) => ({ ...partition, at })),
     options,
   );
@@ -120,7 +120,7 @@ async function offsetsAt(
 }
 
 /** Computes the lag of one group from its committed offsets and the start and end offsets. */
-export function lagOf(
+export function computeLag(
   group: string,
   committed: readonly CommittedOffset[],
   topics: ReadonlySet<string>,
@@ -135,18 +135,18 @@ export function lagOf(
     all.set(partitionKey(partition.topic, partition.partition), partition);
   }
   const rows = Array.from(all, ([key, { topic, partition }]) => {
-    const own = byKey.get(key);
+    const commit = byKey.get(key);
     const start = starts.get(key);
     const end = ends.get(key);
-    const from = own === undefined || start === undefined ? own?.offset : Math.max(own.offset, start);
+    const from = commit === undefined || start === undefined ? commit?.offset : Math.max(commit.offset, start);
     return {
       topic,
       partition,
-      committed: own?.offset,
+      committed: commit?.offset,
       start,
       end,
       lag: from === undefined || end === undefined ? undefined : Math.max(0, end - from),
-      metadata: own?.metadata ?? '',
+      metadata: commit?.metadata ?? '',
     };
   });
   rows.sort((a, b) => (a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1));

@@ -2,7 +2,7 @@
 
 import type { TopicPartition } from '../../record.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
+import type { AdminContext } from '../core/door.ts';
 import type { OneOrMany, Results } from '../core/results.ts';
 import { alterOffsets, type OffsetToSet } from './alter-offsets.ts';
 import { committedOffsets, type CommittedOffset, type CommittedOffsetsOptions } from './committed-offsets.ts';
@@ -85,18 +85,18 @@ export interface GroupsAdmin {
   export(group: string, options?: CommittedOffsetsOptions): Promise<ExportedOffsets>;
 }
 
-export function groupsAdmin(door: AdminDoor): GroupsAdmin {
-  const committed = committedOffsets(door);
+export function groupsAdmin(context: AdminContext): GroupsAdmin {
+  const committed = committedOffsets(context);
   return {
-    list: (options) => listGroups(door, options),
-    describe: describeGroups(door),
-    delete: deleteGroups(door),
+    list: (options) => listGroups(context, options),
+    describe: describeGroups(context),
+    delete: deleteGroups(context),
     committed,
-    lag: groupLag(door),
-    seek: (group, target, options) => seekGroup(door, group, target, options),
-    alterOffsets: (group, offsets, options) => alterOffsets(door, group, offsets, options),
-    deleteOffsets: (group, partitions, options) => deleteOffsets(door, group, partitions, options),
-    removeMembers: (group, members, options) => removeMembers(door, group, members, options),
+    lag: groupLag(context),
+    seek: (group, target, options) => seekGroup(context, group, target, options),
+    alterOffsets: (group, offsets, options) => alterOffsets(context, group, offsets, options),
+    deleteOffsets: (group, partitions, options) => deleteOffsets(context, group, partitions, options),
+    removeMembers: (group, members, options) => removeMembers(context, group, members, options),
     export: async (group, options) => ({ group, offsets: await committed(group, options) }),
   };
 }

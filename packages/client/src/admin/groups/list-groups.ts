@@ -6,8 +6,8 @@ import {
   newListGroupsRequest,
 } from '@moldau/protocol/generated/list-groups.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
-import { askBrokers, brokerIds } from '../core/every-broker.ts';
+import type { AdminContext } from '../core/door.ts';
+import { executeOnBrokers, fetchBrokerIds } from '../core/every-broker.ts';
 
 /** The group protocol: `classic`, `consumer` (KIP-848), `share` (KIP-932) or `streams` (KIP-1071). */
 export type GroupType = 'classic' | 'consumer' | 'share' | 'streams';
@@ -32,28 +32,28 @@ export interface ListGroupsOptions extends CallOptions {
   readonly protocolTypes?: readonly string[];
 }
 
-const api = { request: listGroupsRequest, response: listGroupsResponse };
-const WITH_STATES = 4;
-const WITH_TYPES = 5;
+const listGroupsApi = { request: listGroupsRequest, response: listGroupsResponse };
+const STATES_FILTER_MIN_VERSION = 4;
+const TYPES_FILTER_MIN_VERSION = 5;
 
 /** @throws KafkaError if any broker does not respond in time, because the list would be incomplete */
 export async function listGroups(
-  door: AdminDoor,
+  context: AdminContext,
   options: ListGroupsOptions = {},
 ): Promise<readonly ListedGroup[]> {
   const states = [...(options.states ?? [])];
   const types = [...(options.types ?? [])];
-  const minVersion = types.length > 0 ? WITH_TYPES : states.length > 0 ? WITH_STATES : 0;
-  const results = await askBrokers(
-    door,
+  const minVersion = types.length > 0 ? TYPES_FILTER_MIN_VERSION : states.length > 0 ? STATES_FILTER_MIN_VERSION : 0;
+  const results = await executeOnBrokers(
+    context,
     'listing groups',
-    await brokerIds(door, 'listing groups', options),
+    await fetchBrokerIds(context, 'listing groups', options),
     async (broker, request) => {
       const message = newListGroupsRequest({ statesFilter: states, typesFilter: types });
-      const answer = await door.ask(broker, api, message, { ...request, minVersion });
-      if (answer.message.errorCode !== 0) return { errorCode: answer.message.errorCode };
+      const response = await context.request(broker, listGroupsApi, message, { ...request, minVersion });
+      if (response.message.errorCode !== 0) return { errorCode: response.message.errorCode };
       return {
-        value: answer.message.groups.map((group) => ({
+        value: response.message.groups.map((group) => ({
           group: group.groupId,
           state: group.groupState === '' ? undefined : group.groupState,
           type: group.groupType === '' ? undefined : (group.groupType.toLowerCase() as GroupType),
@@ -67,8 +67,8 @@ export async function listGroups(
   // If a coordinator moved during the call, two brokers may report the same group.
   const byName = new Map(results.orThrow().flatMap((groups) => groups.map((group) => [group.group, group])));
   const { protocolTypes } = options;
-  const wanted = [...byName.values()].filter(
+  const matching = [...byName.values()].filter(
     ({ protocolType }) => protocolTypes === undefined || protocolTypes.includes(protocolType),
   );
-  return wanted.sort((a, b) => (a.group < b.group ? -1 : 1));
+  return matching.sort((a, b) => (a.group < b.group ? -1 : 1));
 }

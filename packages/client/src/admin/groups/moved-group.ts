@@ -1,11 +1,11 @@
 import { ErrorCode } from '@moldau/protocol';
-import type { AdminDoor } from '../core/door.ts';
+import type { AdminContext } from '../core/door.ts';
 
 /** Returns an `onRetry` callback that invalidates the cached group coordinator after a coordinator error. */
-export function movedGroup(door: AdminDoor): (group: string, errorCode: number) => void {
+export function invalidateGroupCoordinator(context: AdminContext): (group: string, errorCode: number) => void {
   return (group, errorCode) => {
     if (errorCode === ErrorCode.NOT_COORDINATOR || errorCode === ErrorCode.COORDINATOR_NOT_AVAILABLE) {
-      door.cluster.coordinatorMoved('group', group);
+      context.cluster.invalidateCoordinator('group', group);
     }
   };
 }

@@ -9,29 +9,29 @@ import {
   newMemberIdentity,
 } from '@moldau/protocol/generated/leave-group.ts';
 import { clientError } from '../../errors/kafka-error.ts';
-import { nonEmpty } from '../core/arguments.ts';
+import { requireNonEmpty } from '../core/arguments.ts';
 import type { RequestOptions, Target } from '../../cluster/cluster.ts';
-import { askEach, type Outcome } from '../core/ask-each.ts';
+import { executeBatch, type Outcome } from '../core/ask-each.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
+import type { AdminContext } from '../core/door.ts';
 import { Results } from '../core/results.ts';
 import { describeGroups } from './describe-groups.ts';
 
 /** Identifies a member by its group instance ID or its member ID. */
 export type MemberRef = { readonly instanceId: string } | { readonly memberId: string };
 
-const api = { request: leaveGroupRequest, response: leaveGroupResponse };
-const MANY = 3;
+const leaveGroupApi = { request: leaveGroupRequest, response: leaveGroupResponse };
+const BATCHED_LEAVE_MIN_VERSION = 3;
 
 /** Per-member errors: UNKNOWN_MEMBER_ID, GROUP_ID_NOT_FOUND, GROUP_AUTHORIZATION_FAILED. */
 export async function removeMembers(
-  door: AdminDoor,
+  context: AdminContext,
   group: string,
   members: 'all' | readonly MemberRef[],
   options: CallOptions & { readonly reason?: string } = {},
 ): Promise<Results<MemberRef, void>> {
-  const key = nonEmpty(group, 'a group id');
-  const items = members === 'all' ? await allMembers(door, key, options) : members;
+  const key = requireNonEmpty(group, 'a group id');
+  const items = members === 'all' ? await listMembers(context, key, options) : members;
   for (const member of items) {
     if (!('instanceId' in member) && !('memberId' in member)) {
       throw clientError('INVALID_ARGUMENT', 'a member must be { instanceId } or { memberId }', {
@@ -40,19 +40,19 @@ export async function removeMembers(
     }
   }
   if (items.length === 0) return new Results<MemberRef, void>([]);
-  return askEach<MemberRef, void>(
-    door,
+  return executeBatch<MemberRef, void>(
+    context,
     {
-      what: `removing members of group ${key}`,
+      description: `removing members of group ${key}`,
       items,
-      route: (some) => Promise.resolve(some.map(() => ({ target: { coordinator: 'group', key } }))),
-      moved: (_, errorCode) => {
-        if (errorCode === ErrorCode.NOT_COORDINATOR) door.cluster.coordinatorMoved('group', key);
+      route: (batch) => Promise.resolve(batch.map(() => ({ target: { coordinator: 'group', key } }))),
+      onRetry: (_, errorCode) => {
+        if (errorCode === ErrorCode.NOT_COORDINATOR) context.cluster.invalidateCoordinator('group', key);
       },
-      send: async (target, some, request) => {
-        if (((await door.cluster.version(target, api, request)) ?? MANY) < MANY)
-          return oneByOne(door, target, key, some, request);
-        const identities = some.map((member) =>
+      send: async (target, batch, request) => {
+        if (((await context.cluster.version(target, leaveGroupApi, request)) ?? BATCHED_LEAVE_MIN_VERSION) < BATCHED_LEAVE_MIN_VERSION)
+          return removeIndividually(context, target, key, batch, request);
+        const identities = batch.map((member) =>
           newMemberIdentity({
             memberId: 'memberId' in member ? member.memberId : '',
             groupInstanceId: 'instanceId' in member ? member.instanceId : null,
@@ -60,26 +60,26 @@ export async function removeMembers(
           }),
         );
         const message = newLeaveGroupRequest({ groupId: key, members: identities });
-        const answer = await door.ask(target, api, message, { ...request, minVersion: MANY });
-        if (answer.message.errorCode !== 0) return some.map(() => ({ errorCode: answer.message.errorCode }));
-        return some.map((member) => {
-          const found = answer.message.members.find((one) =>
+        const response = await context.request(target, leaveGroupApi, message, { ...request, minVersion: BATCHED_LEAVE_MIN_VERSION });
+        if (response.message.errorCode !== 0) return batch.map(() => ({ errorCode: response.message.errorCode }));
+        return batch.map((member) => {
+          const found = response.message.members.find((candidate) =>
             'instanceId' in member
-              ? one.groupInstanceId === member.instanceId
-              : one.memberId === member.memberId,
+              ? candidate.groupInstanceId === member.instanceId
+              : candidate.memberId === member.memberId,
           );
           const errorCode = found?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
           return errorCode === 0 ? { value: undefined } : { errorCode };
         });
       },
-      place: () => ({ group: key }),
+      errorDetails: () => ({ group: key }),
     },
     options,
   );
 }
 
-async function oneByOne(
-  door: AdminDoor,
+async function removeIndividually(
+  context: AdminContext,
   target: Target,
   groupId: string,
   members: readonly MemberRef[],
@@ -95,19 +95,19 @@ async function oneByOne(
       continue;
     }
     const message = newLeaveGroupRequest({ groupId, memberId: member.memberId });
-    const { errorCode } = (await door.ask(target, api, message, { ...request, maxVersion: MANY - 1 }))
+    const { errorCode } = (await context.request(target, leaveGroupApi, message, { ...request, maxVersion: BATCHED_LEAVE_MIN_VERSION - 1 }))
       .message;
     outcomes.push(errorCode === 0 ? { value: undefined } : { errorCode });
   }
   return outcomes;
 }
 
-async function allMembers(
-  door: AdminDoor,
+async function listMembers(
+  context: AdminContext,
   group: string,
   options: CallOptions,
 ): Promise<readonly MemberRef[]> {
-  const { members } = await describeGroups(door)(group, options);
+  const { members } = await describeGroups(context)(group, options);
   return members.map(({ instanceId, memberId }) =>
     instanceId === undefined ? { memberId } : { instanceId },
   );

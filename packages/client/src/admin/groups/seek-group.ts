@@ -7,12 +7,12 @@
 import { brokerError, clientError, KafkaError } from '../../errors/kafka-error.ts';
 import { ErrorCode } from '@moldau/protocol';
 import type { TopicPartition } from '../../record.ts';
-import { integerFrom, nonEmpty, partitionKey, topicName, type TopicName } from '../core/arguments.ts';
-import { partsOf, type CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
+import { requireInteger, requireNonEmpty, partitionKey, topicName, type TopicName } from '../core/arguments.ts';
+import { withSharedDeadline, type CallOptions } from '../core/call-options.ts';
+import type { AdminContext } from '../core/door.ts';
 import type { Results } from '../core/results.ts';
-import { knownTopics } from '../core/routes.ts';
-import { listOffsets, type OffsetWanted } from '../offsets/list-offsets.ts';
+import { getTopicMetadata } from '../core/routes.ts';
+import { listOffsets, type OffsetLookup } from '../offsets/list-offsets.ts';
 import { alterOffsets } from './alter-offsets.ts';
 import { committedOffsets } from './committed-offsets.ts';
 import { shareGroupsAdmin } from '../share-groups/share-groups.ts';
@@ -59,51 +59,51 @@ export interface SeekStep extends TopicPartition {
  *   or another broker error
  */
 export async function seekGroup(
-  door: AdminDoor,
+  context: AdminContext,
   group: string,
   target: SeekTarget,
   options: SeekOptions = {},
 ): Promise<readonly SeekStep[]> {
-  const call = partsOf(door.cluster.clock, options);
-  nonEmpty(group, 'a group id');
+  const call = withSharedDeadline(context.cluster.clock, options);
+  requireNonEmpty(group, 'a group id');
   checkTarget(target);
-  const described = await existing(door, group, call);
-  const kept = described?.type === 'share' ? startsOfShares(door) : committedByConsumers(door);
+  const described = await findGroup(context, group, call);
+  const store = described?.type === 'share' ? shareOffsetStore(context) : consumerOffsetStore(context);
   const committed = new Map(
-    (await kept.read(group, call)).map((offset) => [partitionKey(offset.topic, offset.partition), offset]),
+    (await store.read(group, call)).map((offset) => [partitionKey(offset.topic, offset.partition), offset]),
   );
-  const chosen =
+  const selected =
     options.topics ??
     (typeof target === 'object' && 'offsets' in target
       ? target.offsets
       : [...new Set(Array.from(committed.values(), ({ topic }) => topic))]);
-  const partitions = await chosenPartitions(door, chosen, call);
+  const partitions = await resolvePartitions(context, selected, call);
   if (partitions.length === 0) {
     throw clientError('INVALID_ARGUMENT', 'the group has no committed offsets, so the topics must be specified', { group });
   }
-  const steps = await planned(door, partitions, target, committed, call);
+  const steps = await planSeek(context, partitions, target, committed, call);
   if (options.dryRun === true) return steps;
-  if (described !== undefined) refuseActive(described);
+  if (described !== undefined) assertGroupEmpty(described);
   const offsets = steps.map(({ topic, partition, to }) => ({ topic, partition, offset: to }));
-  (await kept.write(group, offsets, call)).orThrow();
+  (await store.write(group, offsets, call)).orThrow();
   return steps;
 }
 
 type Offset = TopicPartition & { readonly offset: number };
 
 /** Reads and writes the offsets of one type of group. */
-interface KeptOffsets {
+interface OffsetStore {
   read(group: string, call: CallOptions): Promise<readonly Offset[]>;
   write(group: string, offsets: readonly Offset[], call: CallOptions): Promise<Results<TopicPartition, void>>;
 }
 
-const committedByConsumers = (door: AdminDoor): KeptOffsets => ({
-  read: (group, call) => committedOffsets(door)(group, call),
-  write: (group, offsets, call) => alterOffsets(door, group, offsets, call),
+const consumerOffsetStore = (context: AdminContext): OffsetStore => ({
+  read: (group, call) => committedOffsets(context)(group, call),
+  write: (group, offsets, call) => alterOffsets(context, group, offsets, call),
 });
 
-function startsOfShares(door: AdminDoor): KeptOffsets {
-  const admin = shareGroupsAdmin(door);
+function shareOffsetStore(context: AdminContext): OffsetStore {
+  const admin = shareGroupsAdmin(context);
   return {
     read: async (group, call) =>
       (await admin.offsets(group, call)).map(({ startOffset, ...at }) => ({ ...at, offset: startOffset })),
@@ -114,12 +114,12 @@ function startsOfShares(door: AdminDoor): KeptOffsets {
 function checkTarget(target: SeekTarget): void {
   if (target === 'earliest' || target === 'latest') return;
   if (typeof target === 'object' && target !== null) {
-    if ('time' in target) return void integerFrom(Number(target.time), 0, '`time` (ms since the Unix epoch)');
-    if ('ago' in target) return void integerFrom(target.ago, 0, '`ago` (ms)');
-    if ('offset' in target) return void integerFrom(target.offset, 0, '`offset`');
-    if ('shift' in target) return void integerFrom(target.shift, Number.MIN_SAFE_INTEGER, '`shift`');
+    if ('time' in target) return void requireInteger(Number(target.time), 0, '`time` (ms since the Unix epoch)');
+    if ('ago' in target) return void requireInteger(target.ago, 0, '`ago` (ms)');
+    if ('offset' in target) return void requireInteger(target.offset, 0, '`offset`');
+    if ('shift' in target) return void requireInteger(target.shift, Number.MIN_SAFE_INTEGER, '`shift`');
     if ('offsets' in target) {
-      for (const { offset } of target.offsets) integerFrom(offset, 0, '`offset`');
+      for (const { offset } of target.offsets) requireInteger(offset, 0, '`offset`');
       return;
     }
   }
@@ -129,81 +129,81 @@ function checkTarget(target: SeekTarget): void {
   );
 }
 
-async function chosenPartitions(
-  door: AdminDoor,
-  chosen: readonly (TopicName | TopicPartition)[],
+async function resolvePartitions(
+  context: AdminContext,
+  selected: readonly (TopicName | TopicPartition)[],
   call: CallOptions,
 ): Promise<readonly TopicPartition[]> {
-  const isPartition = (one: TopicName | TopicPartition): one is TopicPartition =>
-    typeof one === 'object' && 'partition' in one;
-  const names = [...new Set(chosen.map((one) => (isPartition(one) ? one.topic : topicName(one))))];
-  const known = names.length === 0 ? new Map() : await knownTopics(door, names, call);
+  const isPartition = (entry: TopicName | TopicPartition): entry is TopicPartition =>
+    typeof entry === 'object' && 'partition' in entry;
+  const names = [...new Set(selected.map((entry) => (isPartition(entry) ? entry.topic : topicName(entry))))];
+  const known = names.length === 0 ? new Map() : await getTopicMetadata(context, names, call);
   const partitions = new Map<string, TopicPartition>();
-  for (const one of chosen) {
-    const name = isPartition(one) ? one.topic : topicName(one);
+  for (const entry of selected) {
+    const name = isPartition(entry) ? entry.topic : topicName(entry);
     const count: number = known.get(name)?.partitions.length ?? 0;
-    if (count === 0 || (isPartition(one) && one.partition >= count)) {
+    if (count === 0 || (isPartition(entry) && entry.partition >= count)) {
       throw brokerError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, {
         topic: name,
-        partition: isPartition(one) ? one.partition : undefined,
+        partition: isPartition(entry) ? entry.partition : undefined,
       });
     }
-    const numbers = isPartition(one) ? [one.partition] : Array.from({ length: count }, (_, number) => number);
+    const numbers = isPartition(entry) ? [entry.partition] : Array.from({ length: count }, (_, number) => number);
     for (const partition of numbers)
       partitions.set(partitionKey(name, partition), { topic: name, partition });
   }
   return [...partitions.values()];
 }
 
-async function planned(
-  door: AdminDoor,
+async function planSeek(
+  context: AdminContext,
   partitions: readonly TopicPartition[],
   target: SeekTarget,
   committed: ReadonlyMap<string, { readonly offset: number }>,
   call: CallOptions,
 ): Promise<readonly SeekStep[]> {
-  const at = async (wanted: OffsetWanted): Promise<readonly number[]> => {
-    const answers = await listOffsets(door)(
-      partitions.map((partition) => ({ ...partition, at: wanted })),
+  const fetchOffsets = async (position: OffsetLookup): Promise<readonly number[]> => {
+    const responses = await listOffsets(context)(
+      partitions.map((partition) => ({ ...partition, at: position })),
       call,
     );
-    return answers.orThrow().map(({ offset }) => offset);
+    return responses.orThrow().map(({ offset }) => offset);
   };
-  const [starts, ends] = await Promise.all([at('earliest'), at('latest')]);
-  const time = timeOf(target, door.cluster.clock.now());
-  const byTime = time === undefined ? [] : await at({ time });
+  const [starts, ends] = await Promise.all([fetchOffsets('earliest'), fetchOffsets('latest')]);
+  const time = targetTime(target, context.cluster.clock.now());
+  const byTime = time === undefined ? [] : await fetchOffsets({ time });
   return partitions.map((partition, index) => {
     const from = committed.get(partitionKey(partition.topic, partition.partition))?.offset;
     const start = starts[index]!;
     const end = ends[index]!;
-    const timed = byTime[index] ?? -1;
-    const to = wantedOffset(target, partition, from, start, end, timed);
+    const offsetByTime = byTime[index] ?? -1;
+    const to = targetOffset(target, partition, from, start, end, offsetByTime);
     return { ...partition, from, to: Math.min(Math.max(to, start), end) };
   });
 }
 
-function timeOf(target: SeekTarget, now: number): number | undefined {
+function targetTime(target: SeekTarget, now: number): number | undefined {
   if (typeof target !== 'object') return undefined;
   if ('time' in target) return Number(target.time);
   return 'ago' in target ? Math.max(0, now - target.ago) : undefined;
 }
 
-function wantedOffset(
+function targetOffset(
   target: SeekTarget,
   { topic, partition }: TopicPartition,
   from: number | undefined,
   start: number,
   end: number,
-  timed: number,
+  offsetByTime: number,
 ): number {
   if (target === 'earliest') return start;
   if (target === 'latest') return end;
   if ('offset' in target) return target.offset;
   if ('offsets' in target) {
-    const own = target.offsets.find((one) => one.topic === topic && one.partition === partition);
-    if (own === undefined)
+    const match = target.offsets.find((entry) => entry.topic === topic && entry.partition === partition);
+    if (match === undefined)
       throw clientError('INVALID_ARGUMENT', '`offsets` has no entry for this partition', { topic, partition });
-    return own.offset;
+    return match.offset;
   }
   if ('shift' in target) {
     if (from === undefined) {
@@ -211,17 +211,17 @@ function wantedOffset(
     }
     return from + target.shift;
   }
-  return timed < 0 ? end : timed;
+  return offsetByTime < 0 ? end : offsetByTime;
 }
 
 /** Returns undefined if the group does not exist yet. The commit then creates it. */
-async function existing(
-  door: AdminDoor,
+async function findGroup(
+  context: AdminContext,
   group: string,
   call: CallOptions,
 ): Promise<GroupDescription | undefined> {
   try {
-    return await describeGroups(door)(group, call);
+    return await describeGroups(context)(group, call);
   } catch (error) {
     if (error instanceof KafkaError && error.code === 'GROUP_ID_NOT_FOUND') return undefined;
     throw error;
@@ -229,7 +229,7 @@ async function existing(
 }
 
 /** @throws KafkaError NON_EMPTY_GROUP */
-function refuseActive({ group, members, state }: GroupDescription): void {
+function assertGroupEmpty({ group, members, state }: GroupDescription): void {
   if (members.length === 0) return;
   throw brokerError(ErrorCode.NON_EMPTY_GROUP, {
     group,

@@ -13,11 +13,11 @@ import {
 } from '@moldau/protocol/generated/describe-log-dirs.ts';
 import { brokerError, type KafkaError } from '../../errors/kafka-error.ts';
 import type { TopicPartition } from '../../record.ts';
-import { groupBy, integerFrom, nonEmpty, partitionKey } from '../core/arguments.ts';
-import { askEach } from '../core/ask-each.ts';
+import { groupBy, requireInteger, requireNonEmpty, partitionKey } from '../core/arguments.ts';
+import { executeBatch } from '../core/ask-each.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
-import { askBrokers, brokerIds } from '../core/every-broker.ts';
+import type { AdminContext } from '../core/door.ts';
+import { executeOnBrokers, fetchBrokerIds } from '../core/every-broker.ts';
 import { oneOrMany, type OneOrMany, type Results } from '../core/results.ts';
 
 export interface LogDir {
@@ -67,42 +67,42 @@ export interface LogDirsAdmin {
 const describeApi = { request: describeLogDirsRequest, response: describeLogDirsResponse };
 const alterApi = { request: alterReplicaLogDirsRequest, response: alterReplicaLogDirsResponse };
 
-export function logDirsAdmin(door: AdminDoor): LogDirsAdmin {
+export function logDirsAdmin(context: AdminContext): LogDirsAdmin {
   return {
     describe: async (brokers, options = {}) => {
-      const what = 'describing log directories';
-      const ids = brokers === 'all' ? await brokerIds(door, what, options) : brokers;
+      const description = 'describing log directories';
+      const ids = brokers === 'all' ? await fetchBrokerIds(context, description, options) : brokers;
       const topics =
         options.partitions === undefined
           ? null
           : Array.from(
               groupBy(options.partitions, ({ topic }) => topic),
-              ([topic, those]) => ({
+              ([topic, entries]) => ({
                 topic,
-                partitions: those.map(({ partition }) => partition),
+                partitions: entries.map(({ partition }) => partition),
               }),
             );
-      return askBrokers(
-        door,
-        what,
+      return executeOnBrokers(
+        context,
+        description,
         ids,
         async (broker, request) => {
-          const answer = await door.ask(broker, describeApi, newDescribeLogDirsRequest({ topics }), request);
-          if (answer.message.errorCode !== 0) return { errorCode: answer.message.errorCode };
+          const response = await context.request(broker, describeApi, newDescribeLogDirsRequest({ topics }), request);
+          if (response.message.errorCode !== 0) return { errorCode: response.message.errorCode };
           return {
-            value: answer.message.results.map((dir) => ({
+            value: response.message.results.map((dir) => ({
               path: dir.logDir,
               error: dir.errorCode === 0 ? undefined : brokerError(dir.errorCode, { broker: String(broker) }),
               totalBytes: dir.totalBytes,
               usableBytes: dir.usableBytes,
               cordoned: dir.isCordoned,
               replicas: dir.topics.flatMap(({ name, partitions }) =>
-                partitions.map((one) => ({
+                partitions.map((replica) => ({
                   topic: name,
-                  partition: one.partitionIndex,
-                  size: one.partitionSize,
-                  offsetLag: one.offsetLag,
-                  isFuture: one.isFutureKey,
+                  partition: replica.partitionIndex,
+                  size: replica.partitionSize,
+                  offsetLag: replica.offsetLag,
+                  isFuture: replica.isFutureKey,
                 })),
               ),
             })),
@@ -111,47 +111,47 @@ export function logDirsAdmin(door: AdminDoor): LogDirsAdmin {
         options,
       );
     },
-    move: moveReplicas(door),
+    move: moveReplicas(context),
   };
 }
 
-function moveReplicas(door: AdminDoor): OneOrMany<ReplicaMove, void, CallOptions> {
+function moveReplicas(context: AdminContext): OneOrMany<ReplicaMove, void, CallOptions> {
   return oneOrMany((moves, options = {}) =>
-    askEach<ReplicaMove, void>(
-      door,
+    executeBatch<ReplicaMove, void>(
+      context,
       {
-        what: 'moving replicas',
+        description: 'moving replicas',
         items: moves,
-        route: (some) =>
-          Promise.resolve(some.map(({ broker }) => ({ target: integerFrom(broker, 0, '`broker`') }))),
-        send: async (target, some, request) => {
+        route: (batch) =>
+          Promise.resolve(batch.map(({ broker }) => ({ target: requireInteger(broker, 0, '`broker`') }))),
+        send: async (target, batch, request) => {
           const dirs = Array.from(
-            groupBy(some, ({ path }) => nonEmpty(path, 'a `path`')),
-            ([path, those]) => ({
+            groupBy(batch, ({ path }) => requireNonEmpty(path, 'a `path`')),
+            ([path, entries]) => ({
               path,
               topics: Array.from(
-                groupBy(those, ({ topic }) => topic),
-                ([name, own]) => ({
+                groupBy(entries, ({ topic }) => topic),
+                ([name, topicMoves]) => ({
                   name,
-                  partitions: own.map(({ partition }) => partition),
+                  partitions: topicMoves.map(({ partition }) => partition),
                 }),
               ),
             }),
           );
-          const answer = await door.ask(target, alterApi, newAlterReplicaLogDirsRequest({ dirs }), request);
+          const response = await context.request(target, alterApi, newAlterReplicaLogDirsRequest({ dirs }), request);
           const codes = new Map(
-            answer.message.results.flatMap(({ topicName, partitions }) =>
-              partitions.map((one) => [partitionKey(topicName, one.partitionIndex), one.errorCode] as const),
+            response.message.results.flatMap(({ topicName, partitions }) =>
+              partitions.map((replica) => [partitionKey(topicName, replica.partitionIndex), replica.errorCode] as const),
             ),
           );
-          return some.map(({ topic, partition }) => {
+          return batch.map(({ topic, partition }) => {
             const errorCode = codes.get(partitionKey(topic, partition)) ?? ErrorCode.UNKNOWN_SERVER_ERROR;
             // The broker records the directory even on REPLICA_NOT_AVAILABLE, so a retry would change
             // nothing.
-            return errorCode === 0 ? { value: undefined } : { errorCode, again: 'never' as const };
+            return errorCode === 0 ? { value: undefined } : { errorCode, retry: 'never' as const };
           });
         },
-        place: ({ topic, partition }) => ({ topic, partition }),
+        errorDetails: ({ topic, partition }) => ({ topic, partition }),
       },
       options,
     ),

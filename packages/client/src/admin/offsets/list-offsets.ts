@@ -9,12 +9,12 @@ import {
 } from '@moldau/protocol/generated/list-offsets.ts';
 import type { TopicPartition } from '../../record.ts';
 import { clientError } from '../../errors/kafka-error.ts';
-import { groupBy, integerFrom, partitionKey, topicName, type TopicName } from '../core/arguments.ts';
-import { askEach } from '../core/ask-each.ts';
+import { groupBy, requireInteger, partitionKey, topicName, type TopicName } from '../core/arguments.ts';
+import { executeBatch } from '../core/ask-each.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
+import type { AdminContext } from '../core/door.ts';
 import { oneOrMany, type OneOrMany } from '../core/results.ts';
-import { toLeaders, unknownTopic } from '../core/routes.ts';
+import { routeToLeaders, unknownTopic } from '../core/routes.ts';
 
 /**
  * The offset to look up.
@@ -27,7 +27,7 @@ import { toLeaders, unknownTopic } from '../core/routes.ts';
  * - `earliest-pending-upload`: the first offset not yet in remote storage (KIP-1023, Kafka 4.2).
  * - `{ time }`: the first record at or after this time (a Date or ms since the Unix epoch).
  */
-export type OffsetWanted =
+export type OffsetLookup =
   | 'earliest'
   | 'latest'
   | 'max-timestamp'
@@ -36,13 +36,13 @@ export type OffsetWanted =
   | 'earliest-pending-upload'
   | { readonly time: number | Date };
 
-export interface OffsetQuestion {
+export interface OffsetSpec {
   readonly topic: TopicName;
   readonly partition: number;
-  readonly at: OffsetWanted;
+  readonly at: OffsetLookup;
 }
 
-export interface OffsetAnswer {
+export interface ListOffsetsResult {
   /** The offset, or -1 if no record matches, for example for a time after the last record. */
   readonly offset: number;
   /** The timestamp of the record in ms since the Unix epoch, or -1 if there is none. */
@@ -59,7 +59,7 @@ export interface ListOffsetsOptions extends CallOptions {
   readonly isolation?: 'read_committed' | 'read_uncommitted';
 }
 
-const MARKS = {
+const SPECIAL_TIMESTAMPS = {
   latest: { timestamp: -1, minVersion: 0 },
   earliest: { timestamp: -2, minVersion: 0 },
   'max-timestamp': { timestamp: -3, minVersion: 7 },
@@ -68,40 +68,40 @@ const MARKS = {
   'earliest-pending-upload': { timestamp: -6, minVersion: 11 },
 } as const;
 
-const api = { request: listOffsetsRequest, response: listOffsetsResponse };
+const listOffsetsApi = { request: listOffsetsRequest, response: listOffsetsResponse };
 
 /**
  * Per-partition errors: UNKNOWN_TOPIC_OR_PARTITION, LEADER_NOT_AVAILABLE, TOPIC_AUTHORIZATION_FAILED,
  * UNSUPPORTED_FOR_MESSAGE_FORMAT.
  */
 export function listOffsets(
-  door: AdminDoor,
-): OneOrMany<OffsetQuestion, OffsetAnswer, ListOffsetsOptions, TopicPartition> {
-  return oneOrMany(async (questions, options = {}) => {
-    const items = questions.map(({ topic, partition, at }) => ({
+  context: AdminContext,
+): OneOrMany<OffsetSpec, ListOffsetsResult, ListOffsetsOptions, TopicPartition> {
+  return oneOrMany(async (specs, options = {}) => {
+    const items = specs.map(({ topic, partition, at }) => ({
       topic: topicName(topic),
-      partition: integerFrom(partition, 0, '`partition`'),
-      ...mark(at),
+      partition: requireInteger(partition, 0, '`partition`'),
+      ...toTimestamp(at),
     }));
     const isolationLevel = options.isolation === 'read_committed' ? 1 : 0;
     // Use one minimum version for the entire call, so that it fails if any item needs a newer broker.
     const minVersion = Math.max(0, ...items.map((item) => item.minVersion), isolationLevel * 2);
-    const results = await askEach(
-      door,
+    const results = await executeBatch(
+      context,
       {
-        what: 'listing offsets',
+        description: 'listing offsets',
         items,
-        route: toLeaders(door, (item) => item),
-        send: async (target, some, request) => {
+        route: routeToLeaders(context, (item) => item),
+        send: async (target, batch, request) => {
           // A call may name a partition twice, but a request may not.
-          const rounds = distinctRounds(some);
-          const answers = new Map<number, OffsetAnswer | { errorCode: number; again?: boolean }>();
+          const rounds = distinctRounds(batch);
+          const responses = new Map<number, ListOffsetsResult | { errorCode: number; retry?: boolean }>();
           for (const round of rounds) {
             const topics = Array.from(
               groupBy(round, ({ item }) => item.topic),
-              ([name, those]) => ({
+              ([name, entries]) => ({
                 name,
-                partitions: those.map(({ item }) =>
+                partitions: entries.map(({ item }) =>
                   newListOffsetsPartition({ partitionIndex: item.partition, timestamp: item.timestamp }),
                 ),
               }),
@@ -112,7 +112,7 @@ export function listOffsets(
               topics,
               timeoutMs: request.timeout,
             });
-            const response = await door.ask(target, api, message, { ...request, minVersion });
+            const response = await context.request(target, listOffsetsApi, message, { ...request, minVersion });
             const found = new Map(
               response.message.topics.flatMap(({ name, partitions }) =>
                 partitions.map(
@@ -121,22 +121,22 @@ export function listOffsets(
               ),
             );
             for (const { item, index } of round) {
-              const answer = found.get(partitionKey(item.topic, item.partition));
-              if (answer === undefined) answers.set(index, { errorCode: ErrorCode.UNKNOWN_SERVER_ERROR });
-              else if (answer.errorCode === 0) answers.set(index, answer);
-              else if (answer.errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-                answers.set(index, unknownTopic(door, item.topic));
-              else answers.set(index, { errorCode: answer.errorCode });
+              const response = found.get(partitionKey(item.topic, item.partition));
+              if (response === undefined) responses.set(index, { errorCode: ErrorCode.UNKNOWN_SERVER_ERROR });
+              else if (response.errorCode === 0) responses.set(index, response);
+              else if (response.errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+                responses.set(index, unknownTopic(context, item.topic));
+              else responses.set(index, { errorCode: response.errorCode });
             }
           }
-          return some.map((_, index) => {
-            const answer = answers.get(index)!;
-            if (!('offset' in answer)) return answer;
-            const { offset, timestamp, leaderEpoch } = answer;
+          return batch.map((_, index) => {
+            const response = responses.get(index)!;
+            if (!('offset' in response)) return response;
+            const { offset, timestamp, leaderEpoch } = response;
             return { value: { offset, timestamp, leaderEpoch } };
           });
         },
-        place: ({ topic, partition }) => ({ topic, partition }),
+        errorDetails: ({ topic, partition }) => ({ topic, partition }),
       },
       options,
     );
@@ -144,25 +144,25 @@ export function listOffsets(
   });
 }
 
-function mark(at: OffsetWanted): { readonly timestamp: number; readonly minVersion: number } {
+function toTimestamp(at: OffsetLookup): { readonly timestamp: number; readonly minVersion: number } {
   if (typeof at === 'object') {
-    return { timestamp: integerFrom(Number(at.time), 0, '`time` (ms since the Unix epoch)'), minVersion: 0 };
+    return { timestamp: requireInteger(Number(at.time), 0, '`time` (ms since the Unix epoch)'), minVersion: 0 };
   }
-  const found = MARKS[at] as (typeof MARKS)[keyof typeof MARKS] | undefined;
+  const found = SPECIAL_TIMESTAMPS[at] as (typeof SPECIAL_TIMESTAMPS)[keyof typeof SPECIAL_TIMESTAMPS] | undefined;
   if (found === undefined) {
-    throw clientError('INVALID_ARGUMENT', `\`at\` must be one of ${Object.keys(MARKS).join(', ')} or { time }`);
+    throw clientError('INVALID_ARGUMENT', `\`at\` must be one of ${Object.keys(SPECIAL_TIMESTAMPS).join(', ')} or { time }`);
   }
   return found;
 }
 
-interface Numbered<Item> {
+interface Indexed<Item> {
   readonly item: Item;
   readonly index: number;
 }
 
 /** Splits the items into rounds in which each partition occurs at most once. */
-function distinctRounds<Item extends TopicPartition>(items: readonly Item[]): Numbered<Item>[][] {
-  const rounds: Numbered<Item>[][] = [];
+function distinctRounds<Item extends TopicPartition>(items: readonly Item[]): Indexed<Item>[][] {
+  const rounds: Indexed<Item>[][] = [];
   const seen = new Map<string, number>();
   for (const [index, item] of items.entries()) {
     const key = partitionKey(item.topic, item.partition);

@@ -13,9 +13,9 @@ import {
   type ComponentData,
 } from '@moldau/protocol/generated/describe-client-quotas.ts';
 import { clientError } from '../../errors/kafka-error.ts';
-import { askEach, askOne } from '../core/ask-each.ts';
+import { executeBatch, executeOne } from '../core/ask-each.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
+import type { AdminContext } from '../core/door.ts';
 import { oneOrMany, type OneOrMany } from '../core/results.ts';
 
 /**
@@ -70,22 +70,22 @@ export interface QuotasAdmin {
   >;
 }
 
-const KINDS = ['user', 'client-id', 'ip'] as const;
+const ENTITY_TYPES = ['user', 'client-id', 'ip'] as const;
 const EXACT = 0;
 const DEFAULT = 1;
 const ANY = 2;
 const describeApi = { request: describeClientQuotasRequest, response: describeClientQuotasResponse };
 const alterApi = { request: alterClientQuotasRequest, response: alterClientQuotasResponse };
 
-export function quotasAdmin(door: AdminDoor): QuotasAdmin {
+export function quotasAdmin(context: AdminContext): QuotasAdmin {
   return {
     describe: (filter = {}, options = {}) =>
-      askOne(
-        door,
+      executeOne(
+        context,
         'describing quotas',
         'any',
         async (target, request) => {
-          const components = KINDS.flatMap((entityType): ComponentData[] => {
+          const components = ENTITY_TYPES.flatMap((entityType): ComponentData[] => {
             const match = filter[entityType];
             if (match === undefined) return [];
             if (match === null) return [{ entityType, matchType: DEFAULT, match: null }];
@@ -94,10 +94,10 @@ export function quotasAdmin(door: AdminDoor): QuotasAdmin {
               : [{ entityType, matchType: ANY, match: null }];
           });
           const message = newDescribeClientQuotasRequest({ components, strict: filter.strict ?? false });
-          const answer = (await door.ask(target, describeApi, message, request)).message;
-          if (answer.errorCode !== 0) return { errorCode: answer.errorCode, message: answer.errorMessage };
+          const response = (await context.request(target, describeApi, message, request)).message;
+          if (response.errorCode !== 0) return { errorCode: response.errorCode, message: response.errorMessage };
           return {
-            value: (answer.entries ?? []).map(({ entity, values }) => ({
+            value: (response.entries ?? []).map(({ entity, values }) => ({
               entity: Object.fromEntries(
                 entity.map(({ entityType, entityName }) => [entityType, entityName]),
               ) as QuotaEntity,
@@ -107,14 +107,14 @@ export function quotasAdmin(door: AdminDoor): QuotasAdmin {
         },
         options,
       ),
-    alter: alterQuotas(door),
+    alter: alterQuotas(context),
   };
 }
 
-function alterQuotas(door: AdminDoor): QuotasAdmin['alter'] {
+function alterQuotas(context: AdminContext): QuotasAdmin['alter'] {
   return oneOrMany(async (changes, options = {}) => {
     const entries = changes.map(({ entity, set, remove }) => {
-      const parts = KINDS.flatMap((entityType) => {
+      const parts = ENTITY_TYPES.flatMap((entityType) => {
         const entityName = entity[entityType];
         return entityName === undefined ? [] : [{ entityType, entityName }];
       });
@@ -125,42 +125,42 @@ function alterQuotas(door: AdminDoor): QuotasAdmin['alter'] {
         ...(remove ?? []).map((key) => ({ key, value: 0, remove: true })),
       ];
       if (ops.length === 0) throw clientError('INVALID_ARGUMENT', 'the change must set or remove at least one quota');
-      return { given: entity, entity: parts, ops };
+      return { input: entity, entity: parts, ops };
     });
-    const results = await askEach<(typeof entries)[number], void>(
-      door,
+    const results = await executeBatch<(typeof entries)[number], void>(
+      context,
       {
-        what: 'altering quotas',
+        description: 'altering quotas',
         items: entries,
-        route: (some) => Promise.resolve(some.map(() => ({ target: 'controller' as const }))),
-        send: async (target, some, request) => {
+        route: (batch) => Promise.resolve(batch.map(() => ({ target: 'controller' as const }))),
+        send: async (target, batch, request) => {
           const message = newAlterClientQuotasRequest({
-            entries: some.map(({ entity, ops }) => ({ entity, ops })),
+            entries: batch.map(({ entity, ops }) => ({ entity, ops })),
             validateOnly: options.validateOnly ?? false,
           });
-          const answer = await door.ask(target, alterApi, message, request);
+          const response = await context.request(target, alterApi, message, request);
           // Kafka may return the entries in any order.
           const key = (parts: readonly { entityType: string; entityName: string | null }[]): string =>
-            KINDS.map((kind) =>
+            ENTITY_TYPES.map((kind) =>
               JSON.stringify(parts.find(({ entityType }) => entityType === kind)?.entityName),
             ).join();
-          const found = new Map(answer.message.entries.map((entry) => [key(entry.entity), entry]));
-          return some.map(({ entity }) => {
+          const found = new Map(response.message.entries.map((entry) => [key(entry.entity), entry]));
+          return batch.map(({ entity }) => {
             const entry = found.get(key(entity));
             if (entry?.errorCode === 0) return { value: undefined };
             const errorCode = entry?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
-            return { errorCode, message: withChoice(entry?.errorMessage ?? null, entity) };
+            return { errorCode, message: appendValidQuotas(entry?.errorMessage ?? null, entity) };
           });
         },
       },
       options,
     );
-    return results.mapItems(({ given }) => given);
+    return results.mapItems(({ input }) => input);
   });
 }
 
 /** Appends the valid quota names to Kafka's error about an unknown one. */
-function withChoice(
+function appendValidQuotas(
   message: string | null,
   entity: readonly { readonly entityType: string }[],
 ): string | null {

@@ -7,10 +7,10 @@ import {
   newAlterPartitionReassignmentsRequest,
 } from '@moldau/protocol/generated/alter-partition-reassignments.ts';
 import type { TopicPartition } from '../../record.ts';
-import { groupBy, integerFrom, partitionKey, topicName, type TopicName } from '../core/arguments.ts';
-import { askEach } from '../core/ask-each.ts';
+import { groupBy, requireInteger, partitionKey, topicName, type TopicName } from '../core/arguments.ts';
+import { executeBatch } from '../core/ask-each.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
+import type { AdminContext } from '../core/door.ts';
 import { oneOrMany, type OneOrMany } from '../core/results.ts';
 
 export interface Reassignment {
@@ -25,63 +25,63 @@ export interface AlterReassignmentsOptions extends CallOptions {
   readonly allowReplicationFactorChange?: boolean;
 }
 
-const api = { request: alterPartitionReassignmentsRequest, response: alterPartitionReassignmentsResponse };
-const WITH_GUARD = 1;
+const alterReassignmentsApi = { request: alterPartitionReassignmentsRequest, response: alterPartitionReassignmentsResponse };
+const REPLICATION_FACTOR_GUARD_MIN_VERSION = 1;
 
 /**
  * Per-partition errors: INVALID_REPLICA_ASSIGNMENT, NO_REASSIGNMENT_IN_PROGRESS, UNKNOWN_TOPIC_OR_PARTITION,
  * CLUSTER_AUTHORIZATION_FAILED.
  */
 export function alterReassignments(
-  door: AdminDoor,
+  context: AdminContext,
 ): OneOrMany<Reassignment, void, AlterReassignmentsOptions, TopicPartition> {
-  return oneOrMany(async (given, options = {}) => {
-    const items = given.map(({ topic, partition, replicas }) => ({
+  return oneOrMany(async (reassignments, options = {}) => {
+    const items = reassignments.map(({ topic, partition, replicas }) => ({
       topic: topicName(topic),
-      partition: integerFrom(partition, 0, '`partition`'),
+      partition: requireInteger(partition, 0, '`partition`'),
       replicas: replicas === null ? null : [...replicas],
     }));
     const allowed = options.allowReplicationFactorChange ?? true;
-    const results = await askEach(
-      door,
+    const results = await executeBatch(
+      context,
       {
-        what: 'reassigning partitions',
+        description: 'reassigning partitions',
         items,
-        route: (some) => Promise.resolve(some.map(() => ({ target: 'controller' as const }))),
-        send: async (target, some, request) => {
+        route: (batch) => Promise.resolve(batch.map(() => ({ target: 'controller' as const }))),
+        send: async (target, batch, request) => {
           const topics = Array.from(
-            groupBy(some, ({ topic }) => topic),
-            ([name, those]) => ({
+            groupBy(batch, ({ topic }) => topic),
+            ([name, entries]) => ({
               name,
-              partitions: those.map(({ partition, replicas }) => ({ partitionIndex: partition, replicas })),
+              partitions: entries.map(({ partition, replicas }) => ({ partitionIndex: partition, replicas })),
             }),
           );
-          const { message } = await door.ask(
+          const { message } = await context.request(
             target,
-            api,
+            alterReassignmentsApi,
             newAlterPartitionReassignmentsRequest({
               topics,
               timeoutMs: request.timeout,
               allowReplicationFactorChange: allowed,
             }),
-            { ...request, ...(allowed ? {} : { minVersion: WITH_GUARD }) },
+            { ...request, ...(allowed ? {} : { minVersion: REPLICATION_FACTOR_GUARD_MIN_VERSION }) },
           );
           if (message.errorCode !== 0) {
-            return some.map(() => ({ errorCode: message.errorCode, message: message.errorMessage }));
+            return batch.map(() => ({ errorCode: message.errorCode, message: message.errorMessage }));
           }
           const found = new Map(
             message.responses.flatMap(({ name, partitions }) =>
-              partitions.map((answer) => [partitionKey(name, answer.partitionIndex), answer] as const),
+              partitions.map((response) => [partitionKey(name, response.partitionIndex), response] as const),
             ),
           );
-          return some.map(({ topic, partition }) => {
-            const answer = found.get(partitionKey(topic, partition));
-            if (answer?.errorCode === 0) return { value: undefined };
-            const errorCode = answer?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
-            return { errorCode, message: answer?.errorMessage ?? null };
+          return batch.map(({ topic, partition }) => {
+            const response = found.get(partitionKey(topic, partition));
+            if (response?.errorCode === 0) return { value: undefined };
+            const errorCode = response?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
+            return { errorCode, message: response?.errorMessage ?? null };
           });
         },
-        place: ({ topic, partition }) => ({ topic, partition }),
+        errorDetails: ({ topic, partition }) => ({ topic, partition }),
       },
       options,
     );

@@ -5,10 +5,10 @@ import {
   newElectLeadersRequest,
 } from '@moldau/protocol/generated/elect-leaders.ts';
 import type { TopicPartition } from '../../record.ts';
-import { groupBy, oneOf } from '../core/arguments.ts';
-import { askOne } from '../core/ask-each.ts';
+import { groupBy, requireOneOf } from '../core/arguments.ts';
+import { executeOne } from '../core/ask-each.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
+import type { AdminContext } from '../core/door.ts';
 import { brokerError } from '../../errors/kafka-error.ts';
 import { Results, type ItemResult } from '../core/results.ts';
 
@@ -18,9 +18,9 @@ import { Results, type ItemResult } from '../core/results.ts';
  */
 export type ElectionType = 'preferred' | 'unclean';
 
-const TYPES: readonly ElectionType[] = ['preferred', 'unclean'];
-const WITH_TYPE = 1;
-const api = { request: electLeadersRequest, response: electLeadersResponse };
+const ELECTION_TYPES: readonly ElectionType[] = ['preferred', 'unclean'];
+const ELECTION_TYPE_MIN_VERSION = 1;
+const electLeadersApi = { request: electLeadersRequest, response: electLeadersResponse };
 
 /**
  * Elects leaders for the given partitions, or for all that need an election. Partitions that need none are
@@ -30,38 +30,38 @@ const api = { request: electLeadersRequest, response: electLeadersResponse };
  * UNKNOWN_TOPIC_OR_PARTITION, CLUSTER_AUTHORIZATION_FAILED.
  */
 export async function electLeaders(
-  door: AdminDoor,
+  context: AdminContext,
   type: ElectionType,
   partitions: 'all' | readonly TopicPartition[],
   options: CallOptions = {},
 ): Promise<Results<TopicPartition, void>> {
-  const electionType = TYPES.indexOf(oneOf(type, TYPES, 'the election type'));
+  const electionType = ELECTION_TYPES.indexOf(requireOneOf(type, ELECTION_TYPES, 'the election type'));
   const topicPartitions =
     partitions === 'all'
       ? null
       : Array.from(
           groupBy(partitions, ({ topic }) => topic),
-          ([topic, those]) => ({
+          ([topic, entries]) => ({
             topic,
-            partitions: those.map(({ partition }) => partition),
+            partitions: entries.map(({ partition }) => partition),
           }),
         );
-  const answers = await askOne(
-    door,
+  const responses = await executeOne(
+    context,
     'electing leaders',
     'controller',
     async (target, request) => {
       const message = newElectLeadersRequest({ electionType, topicPartitions, timeoutMs: request.timeout });
-      const minVersion = electionType > 0 ? WITH_TYPE : 0;
-      const answer = (await door.ask(target, api, message, { ...request, minVersion })).message;
-      return answer.errorCode === 0
-        ? { value: answer.replicaElectionResults }
-        : { errorCode: answer.errorCode };
+      const minVersion = electionType > 0 ? ELECTION_TYPE_MIN_VERSION : 0;
+      const response = (await context.request(target, electLeadersApi, message, { ...request, minVersion })).message;
+      return response.errorCode === 0
+        ? { value: response.replicaElectionResults }
+        : { errorCode: response.errorCode };
     },
     options,
   );
   return new Results(
-    answers.flatMap(({ topic, partitionResult }) =>
+    responses.flatMap(({ topic, partitionResult }) =>
       partitionResult.flatMap(
         ({ partitionId, errorCode, errorMessage }): ItemResult<TopicPartition, void>[] => {
           const item = { topic, partition: partitionId };

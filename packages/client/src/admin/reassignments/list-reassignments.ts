@@ -5,9 +5,9 @@ import {
 } from '@moldau/protocol/generated/list-partition-reassignments.ts';
 import type { TopicPartition } from '../../record.ts';
 import { groupBy } from '../core/arguments.ts';
-import { askOne } from '../core/ask-each.ts';
+import { executeOne } from '../core/ask-each.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
+import type { AdminContext } from '../core/door.ts';
 
 export interface OngoingReassignment extends TopicPartition {
   /** The broker IDs of all current replicas, including those being added or removed. */
@@ -16,15 +16,15 @@ export interface OngoingReassignment extends TopicPartition {
   readonly removing: readonly number[];
 }
 
-const api = { request: listPartitionReassignmentsRequest, response: listPartitionReassignmentsResponse };
+const listReassignmentsApi = { request: listPartitionReassignmentsRequest, response: listPartitionReassignmentsResponse };
 
 /** Lists the reassignments in progress, optionally for only some partitions. */
 export function listReassignments(
-  door: AdminDoor,
+  context: AdminContext,
   options: CallOptions & { readonly partitions?: readonly TopicPartition[] } = {},
 ): Promise<readonly OngoingReassignment[]> {
-  return askOne(
-    door,
+  return executeOne(
+    context,
     'listing reassignments',
     'controller',
     async (target, request) => {
@@ -33,22 +33,22 @@ export function listReassignments(
           ? null
           : Array.from(
               groupBy(options.partitions, ({ topic }) => topic),
-              ([name, those]) => ({
+              ([name, entries]) => ({
                 name,
-                partitionIndexes: those.map(({ partition }) => partition),
+                partitionIndexes: entries.map(({ partition }) => partition),
               }),
             );
       const message = newListPartitionReassignmentsRequest({ topics, timeoutMs: request.timeout });
-      const answer = (await door.ask(target, api, message, request)).message;
-      if (answer.errorCode !== 0) return { errorCode: answer.errorCode, message: answer.errorMessage };
+      const response = (await context.request(target, listReassignmentsApi, message, request)).message;
+      if (response.errorCode !== 0) return { errorCode: response.errorCode, message: response.errorMessage };
       return {
-        value: answer.topics.flatMap(({ name, partitions }) =>
-          partitions.map((one) => ({
+        value: response.topics.flatMap(({ name, partitions }) =>
+          partitions.map((entry) => ({
             topic: name,
-            partition: one.partitionIndex,
-            replicas: one.replicas,
-            adding: one.addingReplicas,
-            removing: one.removingReplicas,
+            partition: entry.partitionIndex,
+            replicas: entry.replicas,
+            adding: entry.addingReplicas,
+            removing: entry.removingReplicas,
           })),
         ),
       };

@@ -17,10 +17,10 @@ import {
   describeAclsResponse,
   newDescribeAclsRequest,
 } from '@moldau/protocol/generated/describe-acls.ts';
-import { nonEmpty, oneOf } from '../core/arguments.ts';
-import { askEach, askOne } from '../core/ask-each.ts';
+import { requireNonEmpty, requireOneOf } from '../core/arguments.ts';
+import { executeBatch, executeOne } from '../core/ask-each.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
+import type { AdminContext } from '../core/door.ts';
 import { oneOrMany, type OneOrMany } from '../core/results.ts';
 import { OPERATIONS, type AclOperation } from './operations.ts';
 
@@ -93,52 +93,52 @@ const describeApi = { request: describeAclsRequest, response: describeAclsRespon
 const createApi = { request: createAclsRequest, response: createAclsResponse };
 const deleteApi = { request: deleteAclsRequest, response: deleteAclsResponse };
 
-export function aclsAdmin(door: AdminDoor): AclsAdmin {
+export function aclsAdmin(context: AdminContext): AclsAdmin {
   return {
     list: (filter = {}, options = {}) =>
-      askOne(
-        door,
+      executeOne(
+        context,
         'listing ACLs',
         'any',
         async (target, request) => {
-          const { patternTypeFilter, ...rest } = filterOf(filter);
+          const { patternTypeFilter, ...rest } = toWireFilter(filter);
           const message = newDescribeAclsRequest({ patternTypeFilter, ...rest });
-          const answer = (await door.ask(target, describeApi, message, request)).message;
-          if (answer.errorCode !== 0) return { errorCode: answer.errorCode, message: answer.errorMessage };
+          const response = (await context.request(target, describeApi, message, request)).message;
+          if (response.errorCode !== 0) return { errorCode: response.errorCode, message: response.errorMessage };
           return {
-            value: answer.resources.flatMap(({ acls, ...resource }) =>
-              acls.map((acl) => aclOf({ ...resource, ...acl })),
+            value: response.resources.flatMap(({ acls, ...resource }) =>
+              acls.map((acl) => toAcl({ ...resource, ...acl })),
             ),
           };
         },
         options,
       ),
-    create: createAcls(door),
-    delete: deleteAcls(door),
+    create: createAcls(context),
+    delete: deleteAcls(context),
   };
 }
 
-function createAcls(door: AdminDoor): OneOrMany<Acl, void, CallOptions> {
+function createAcls(context: AdminContext): OneOrMany<Acl, void, CallOptions> {
   return oneOrMany((acls, options = {}) =>
-    askEach<Acl, void>(
-      door,
+    executeBatch<Acl, void>(
+      context,
       {
-        what: 'creating ACLs',
+        description: 'creating ACLs',
         items: acls,
-        route: (some) => Promise.resolve(some.map(() => ({ target: 'controller' as const }))),
-        send: async (target, some, request) => {
-          const creations = some.map((acl) => ({
-            resourceType: number(RESOURCE_TYPES, acl.resourceType, '`resourceType`'),
-            resourceName: nonEmpty(acl.resourceName, 'a `resourceName`'),
-            resourcePatternType: number(PATTERN_TYPES, acl.pattern ?? 'literal', '`pattern`'),
-            principal: nonEmpty(acl.principal, 'a `principal`'),
-            host: nonEmpty(acl.host ?? '*', 'a `host`'),
-            operation: number(OPERATIONS, acl.operation, '`operation`'),
-            permissionType: number(PERMISSIONS, acl.permission, '`permission`'),
+        route: (batch) => Promise.resolve(batch.map(() => ({ target: 'controller' as const }))),
+        send: async (target, batch, request) => {
+          const creations = batch.map((acl) => ({
+            resourceType: toWireValue(RESOURCE_TYPES, acl.resourceType, '`resourceType`'),
+            resourceName: requireNonEmpty(acl.resourceName, 'a `resourceName`'),
+            resourcePatternType: toWireValue(PATTERN_TYPES, acl.pattern ?? 'literal', '`pattern`'),
+            principal: requireNonEmpty(acl.principal, 'a `principal`'),
+            host: requireNonEmpty(acl.host ?? '*', 'a `host`'),
+            operation: toWireValue(OPERATIONS, acl.operation, '`operation`'),
+            permissionType: toWireValue(PERMISSIONS, acl.permission, '`permission`'),
           }));
-          const answer = await door.ask(target, createApi, newCreateAclsRequest({ creations }), request);
-          return some.map((_, index) => {
-            const result = answer.message.results[index];
+          const response = await context.request(target, createApi, newCreateAclsRequest({ creations }), request);
+          return batch.map((_, index) => {
+            const result = response.message.results[index];
             if (result?.errorCode === 0) return { value: undefined };
             const errorCode = result?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
             return { errorCode, message: result?.errorMessage ?? null };
@@ -150,26 +150,26 @@ function createAcls(door: AdminDoor): OneOrMany<Acl, void, CallOptions> {
   );
 }
 
-function deleteAcls(door: AdminDoor): OneOrMany<AclFilter, readonly Required<Acl>[], CallOptions> {
+function deleteAcls(context: AdminContext): OneOrMany<AclFilter, readonly Required<Acl>[], CallOptions> {
   return oneOrMany((filters, options = {}) =>
-    askEach<AclFilter, readonly Required<Acl>[]>(
-      door,
+    executeBatch<AclFilter, readonly Required<Acl>[]>(
+      context,
       {
-        what: 'deleting ACLs',
+        description: 'deleting ACLs',
         items: filters,
-        route: (some) => Promise.resolve(some.map(() => ({ target: 'controller' as const }))),
-        send: async (target, some, request) => {
-          const message = newDeleteAclsRequest({ filters: some.map(filterOf) });
-          const answer = await door.ask(target, deleteApi, message, request);
-          return some.map((_, index) => {
-            const result = answer.message.filterResults[index];
+        route: (batch) => Promise.resolve(batch.map(() => ({ target: 'controller' as const }))),
+        send: async (target, batch, request) => {
+          const message = newDeleteAclsRequest({ filters: batch.map(toWireFilter) });
+          const response = await context.request(target, deleteApi, message, request);
+          return batch.map((_, index) => {
+            const result = response.message.filterResults[index];
             const failed = result?.matchingAcls.find(({ errorCode }) => errorCode !== 0);
             if (result?.errorCode === 0 && failed === undefined)
-              return { value: result.matchingAcls.map(aclOf) };
-            const bad = failed ?? result;
+              return { value: result.matchingAcls.map(toAcl) };
+            const failure = failed ?? result;
             return {
-              errorCode: bad?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR,
-              message: bad?.errorMessage ?? null,
+              errorCode: failure?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR,
+              message: failure?.errorMessage ?? null,
             };
           });
         },
@@ -181,7 +181,7 @@ function deleteAcls(door: AdminDoor): OneOrMany<AclFilter, readonly Required<Acl
 
 const ANY = 1;
 
-function filterOf(filter: AclFilter): {
+function toWireFilter(filter: AclFilter): {
   resourceTypeFilter: number;
   resourceNameFilter: string | null;
   patternTypeFilter: number;
@@ -193,17 +193,17 @@ function filterOf(filter: AclFilter): {
   const { resourceType, pattern, operation, permission } = filter;
   return {
     resourceTypeFilter:
-      resourceType === undefined ? ANY : number(RESOURCE_TYPES, resourceType, '`resourceType`'),
+      resourceType === undefined ? ANY : toWireValue(RESOURCE_TYPES, resourceType, '`resourceType`'),
     resourceNameFilter: filter.resourceName ?? null,
-    patternTypeFilter: pattern === undefined ? ANY : number(PATTERN_TYPES, pattern, '`pattern`'),
+    patternTypeFilter: pattern === undefined ? ANY : toWireValue(PATTERN_TYPES, pattern, '`pattern`'),
     principalFilter: filter.principal ?? null,
     hostFilter: filter.host ?? null,
-    operation: operation === undefined ? ANY : number(OPERATIONS, operation, '`operation`'),
-    permissionType: permission === undefined ? ANY : number(PERMISSIONS, permission, '`permission`'),
+    operation: operation === undefined ? ANY : toWireValue(OPERATIONS, operation, '`operation`'),
+    permissionType: permission === undefined ? ANY : toWireValue(PERMISSIONS, permission, '`permission`'),
   };
 }
 
-function aclOf(acl: {
+function toAcl(acl: {
   readonly resourceType: number;
   readonly resourceName: string;
   readonly patternType: number;
@@ -223,12 +223,12 @@ function aclOf(acl: {
   };
 }
 
-function number(names: readonly string[], name: string, what: string): number {
+function toWireValue(names: readonly string[], name: string, label: string): number {
   return names.indexOf(
-    oneOf(
+    requireOneOf(
       name,
-      names.filter((one) => one !== 'unknown'),
-      what,
+      names.filter((candidate) => candidate !== 'unknown'),
+      label,
     ),
   );
 }

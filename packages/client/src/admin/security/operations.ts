@@ -27,11 +27,11 @@ export type AclOperation = Exclude<(typeof OPERATIONS)[number], 'unknown' | 'any
 export const ACL_OPERATIONS: readonly AclOperation[] = OPERATIONS.filter(isAclOperation);
 
 /** The value when authorized operations were not requested or are unavailable. */
-const NOT_TOLD = -(2 ** 31);
+const AUTHORIZED_OPERATIONS_OMITTED = -(2 ** 31);
 
 /** Decodes a bit set of operations. Returns undefined if the broker omitted it. */
-export function operationsOf(bits: number): readonly AclOperation[] | undefined {
-  if (bits === NOT_TOLD) return undefined;
+export function decodeOperations(bits: number): readonly AclOperation[] | undefined {
+  if (bits === AUTHORIZED_OPERATIONS_OMITTED) return undefined;
   return OPERATIONS.filter(
     (name, number): name is AclOperation => isAclOperation(name) && (bits & (1 << number)) !== 0,
   );

@@ -17,10 +17,10 @@ import {
   newDescribeUserScramCredentialsRequest,
 } from '@moldau/protocol/generated/describe-user-scram-credentials.ts';
 import { clientError } from '../../errors/kafka-error.ts';
-import { integerFrom, nonEmpty, oneOf } from '../core/arguments.ts';
-import { askEach, askOne } from '../core/ask-each.ts';
+import { requireInteger, requireNonEmpty, requireOneOf } from '../core/arguments.ts';
+import { executeBatch, executeOne } from '../core/ask-each.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
+import type { AdminContext } from '../core/door.ts';
 import { oneOrMany, type OneOrMany } from '../core/results.ts';
 
 export type ScramMechanism = 'SCRAM-SHA-256' | 'SCRAM-SHA-512';
@@ -82,38 +82,38 @@ const describeApi = {
 const alterApi = { request: alterUserScramCredentialsRequest, response: alterUserScramCredentialsResponse };
 const derive = promisify(pbkdf2);
 
-export function usersAdmin(door: AdminDoor): UsersAdmin {
+export function usersAdmin(context: AdminContext): UsersAdmin {
   return {
     list: (options = {}) =>
-      askOne(
-        door,
+      executeOne(
+        context,
         'listing users',
         'any',
         async (target, request) => {
           // Both an empty list and null select all users. We send an empty list, because Kafka 4.3 never
           // responds to null if the caller is not authorized.
           const message = newDescribeUserScramCredentialsRequest({ users: [] });
-          const answer = (await door.ask(target, describeApi, message, request)).message;
-          if (answer.errorCode !== 0) return { errorCode: answer.errorCode, message: answer.errorMessage };
-          return { value: answer.results.map(userOf) };
+          const response = (await context.request(target, describeApi, message, request)).message;
+          if (response.errorCode !== 0) return { errorCode: response.errorCode, message: response.errorMessage };
+          return { value: response.results.map(toScramUser) };
         },
         options,
       ),
     describe: oneOrMany((users, options = {}) =>
-      askEach<string, ScramUser>(
-        door,
+      executeBatch<string, ScramUser>(
+        context,
         {
-          what: 'describing users',
-          items: users.map((user) => nonEmpty(user, 'a user')),
-          send: async (target, some, request) => {
-            const message = newDescribeUserScramCredentialsRequest({ users: some.map((name) => ({ name })) });
-            const answer = (await door.ask(target, describeApi, message, request)).message;
-            if (answer.errorCode !== 0) {
-              return some.map(() => ({ errorCode: answer.errorCode, message: answer.errorMessage }));
+          description: 'describing users',
+          items: users.map((user) => requireNonEmpty(user, 'a user')),
+          send: async (target, batch, request) => {
+            const message = newDescribeUserScramCredentialsRequest({ users: batch.map((name) => ({ name })) });
+            const response = (await context.request(target, describeApi, message, request)).message;
+            if (response.errorCode !== 0) {
+              return batch.map(() => ({ errorCode: response.errorCode, message: response.errorMessage }));
             }
-            return some.map((user) => {
-              const found = answer.results.find((result) => result.user === user);
-              if (found?.errorCode === 0) return { value: userOf(found) };
+            return batch.map((user) => {
+              const found = response.results.find((result) => result.user === user);
+              if (found?.errorCode === 0) return { value: toScramUser(found) };
               const errorCode = found?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
               return { errorCode, message: found?.errorMessage ?? null };
             });
@@ -123,43 +123,43 @@ export function usersAdmin(door: AdminDoor): UsersAdmin {
       ),
     ),
     set: oneOrMany(async (users, options = {}) => {
-      const upsertions = await Promise.all(users.map((user) => upsertion(door, user)));
-      return alter(door, upsertions, (some) => ({ upsertions: some, deletions: [] }), options);
+      const upsertions = await Promise.all(users.map((user) => toUpsertion(context, user)));
+      return alter(context, upsertions, (batch) => ({ upsertions: batch, deletions: [] }), options);
     }),
     delete: oneOrMany((users, options = {}) => {
       const deletions = users.map(({ user, mechanism }) => ({
-        name: nonEmpty(user, 'a user'),
-        mechanism: mechanismNumber(mechanism),
+        name: requireNonEmpty(user, 'a user'),
+        mechanism: mechanismId(mechanism),
       }));
-      return alter(door, deletions, (some) => ({ upsertions: [], deletions: some }), options);
+      return alter(context, deletions, (batch) => ({ upsertions: [], deletions: batch }), options);
     }),
   };
 }
 
 async function alter<Item extends { readonly name: string }>(
-  door: AdminDoor,
+  context: AdminContext,
   items: readonly Item[],
-  message: (some: Item[]) => { upsertions: ScramCredentialUpsertion[]; deletions: ScramCredentialDeletion[] },
+  message: (batch: Item[]) => { upsertions: ScramCredentialUpsertion[]; deletions: ScramCredentialDeletion[] },
   options: CallOptions,
-): ReturnType<typeof askEach<string, void>> {
+): ReturnType<typeof executeBatch<string, void>> {
   if (new Set(items.map(({ name }) => name)).size < items.length) {
     throw clientError('INVALID_ARGUMENT', 'each user may occur only once per call');
   }
-  const results = await askEach<Item, void>(
-    door,
+  const results = await executeBatch<Item, void>(
+    context,
     {
-      what: 'altering SCRAM credentials',
+      description: 'altering SCRAM credentials',
       items,
-      route: (some) => Promise.resolve(some.map(() => ({ target: 'controller' as const }))),
-      send: async (target, some, request) => {
-        const answer = await door.ask(
+      route: (batch) => Promise.resolve(batch.map(() => ({ target: 'controller' as const }))),
+      send: async (target, batch, request) => {
+        const response = await context.request(
           target,
           alterApi,
-          newAlterUserScramCredentialsRequest(message([...some])),
+          newAlterUserScramCredentialsRequest(message([...batch])),
           request,
         );
-        return some.map(({ name }) => {
-          const found = answer.message.results.find(({ user }) => user === name);
+        return batch.map(({ name }) => {
+          const found = response.message.results.find(({ user }) => user === name);
           if (found?.errorCode === 0) return { value: undefined };
           const errorCode = found?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
           return { errorCode, message: found?.errorMessage ?? null };
@@ -171,17 +171,17 @@ async function alter<Item extends { readonly name: string }>(
   return results.mapItems(({ name }) => name);
 }
 
-async function upsertion(door: AdminDoor, given: UserToSet): Promise<ScramCredentialUpsertion> {
-  const mechanism = given.mechanism ?? 'SCRAM-SHA-512';
-  const iterations = integerFrom(given.iterations ?? MIN_ITERATIONS, MIN_ITERATIONS, '`iterations`');
+async function toUpsertion(context: AdminContext, input: UserToSet): Promise<ScramCredentialUpsertion> {
+  const mechanism = input.mechanism ?? 'SCRAM-SHA-512';
+  const iterations = requireInteger(input.iterations ?? MIN_ITERATIONS, MIN_ITERATIONS, '`iterations`');
   if (iterations > MAX_ITERATIONS) {
     throw clientError('INVALID_ARGUMENT', `\`iterations\` must be at most ${MAX_ITERATIONS}, not ${iterations}`);
   }
-  const number = mechanismNumber(mechanism);
-  const salt = door.cluster.random.bytes(SALT_BYTES);
-  const password = nonEmpty(given.password, 'a password');
+  const number = mechanismId(mechanism);
+  const salt = context.cluster.random.bytes(SALT_BYTES);
+  const password = requireNonEmpty(input.password, 'a password');
   const saltedPassword = await saltPassword(password, salt, iterations, mechanism);
-  return { name: nonEmpty(given.user, 'a user'), mechanism: number, iterations, salt, saltedPassword };
+  return { name: requireNonEmpty(input.user, 'a user'), mechanism: number, iterations, salt, saltedPassword };
 }
 
 /** Computes the SaltedPassword of RFC 5802. The password is normalized to NFKC, as SASLprep requires. */
@@ -195,11 +195,11 @@ export async function saltPassword(
   return derive(Buffer.from(password.normalize('NFKC'), 'utf8'), salt, iterations, bytes, name);
 }
 
-function mechanismNumber(mechanism: ScramMechanism): number {
-  return MECHANISMS.indexOf(oneOf(mechanism, MECHANISMS, '`mechanism`')) + 1;
+function mechanismId(mechanism: ScramMechanism): number {
+  return MECHANISMS.indexOf(requireOneOf(mechanism, MECHANISMS, '`mechanism`')) + 1;
 }
 
-function userOf(result: {
+function toScramUser(result: {
   readonly user: string;
   readonly credentialInfos: readonly { readonly mechanism: number; readonly iterations: number }[];
 }): ScramUser {

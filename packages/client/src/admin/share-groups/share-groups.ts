@@ -18,13 +18,13 @@ import {
   newDescribeShareGroupOffsetsRequest,
 } from '@moldau/protocol/generated/describe-share-group-offsets.ts';
 import type { TopicPartition } from '../../record.ts';
-import { groupBy, integerFrom, nonEmpty, partitionKey } from '../core/arguments.ts';
-import { askEach } from '../core/ask-each.ts';
+import { groupBy, requireInteger, requireNonEmpty, partitionKey } from '../core/arguments.ts';
+import { executeBatch } from '../core/ask-each.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
+import type { AdminContext } from '../core/door.ts';
 import { oneOrMany, type OneOrMany, type Results } from '../core/results.ts';
-import { toCoordinators } from '../core/routes.ts';
-import { movedGroup } from '../groups/moved-group.ts';
+import { routeToCoordinators } from '../core/routes.ts';
+import { invalidateGroupCoordinator } from '../groups/moved-group.ts';
 
 export interface ShareGroupOffset extends TopicPartition {
   /** The share partition start offset. All earlier records have been processed. */
@@ -69,30 +69,30 @@ const describeApi = {
 const alterApi = { request: alterShareGroupOffsetsRequest, response: alterShareGroupOffsetsResponse };
 const deleteApi = { request: deleteShareGroupOffsetsRequest, response: deleteShareGroupOffsetsResponse };
 
-export function shareGroupsAdmin(door: AdminDoor): ShareGroupsAdmin {
+export function shareGroupsAdmin(context: AdminContext): ShareGroupsAdmin {
   return {
-    offsets: describeOffsets(door),
-    alterOffsets: (group, offsets, options) => alterOffsets(door, group, offsets, options ?? {}),
-    deleteOffsets: (group, topics, options) => deleteOffsets(door, group, topics, options ?? {}),
+    offsets: describeOffsets(context),
+    alterOffsets: (group, offsets, options) => alterOffsets(context, group, offsets, options ?? {}),
+    deleteOffsets: (group, topics, options) => deleteOffsets(context, group, topics, options ?? {}),
   };
 }
 
-function describeOffsets(door: AdminDoor): ShareGroupsAdmin['offsets'] {
+function describeOffsets(context: AdminContext): ShareGroupsAdmin['offsets'] {
   return oneOrMany((groups, options = {}) =>
-    askEach<string, readonly ShareGroupOffset[]>(
-      door,
+    executeBatch<string, readonly ShareGroupOffset[]>(
+      context,
       {
-        what: 'reading offsets of share groups',
-        items: groups.map((group) => nonEmpty(group, 'a group id')),
-        route: toCoordinators(door, 'group', (group) => group),
-        moved: movedGroup(door),
-        send: async (target, some, request) => {
+        description: 'reading offsets of share groups',
+        items: groups.map((group) => requireNonEmpty(group, 'a group id')),
+        route: routeToCoordinators(context, 'group', (group) => group),
+        onRetry: invalidateGroupCoordinator(context),
+        send: async (target, batch, request) => {
           const message = newDescribeShareGroupOffsetsRequest({
-            groups: some.map((groupId) => ({ groupId, topics: null })),
+            groups: batch.map((groupId) => ({ groupId, topics: null })),
           });
-          const answer = (await door.ask(target, describeApi, message, request)).message;
-          return some.map((group) => {
-            const found = answer.groups.find(({ groupId }) => groupId === group);
+          const response = (await context.request(target, describeApi, message, request)).message;
+          return batch.map((group) => {
+            const found = response.groups.find(({ groupId }) => groupId === group);
             if (found?.errorCode !== 0) {
               const errorCode = found?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
               return { errorCode, message: found?.errorMessage ?? null };
@@ -100,18 +100,18 @@ function describeOffsets(door: AdminDoor): ShareGroupsAdmin['offsets'] {
             const offsets = found.topics.flatMap(({ topicName, partitions }) =>
               partitions
                 .filter(({ errorCode, startOffset }) => errorCode === 0 && startOffset >= 0)
-                .map((one) => ({
+                .map((entry) => ({
                   topic: topicName,
-                  partition: one.partitionIndex,
-                  startOffset: one.startOffset,
-                  leaderEpoch: one.leaderEpoch,
-                  lag: one.lag < 0 ? undefined : one.lag,
+                  partition: entry.partitionIndex,
+                  startOffset: entry.startOffset,
+                  leaderEpoch: entry.leaderEpoch,
+                  lag: entry.lag < 0 ? undefined : entry.lag,
                 })),
             );
             return { value: offsets };
           });
         },
-        place: (group) => ({ group }),
+        errorDetails: (group) => ({ group }),
       },
       options,
     ),
@@ -119,50 +119,50 @@ function describeOffsets(door: AdminDoor): ShareGroupsAdmin['offsets'] {
 }
 
 async function alterOffsets(
-  door: AdminDoor,
+  context: AdminContext,
   group: string,
   offsets: readonly (TopicPartition & { readonly offset: number })[],
   options: CallOptions,
 ): Promise<Results<TopicPartition, void>> {
-  const key = nonEmpty(group, 'a group id');
-  const results = await askEach<(typeof offsets)[number], void>(
-    door,
+  const key = requireNonEmpty(group, 'a group id');
+  const results = await executeBatch<(typeof offsets)[number], void>(
+    context,
     {
-      what: `setting offsets of share group ${key}`,
+      description: `setting offsets of share group ${key}`,
       items: offsets,
-      route: (some) => Promise.resolve(some.map(() => ({ target: { coordinator: 'group', key } }))),
-      moved: (_, errorCode) => movedGroup(door)(key, errorCode),
-      send: async (target, some, request) => {
+      route: (batch) => Promise.resolve(batch.map(() => ({ target: { coordinator: 'group', key } }))),
+      onRetry: (_, errorCode) => invalidateGroupCoordinator(context)(key, errorCode),
+      send: async (target, batch, request) => {
         const topics = Array.from(
-          groupBy(some, ({ topic }) => topic),
-          ([topicName, those]) => ({
+          groupBy(batch, ({ topic }) => topic),
+          ([topicName, entries]) => ({
             topicName,
-            partitions: those.map(({ partition, offset }) => ({
+            partitions: entries.map(({ partition, offset }) => ({
               partitionIndex: partition,
-              startOffset: integerFrom(offset, 0, '`offset`'),
+              startOffset: requireInteger(offset, 0, '`offset`'),
             })),
           }),
         );
         const message = newAlterShareGroupOffsetsRequest({ groupId: key, topics });
-        const answer = (await door.ask(target, alterApi, message, request)).message;
-        if (answer.errorCode !== 0) {
-          return some.map(() => ({ errorCode: answer.errorCode, message: answer.errorMessage }));
+        const response = (await context.request(target, alterApi, message, request)).message;
+        if (response.errorCode !== 0) {
+          return batch.map(() => ({ errorCode: response.errorCode, message: response.errorMessage }));
         }
         const found = new Map(
-          answer.responses.flatMap(({ topicName, partitions }) =>
-            partitions.map((one) => [partitionKey(topicName, one.partitionIndex), one] as const),
+          response.responses.flatMap(({ topicName, partitions }) =>
+            partitions.map((entry) => [partitionKey(topicName, entry.partitionIndex), entry] as const),
           ),
         );
-        return some.map(({ topic, partition }) => {
-          const one = found.get(partitionKey(topic, partition));
-          if (one?.errorCode === 0) return { value: undefined };
+        return batch.map(({ topic, partition }) => {
+          const entry = found.get(partitionKey(topic, partition));
+          if (entry?.errorCode === 0) return { value: undefined };
           return {
-            errorCode: one?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR,
-            message: one?.errorMessage ?? null,
+            errorCode: entry?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR,
+            message: entry?.errorMessage ?? null,
           };
         });
       },
-      place: ({ topic, partition }) => ({ topic, partition, group: key }),
+      errorDetails: ({ topic, partition }) => ({ topic, partition, group: key }),
     },
     options,
   );
@@ -170,38 +170,38 @@ async function alterOffsets(
 }
 
 function deleteOffsets(
-  door: AdminDoor,
+  context: AdminContext,
   group: string,
   topics: readonly string[],
   options: CallOptions,
 ): Promise<Results<string, void>> {
-  const key = nonEmpty(group, 'a group id');
-  return askEach<string, void>(
-    door,
+  const key = requireNonEmpty(group, 'a group id');
+  return executeBatch<string, void>(
+    context,
     {
-      what: `deleting offsets of share group ${key}`,
+      description: `deleting offsets of share group ${key}`,
       items: topics,
-      route: (some) => Promise.resolve(some.map(() => ({ target: { coordinator: 'group', key } }))),
-      moved: (_, errorCode) => movedGroup(door)(key, errorCode),
-      send: async (target, some, request) => {
+      route: (batch) => Promise.resolve(batch.map(() => ({ target: { coordinator: 'group', key } }))),
+      onRetry: (_, errorCode) => invalidateGroupCoordinator(context)(key, errorCode),
+      send: async (target, batch, request) => {
         const message = newDeleteShareGroupOffsetsRequest({
           groupId: key,
-          topics: some.map((topicName) => ({ topicName })),
+          topics: batch.map((topicName) => ({ topicName })),
         });
-        const answer = (await door.ask(target, deleteApi, message, request)).message;
-        if (answer.errorCode !== 0) {
-          return some.map(() => ({ errorCode: answer.errorCode, message: answer.errorMessage }));
+        const response = (await context.request(target, deleteApi, message, request)).message;
+        if (response.errorCode !== 0) {
+          return batch.map(() => ({ errorCode: response.errorCode, message: response.errorMessage }));
         }
-        return some.map((topic) => {
-          const one = answer.responses.find(({ topicName }) => topicName === topic);
-          if (one?.errorCode === 0) return { value: undefined };
+        return batch.map((topic) => {
+          const entry = response.responses.find(({ topicName }) => topicName === topic);
+          if (entry?.errorCode === 0) return { value: undefined };
           return {
-            errorCode: one?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR,
-            message: one?.errorMessage ?? null,
+            errorCode: entry?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR,
+            message: entry?.errorMessage ?? null,
           };
         });
       },
-      place: (topic) => ({ topic, group: key }),
+      errorDetails: (topic) => ({ topic, group: key }),
     },
     options,
   );

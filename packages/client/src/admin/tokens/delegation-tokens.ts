@@ -22,10 +22,10 @@ import {
   renewDelegationTokenResponse,
 } from '@moldau/protocol/generated/renew-delegation-token.ts';
 import { clientError } from '../../errors/kafka-error.ts';
-import { integerFrom } from '../core/arguments.ts';
-import { askOne } from '../core/ask-each.ts';
+import { requireInteger } from '../core/arguments.ts';
+import { executeOne } from '../core/ask-each.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
+import type { AdminContext } from '../core/door.ts';
 
 export interface DelegationToken {
   readonly tokenId: string;
@@ -82,60 +82,60 @@ const createApi = { request: createDelegationTokenRequest, response: createDeleg
 const renewApi = { request: renewDelegationTokenRequest, response: renewDelegationTokenResponse };
 const expireApi = { request: expireDelegationTokenRequest, response: expireDelegationTokenResponse };
 const describeApi = { request: describeDelegationTokenRequest, response: describeDelegationTokenResponse };
-const WITH_OWNER = 3;
+const OWNER_MIN_VERSION = 3;
 /** The duration value that selects the broker's default. */
 const BROKER_DEFAULT = -1;
 
-export function tokensAdmin(door: AdminDoor): TokensAdmin {
+export function tokensAdmin(context: AdminContext): TokensAdmin {
   return {
-    create: (options = {}) => createToken(door, options),
+    create: (options = {}) => createToken(context, options),
     renew: (hmac, options = {}) =>
-      askOne(
-        door,
+      executeOne(
+        context,
         'renewing a delegation token',
         'controller',
         async (target, request) => {
           const message = newRenewDelegationTokenRequest({
             hmac,
             renewPeriodMs:
-              options.for === undefined ? BROKER_DEFAULT : integerFrom(options.for, 1, '`for` (ms)'),
+              options.for === undefined ? BROKER_DEFAULT : requireInteger(options.for, 1, '`for` (ms)'),
           });
-          const answer = (await door.ask(target, renewApi, message, request)).message;
-          return answer.errorCode === 0
-            ? { value: answer.expiryTimestampMs }
-            : { errorCode: answer.errorCode };
+          const response = (await context.request(target, renewApi, message, request)).message;
+          return response.errorCode === 0
+            ? { value: response.expiryTimestampMs }
+            : { errorCode: response.errorCode };
         },
         options,
       ),
     expire: (hmac, options = {}) =>
-      askOne(
-        door,
+      executeOne(
+        context,
         'expiring a delegation token',
         'controller',
         async (target, request) => {
           // A negative period expires the token immediately.
-          const expiryTimePeriodMs = options.in === undefined ? -1 : integerFrom(options.in, 0, '`in` (ms)');
+          const expiryTimePeriodMs = options.in === undefined ? -1 : requireInteger(options.in, 0, '`in` (ms)');
           const message = newExpireDelegationTokenRequest({ hmac, expiryTimePeriodMs });
-          const answer = (await door.ask(target, expireApi, message, request)).message;
-          return answer.errorCode === 0
-            ? { value: answer.expiryTimestampMs }
-            : { errorCode: answer.errorCode };
+          const response = (await context.request(target, expireApi, message, request)).message;
+          return response.errorCode === 0
+            ? { value: response.expiryTimestampMs }
+            : { errorCode: response.errorCode };
         },
         options,
       ),
-    list: (options = {}) => listTokens(door, options),
+    list: (options = {}) => listTokens(context, options),
   };
 }
 
-function createToken(door: AdminDoor, options: CreateTokenOptions): Promise<DelegationToken> {
-  const renewers = (options.renewers ?? []).map(principal);
+function createToken(context: AdminContext, options: CreateTokenOptions): Promise<DelegationToken> {
+  const renewers = (options.renewers ?? []).map(parsePrincipal);
   const maxLifetimeMs =
     options.maxLifetime === undefined
       ? BROKER_DEFAULT
-      : integerFrom(options.maxLifetime, 1, '`maxLifetime` (ms)');
-  const owner = options.owner === undefined ? undefined : principal(options.owner);
-  return askOne(
-    door,
+      : requireInteger(options.maxLifetime, 1, '`maxLifetime` (ms)');
+  const owner = options.owner === undefined ? undefined : parsePrincipal(options.owner);
+  return executeOne(
+    context,
     'creating a delegation token',
     'controller',
     async (target, request) => {
@@ -146,19 +146,19 @@ function createToken(door: AdminDoor, options: CreateTokenOptions): Promise<Dele
           ? {}
           : { ownerPrincipalType: owner.principalType, ownerPrincipalName: owner.principalName }),
       });
-      const minVersion = owner === undefined ? 0 : WITH_OWNER;
-      const answer = (await door.ask(target, createApi, message, { ...request, minVersion })).message;
-      if (answer.errorCode !== 0) return { errorCode: answer.errorCode };
+      const minVersion = owner === undefined ? 0 : OWNER_MIN_VERSION;
+      const response = (await context.request(target, createApi, message, { ...request, minVersion })).message;
+      if (response.errorCode !== 0) return { errorCode: response.errorCode };
       return {
         value: {
-          tokenId: answer.tokenId,
-          hmac: answer.hmac,
-          owner: `${answer.principalType}:${answer.principalName}`,
-          requester: requester(answer.tokenRequesterPrincipalType, answer.tokenRequesterPrincipalName),
+          tokenId: response.tokenId,
+          hmac: response.hmac,
+          owner: `${response.principalType}:${response.principalName}`,
+          requester: requester(response.tokenRequesterPrincipalType, response.tokenRequesterPrincipalName),
           renewers: options.renewers ?? [],
-          issuedAt: answer.issueTimestampMs,
-          expiresAt: answer.expiryTimestampMs,
-          maxAt: answer.maxTimestampMs,
+          issuedAt: response.issueTimestampMs,
+          expiresAt: response.expiryTimestampMs,
+          maxAt: response.maxTimestampMs,
         },
       };
     },
@@ -167,19 +167,19 @@ function createToken(door: AdminDoor, options: CreateTokenOptions): Promise<Dele
 }
 
 function listTokens(
-  door: AdminDoor,
+  context: AdminContext,
   options: CallOptions & { readonly owners?: readonly string[] },
 ): Promise<readonly DelegationToken[]> {
-  return askOne(
-    door,
+  return executeOne(
+    context,
     'listing delegation tokens',
     'any',
     async (target, request) => {
-      const message = newDescribeDelegationTokenRequest({ owners: options.owners?.map(principal) ?? null });
-      const answer = (await door.ask(target, describeApi, message, request)).message;
-      if (answer.errorCode !== 0) return { errorCode: answer.errorCode };
+      const message = newDescribeDelegationTokenRequest({ owners: options.owners?.map(parsePrincipal) ?? null });
+      const response = (await context.request(target, describeApi, message, request)).message;
+      if (response.errorCode !== 0) return { errorCode: response.errorCode };
       return {
-        value: answer.tokens.map((token) => ({
+        value: response.tokens.map((token) => ({
           tokenId: token.tokenId,
           hmac: token.hmac,
           owner: `${token.principalType}:${token.principalName}`,
@@ -202,7 +202,7 @@ function requester(type: string, name: string): string | undefined {
 }
 
 /** @throws KafkaError INVALID_ARGUMENT */
-function principal(text: string): { principalType: string; principalName: string } {
+function parsePrincipal(text: string): { principalType: string; principalName: string } {
   const colon = text.indexOf(':');
   if (colon <= 0)
     throw clientError('INVALID_ARGUMENT', `a principal must have the form User:name, not ${JSON.stringify(text)}`);

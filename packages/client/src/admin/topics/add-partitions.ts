@@ -6,13 +6,13 @@ import {
   createPartitionsResponse,
   newCreatePartitionsRequest,
 } from '@moldau/protocol/generated/create-partitions.ts';
-import { integerFrom, topicName, type TopicName } from '../core/arguments.ts';
-import { askEach } from '../core/ask-each.ts';
+import { requireInteger, topicName, type TopicName } from '../core/arguments.ts';
+import { executeBatch } from '../core/ask-each.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
+import type { AdminContext } from '../core/door.ts';
 import { oneOrMany, type OneOrMany } from '../core/results.ts';
 
-export interface MorePartitions {
+export interface NewPartitions {
   readonly topic: TopicName;
   /** The new total number of partitions. Adding partitions changes the partition that a key maps to. */
   readonly total: number;
@@ -20,48 +20,48 @@ export interface MorePartitions {
   readonly assignments?: readonly (readonly number[])[];
 }
 
-const api = { request: createPartitionsRequest, response: createPartitionsResponse };
+const createPartitionsApi = { request: createPartitionsRequest, response: createPartitionsResponse };
 
 /**
  * Per-topic errors: INVALID_PARTITIONS (the total is not an increase), UNKNOWN_TOPIC_OR_PARTITION,
  * INVALID_REPLICA_ASSIGNMENT, REASSIGNMENT_IN_PROGRESS.
  */
 export function addPartitions(
-  door: AdminDoor,
-): OneOrMany<MorePartitions, void, CallOptions & { readonly validateOnly?: boolean }, string> {
+  context: AdminContext,
+): OneOrMany<NewPartitions, void, CallOptions & { readonly validateOnly?: boolean }, string> {
   return oneOrMany(async (additions, options = {}) => {
     const items = additions.map(({ topic, total, assignments }) => ({
       name: topicName(topic),
-      count: integerFrom(total, 1, '`total`'),
+      count: requireInteger(total, 1, '`total`'),
       assignments: assignments?.map((brokerIds) => ({ brokerIds: [...brokerIds] })) ?? null,
     }));
-    const results = await askEach(
-      door,
+    const results = await executeBatch(
+      context,
       {
-        what: 'adding partitions',
+        description: 'adding partitions',
         items,
-        route: (some) => Promise.resolve(some.map(() => ({ target: 'controller' as const }))),
-        send: async (target, some, request) => {
-          const { message } = await door.ask(
+        route: (batch) => Promise.resolve(batch.map(() => ({ target: 'controller' as const }))),
+        send: async (target, batch, request) => {
+          const { message } = await context.request(
             target,
-            api,
+            createPartitionsApi,
             newCreatePartitionsRequest({
-              topics: [...some],
+              topics: [...batch],
               timeoutMs: request.timeout,
               validateOnly: options.validateOnly ?? false,
             }),
             request,
           );
-          const answers = new Map(message.results.map((answer) => [answer.name, answer]));
-          return some.map(({ name }) => {
-            const answer = answers.get(name);
-            if (answer?.errorCode === 0) return { value: undefined };
-            const errorCode = answer?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
-            const again = errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION && door.isNewTopic(name);
-            return { errorCode, message: answer?.errorMessage ?? null, again };
+          const responses = new Map(message.results.map((response) => [response.name, response]));
+          return batch.map(({ name }) => {
+            const response = responses.get(name);
+            if (response?.errorCode === 0) return { value: undefined };
+            const errorCode = response?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
+            const retry = errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION && context.isNewTopic(name);
+            return { errorCode, message: response?.errorMessage ?? null, retry };
           });
         },
-        place: ({ name }) => ({ topic: name }),
+        errorDetails: ({ name }) => ({ topic: name }),
       },
       options,
     );

@@ -4,16 +4,16 @@ import { ErrorCode } from '@moldau/protocol';
 import { clientError } from '../../errors/kafka-error.ts';
 import { alterConfigs, type ConfigChange } from '../configs/alter-configs.ts';
 import { describeConfigs } from '../configs/describe-configs.ts';
-import { groupBy, integerFrom, topicName } from '../core/arguments.ts';
-import { partsOf, type CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
-import { brokerIds } from '../core/every-broker.ts';
+import { groupBy, requireInteger, topicName } from '../core/arguments.ts';
+import { withSharedDeadline, type CallOptions } from '../core/call-options.ts';
+import type { AdminContext } from '../core/door.ts';
+import { fetchBrokerIds } from '../core/every-broker.ts';
 import { alterReassignments } from '../reassignments/alter-reassignments.ts';
 import { addPartitions } from './add-partitions.ts';
 import { createTopics } from './create-topics.ts';
 import { deleteTopics } from './delete-topics.ts';
 import { describeTopics } from './describe-topics.ts';
-import { topicPlan, type DeclaredTopic, type ExistingTopic, type TopicStep } from './topic-plan.ts';
+import { planTopic, type DeclaredTopic, type ExistingTopic, type TopicStep } from './topic-plan.ts';
 
 export interface ApplyOptions extends CallOptions {
   /** Returns the plan without executing it. Defaults to false. */
@@ -27,19 +27,19 @@ export interface ApplyOptions extends CallOptions {
  * @throws KafkaError if a step fails. Earlier steps stay applied, and repeating the call resumes from there.
  */
 export async function applyTopics(
-  door: AdminDoor,
+  context: AdminContext,
   declared: readonly DeclaredTopic[],
   options: ApplyOptions = {},
 ): Promise<readonly TopicStep[]> {
-  const call = partsOf(door.cluster.clock, options);
+  const call = withSharedDeadline(context.cluster.clock, options);
   checkDeclared(declared);
-  const existing = await existingTopics(door, declared, call);
-  const brokers = await brokerIds(door, 'planning topics', call);
-  const steps = declared.flatMap((topic) => topicPlan(topic, existing.get(topic.topic), brokers));
+  const existing = await existingTopics(context, declared, call);
+  const brokers = await fetchBrokerIds(context, 'planning topics', call);
+  const steps = declared.flatMap((topic) => planTopic(topic, existing.get(topic.topic), brokers));
   if (options.dryRun === true) return steps;
-  const refused = steps.find((step) => step.step === 'refused');
-  if (refused !== undefined) throw clientError('INVALID_ARGUMENT', refused.why, { topic: refused.topic });
-  await perform(door, steps, call);
+  const rejected = steps.find((step) => step.step === 'rejected');
+  if (rejected !== undefined) throw clientError('INVALID_ARGUMENT', rejected.reason, { topic: rejected.topic });
+  await executeSteps(context, steps, call);
   return steps;
 }
 
@@ -50,17 +50,17 @@ function checkDeclared(declared: readonly DeclaredTopic[]): void {
     if (names.has(topicName(topic)))
       throw clientError('INVALID_ARGUMENT', 'the topic is declared twice', { topic });
     names.add(topic);
-    if (partitions !== undefined) integerFrom(partitions, 1, '`partitions`');
-    if (replicationFactor !== undefined) integerFrom(replicationFactor, 1, '`replicationFactor`');
+    if (partitions !== undefined) requireInteger(partitions, 1, '`partitions`');
+    if (replicationFactor !== undefined) requireInteger(replicationFactor, 1, '`replicationFactor`');
   }
 }
 
 async function existingTopics(
-  door: AdminDoor,
+  context: AdminContext,
   declared: readonly DeclaredTopic[],
   call: CallOptions,
 ): Promise<ReadonlyMap<string, ExistingTopic>> {
-  const descriptions = await describeTopics(door)(
+  const descriptions = await describeTopics(context)(
     declared.map(({ topic }) => topic),
     call,
   );
@@ -69,45 +69,45 @@ async function existingTopics(
   );
   if (unreadable !== undefined) throw unreadable;
   const found = descriptions.values;
-  const configs = await describeConfigs(door)(
+  const configs = await describeConfigs(context)(
     found.map(({ name }) => ({ type: 'topic' as const, name })),
     call,
   );
-  const settings = configs.orThrow();
+  const topicConfigs = configs.orThrow();
   return new Map(
     found.map(({ name, partitions }, index) => {
-      const own = [...settings[index]!.values()].filter(({ source }) => source === 'topic');
+      const overrides = [...topicConfigs[index]!.values()].filter(({ source }) => source === 'topic');
       return [
         name,
         {
           replicas: partitions.map(({ replicas }) => replicas),
-          configs: new Map(own.map((entry) => [entry.name, entry.value])),
+          configs: new Map(overrides.map((entry) => [entry.name, entry.value])),
         },
       ];
     }),
   );
 }
 
-async function perform(door: AdminDoor, steps: readonly TopicStep[], call: CallOptions): Promise<void> {
-  const of = <S extends TopicStep['step']>(step: S): Extract<TopicStep, { step: S }>[] =>
-    steps.filter((one): one is Extract<TopicStep, { step: S }> => one.step === step);
-  const created = of('create').map(({ topic, partitions, replicationFactor, configs }) => ({
+async function executeSteps(context: AdminContext, steps: readonly TopicStep[], call: CallOptions): Promise<void> {
+  const stepsOfKind = <S extends TopicStep['step']>(step: S): Extract<TopicStep, { step: S }>[] =>
+    steps.filter((candidate): candidate is Extract<TopicStep, { step: S }> => candidate.step === step);
+  const created = stepsOfKind('create').map(({ topic, partitions, replicationFactor, configs }) => ({
     topic,
     configs,
     ...(partitions === undefined ? {} : { partitions }),
     ...(replicationFactor === undefined ? {} : { replicationFactor }),
   }));
-  if (created.length > 0) (await createTopics(door)(created, call)).orThrow();
-  const grown = of('add-partitions').map(({ topic, to }) => ({ topic, total: to }));
-  if (grown.length > 0) (await addPartitions(door)(grown, call)).orThrow();
-  const changes = configChanges(of('set-config'), of('remove-config'));
-  if (changes.length > 0) (await alterConfigs(door)(changes, call)).orThrow();
-  const moved = of('reassign').map(({ topic, partition, to }) => ({ topic, partition, replicas: to }));
+  if (created.length > 0) (await createTopics(context)(created, call)).orThrow();
+  const grown = stepsOfKind('add-partitions').map(({ topic, to }) => ({ topic, total: to }));
+  if (grown.length > 0) (await addPartitions(context)(grown, call)).orThrow();
+  const changes = configChanges(stepsOfKind('set-config'), stepsOfKind('remove-config'));
+  if (changes.length > 0) (await alterConfigs(context)(changes, call)).orThrow();
+  const moved = stepsOfKind('reassign').map(({ topic, partition, to }) => ({ topic, partition, replicas: to }));
   if (moved.length > 0) {
-    (await alterReassignments(door)(moved, { ...call, allowReplicationFactorChange: true })).orThrow();
+    (await alterReassignments(context)(moved, { ...call, allowReplicationFactorChange: true })).orThrow();
   }
-  const deleted = of('delete').map(({ topic }) => topic);
-  if (deleted.length > 0) (await deleteTopics(door)(deleted, call)).orThrow();
+  const deleted = stepsOfKind('delete').map(({ topic }) => topic);
+  if (deleted.length > 0) (await deleteTopics(context)(deleted, call)).orThrow();
 }
 
 function configChanges(
@@ -116,13 +116,13 @@ function configChanges(
 ): ConfigChange[] {
   return Array.from(
     groupBy([...set, ...removed], ({ topic }) => topic),
-    ([name, those]) => ({
+    ([name, entries]) => ({
       type: 'topic',
       name,
       set: Object.fromEntries(
-        those.flatMap((step) => (step.step === 'set-config' ? [[step.config, step.to]] : [])),
+        entries.flatMap((step) => (step.step === 'set-config' ? [[step.config, step.to]] : [])),
       ),
-      remove: those.flatMap((step) => (step.step === 'remove-config' ? [step.config] : [])),
+      remove: entries.flatMap((step) => (step.step === 'remove-config' ? [step.config] : [])),
     }),
   );
 }

@@ -11,10 +11,10 @@ import {
 } from '@moldau/protocol/generated/create-topics.ts';
 import type { RequestOptions, Target } from '../../cluster/cluster.ts';
 import { clientError } from '../../errors/kafka-error.ts';
-import { integerFrom, topicName, type TopicName } from '../core/arguments.ts';
-import { askEach, type Outcome } from '../core/ask-each.ts';
+import { requireInteger, topicName, type TopicName } from '../core/arguments.ts';
+import { executeBatch, type Outcome } from '../core/ask-each.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
+import type { AdminContext } from '../core/door.ts';
 import { oneOrMany, type OneOrMany } from '../core/results.ts';
 import { usesDefaults, withBrokerDefaults } from './broker-defaults.ts';
 
@@ -30,11 +30,11 @@ export interface NewTopic {
    */
   readonly assignments?: readonly (readonly number[])[];
   /** Topic configs by their Kafka names, for example `{ 'retention.ms': 60_000 }`. */
-  readonly configs?: Readonly<Record<string, ConfigText>>;
+  readonly configs?: Readonly<Record<string, ConfigValue>>;
 }
 
 /** A config value. It is sent as a string. */
-export type ConfigText = string | number | boolean;
+export type ConfigValue = string | number | boolean;
 
 export interface CreateTopicsOptions extends CallOptions {
   /** Validates the request without creating the topics. Defaults to false. */
@@ -53,9 +53,9 @@ export interface CreatedTopic {
   readonly replicationFactor: number;
 }
 
-const api = { request: createTopicsRequest, response: createTopicsResponse };
+const createTopicsApi = { request: createTopicsRequest, response: createTopicsResponse };
 /** The first version in which -1 selects the broker's default (KIP-464, Kafka 2.4). */
-const BROKER_DEFAULTS = 4;
+const BROKER_DEFAULTS_MIN_VERSION = 4;
 
 /**
  * Per-topic errors: TOPIC_ALREADY_EXISTS, INVALID_TOPIC_EXCEPTION, INVALID_PARTITIONS,
@@ -65,29 +65,29 @@ const BROKER_DEFAULTS = 4;
  * TOPIC_ALREADY_EXISTS also occurs if an earlier attempt of this call succeeded but its response was lost.
  */
 export function createTopics(
-  door: AdminDoor,
+  context: AdminContext,
 ): OneOrMany<NewTopic | string, CreatedTopic, CreateTopicsOptions, string> {
   return oneOrMany(async (topics, options = {}) => {
-    const items = topics.map(creatable);
+    const items = topics.map(toCreatableTopic);
     const validateOnly = options.validateOnly ?? false;
-    const results = await askEach(
-      door,
+    const results = await executeBatch(
+      context,
       {
-        what: 'creating topics',
+        description: 'creating topics',
         items,
-        route: (some) => Promise.resolve(some.map(() => ({ target: 'controller' as const }))),
-        send: async (target, some, request) => {
-          const wanted = await complete(door, target, some, request);
-          const { message } = await door.ask(
+        route: (batch) => Promise.resolve(batch.map(() => ({ target: 'controller' as const }))),
+        send: async (target, batch, request) => {
+          const requested = await fillDefaultsIfNeeded(context, target, batch, request);
+          const { message } = await context.request(
             target,
-            api,
-            newCreateTopicsRequest({ topics: [...wanted], timeoutMs: request.timeout, validateOnly }),
+            createTopicsApi,
+            newCreateTopicsRequest({ topics: [...requested], timeoutMs: request.timeout, validateOnly }),
             request,
           );
-          const answers = new Map(message.topics.map((answer) => [answer.name, answer]));
-          return wanted.map((topic) => outcome(door, topic, answers.get(topic.name), validateOnly));
+          const responses = new Map(message.topics.map((response) => [response.name, response]));
+          return requested.map((topic) => toOutcome(context, topic, responses.get(topic.name), validateOnly));
         },
-        place: ({ name }) => ({ topic: name }),
+        errorDetails: ({ name }) => ({ topic: name }),
       },
       options,
     );
@@ -96,24 +96,24 @@ export function createTopics(
 }
 
 /** Fills in the defaults if the broker is too old to apply them. */
-async function complete(
-  door: AdminDoor,
+async function fillDefaultsIfNeeded(
+  context: AdminContext,
   target: Target,
   topics: readonly CreatableTopic[],
   request: RequestOptions,
 ): Promise<readonly CreatableTopic[]> {
   if (!topics.some(usesDefaults)) return topics;
-  const version = await door.cluster.version(target, api, request);
-  return version === undefined || version >= BROKER_DEFAULTS
+  const version = await context.cluster.version(target, createTopicsApi, request);
+  return version === undefined || version >= BROKER_DEFAULTS_MIN_VERSION
     ? topics
-    : withBrokerDefaults(door, topics, request);
+    : withBrokerDefaults(context, topics, request);
 }
 
-function creatable(given: NewTopic | string): CreatableTopic {
-  const topic: NewTopic = typeof given === 'string' ? { topic: given } : given;
+function toCreatableTopic(input: NewTopic | string): CreatableTopic {
+  const topic: NewTopic = typeof input === 'string' ? { topic: input } : input;
   const { assignments, partitions, replicationFactor } = topic;
-  const byHand = assignments !== undefined;
-  if (byHand && (partitions !== undefined || replicationFactor !== undefined)) {
+  const isManual = assignments !== undefined;
+  if (isManual && (partitions !== undefined || replicationFactor !== undefined)) {
     throw clientError(
       'INVALID_ARGUMENT',
       '`assignments` cannot be combined with `partitions` or `replicationFactor`',
@@ -125,11 +125,11 @@ function creatable(given: NewTopic | string): CreatableTopic {
   }));
   return newCreatableTopic({
     name: topicName(topic.topic),
-    numPartitions: byHand || partitions === undefined ? -1 : integerFrom(partitions, 1, '`partitions`'),
+    numPartitions: isManual || partitions === undefined ? -1 : requireInteger(partitions, 1, '`partitions`'),
     replicationFactor:
-      byHand || replicationFactor === undefined
+      isManual || replicationFactor === undefined
         ? -1
-        : integerFrom(replicationFactor, 1, '`replicationFactor`'),
+        : requireInteger(replicationFactor, 1, '`replicationFactor`'),
     assignments: (assignments ?? []).map((brokerIds, partitionIndex) => ({
       partitionIndex,
       brokerIds: [...brokerIds],
@@ -138,29 +138,29 @@ function creatable(given: NewTopic | string): CreatableTopic {
   });
 }
 
-function outcome(
-  door: AdminDoor,
-  wanted: CreatableTopic,
-  answer: CreatableTopicResult | undefined,
+function toOutcome(
+  context: AdminContext,
+  requested: CreatableTopic,
+  response: CreatableTopicResult | undefined,
   validateOnly: boolean,
 ): Outcome<CreatedTopic> {
-  if (answer === undefined) return { errorCode: ErrorCode.UNKNOWN_SERVER_ERROR, message: 'the response of the broker does not include this topic' };
-  if (answer.errorCode !== 0) return { errorCode: answer.errorCode, message: answer.errorMessage };
-  if (!validateOnly) door.topicMade(answer.name);
+  if (response === undefined) return { errorCode: ErrorCode.UNKNOWN_SERVER_ERROR, message: 'the response of the broker does not include this topic' };
+  if (response.errorCode !== 0) return { errorCode: response.errorCode, message: response.errorMessage };
+  if (!validateOnly) context.onTopicCreated(response.name);
   return {
     value: {
-      name: answer.name,
-      id: isZeroUuid(answer.topicId) ? undefined : uuidToString(answer.topicId),
-      partitions: answer.numPartitions < 0 ? partitionsOf(wanted) : answer.numPartitions,
-      replicationFactor: answer.replicationFactor < 0 ? replicasOf(wanted) : answer.replicationFactor,
+      name: response.name,
+      id: isZeroUuid(response.topicId) ? undefined : uuidToString(response.topicId),
+      partitions: response.numPartitions < 0 ? requestedPartitions(requested) : response.numPartitions,
+      replicationFactor: response.replicationFactor < 0 ? requestedReplicationFactor(requested) : response.replicationFactor,
     },
   };
 }
 
-function partitionsOf({ assignments, numPartitions }: CreatableTopic): number {
+function requestedPartitions({ assignments, numPartitions }: CreatableTopic): number {
   return assignments.length > 0 ? assignments.length : numPartitions;
 }
 
-function replicasOf({ assignments, replicationFactor }: CreatableTopic): number {
+function requestedReplicationFactor({ assignments, replicationFactor }: CreatableTopic): number {
   return assignments[0]?.brokerIds.length ?? replicationFactor;
 }

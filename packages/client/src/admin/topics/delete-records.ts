@@ -7,14 +7,14 @@ import {
   newDeleteRecordsRequest,
 } from '@moldau/protocol/generated/delete-records.ts';
 import type { TopicPartition } from '../../record.ts';
-import { groupBy, integerFrom, partitionKey, topicName, type TopicName } from '../core/arguments.ts';
-import { askEach } from '../core/ask-each.ts';
+import { groupBy, requireInteger, partitionKey, topicName, type TopicName } from '../core/arguments.ts';
+import { executeBatch } from '../core/ask-each.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
+import type { AdminContext } from '../core/door.ts';
 import { oneOrMany, type OneOrMany } from '../core/results.ts';
-import { toLeaders, unknownTopic } from '../core/routes.ts';
+import { routeToLeaders, unknownTopic } from '../core/routes.ts';
 
-export interface RecordsBefore {
+export interface RecordsToDelete {
   readonly topic: TopicName;
   readonly partition: number;
   /** The offset of the first record to keep, or `end` to delete all records. */
@@ -23,52 +23,52 @@ export interface RecordsBefore {
 
 /** The offset value that selects the high watermark. */
 const HIGH_WATERMARK = -1;
-const api = { request: deleteRecordsRequest, response: deleteRecordsResponse };
+const deleteRecordsApi = { request: deleteRecordsRequest, response: deleteRecordsResponse };
 
 /**
  * Per-partition errors: OFFSET_OUT_OF_RANGE (past the end), POLICY_VIOLATION (the cleanup policy lacks
  * `delete`), UNKNOWN_TOPIC_OR_PARTITION, TOPIC_AUTHORIZATION_FAILED.
  */
 export function deleteRecords(
-  door: AdminDoor,
-): OneOrMany<RecordsBefore, { readonly startOffset: number }, CallOptions, TopicPartition> {
+  context: AdminContext,
+): OneOrMany<RecordsToDelete, { readonly startOffset: number }, CallOptions, TopicPartition> {
   return oneOrMany(async (removals, options = {}) => {
     const items = removals.map(({ topic, partition, before }) => ({
       topic: topicName(topic),
-      partition: integerFrom(partition, 0, '`partition`'),
-      offset: before === 'end' ? HIGH_WATERMARK : integerFrom(before, 0, '`before`'),
+      partition: requireInteger(partition, 0, '`partition`'),
+      offset: before === 'end' ? HIGH_WATERMARK : requireInteger(before, 0, '`before`'),
     }));
-    const results = await askEach(
-      door,
+    const results = await executeBatch(
+      context,
       {
-        what: 'deleting records',
+        description: 'deleting records',
         items,
-        route: toLeaders(door, (item) => item),
-        send: async (target, some, request) => {
+        route: routeToLeaders(context, (item) => item),
+        send: async (target, batch, request) => {
           const topics = Array.from(
-            groupBy(some, ({ topic }) => topic),
-            ([name, those]) => ({
+            groupBy(batch, ({ topic }) => topic),
+            ([name, entries]) => ({
               name,
-              partitions: those.map(({ partition, offset }) => ({ partitionIndex: partition, offset })),
+              partitions: entries.map(({ partition, offset }) => ({ partitionIndex: partition, offset })),
             }),
           );
           const message = newDeleteRecordsRequest({ topics, timeoutMs: request.timeout });
-          const answer = await door.ask(target, api, message, request);
+          const response = await context.request(target, deleteRecordsApi, message, request);
           const found = new Map(
-            answer.message.topics.flatMap(({ name, partitions }) =>
+            response.message.topics.flatMap(({ name, partitions }) =>
               partitions.map(
                 (partition) => [partitionKey(name, partition.partitionIndex), partition] as const,
               ),
             ),
           );
-          return some.map(({ topic, partition }) => {
+          return batch.map(({ topic, partition }) => {
             const result = found.get(partitionKey(topic, partition));
             if (result?.errorCode === 0) return { value: { startOffset: result.lowWatermark } };
-            if (result?.errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION) return unknownTopic(door, topic);
+            if (result?.errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION) return unknownTopic(context, topic);
             return { errorCode: result?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR };
           });
         },
-        place: ({ topic, partition }) => ({ topic, partition }),
+        errorDetails: ({ topic, partition }) => ({ topic, partition }),
       },
       options,
     );

@@ -21,12 +21,12 @@ import {
 import type { RequestOptions, Target } from '../../cluster/cluster.ts';
 import { clientError } from '../../errors/kafka-error.ts';
 import type { AnyTopic } from '../../topic.ts';
-import { topicName, uuidOf } from '../core/arguments.ts';
-import { askEach, type Outcome } from '../core/ask-each.ts';
+import { topicName, requireUuid } from '../core/arguments.ts';
+import { executeBatch, type Outcome } from '../core/ask-each.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
+import type { AdminContext } from '../core/door.ts';
 import { oneOrMany, type OneOrMany } from '../core/results.ts';
-import { operationsOf, type AclOperation } from '../security/operations.ts';
+import { decodeOperations, type AclOperation } from '../security/operations.ts';
 
 /** A topic name, a topic object, or a topic ID in the 22-character form that Kafka's tools print. */
 export type TopicRef = string | AnyTopic | { readonly id: string };
@@ -64,37 +64,37 @@ export interface TopicDescription {
   readonly authorizedOperations?: readonly AclOperation[] | undefined;
 }
 
-const pagesApi = { request: describeTopicPartitionsRequest, response: describeTopicPartitionsResponse };
+const describeTopicPartitionsApi = { request: describeTopicPartitionsRequest, response: describeTopicPartitionsResponse };
 const metadataApi = { request: metadataRequest, response: metadataResponse };
-const METADATA_BY_ID = 12;
-const METADATA_WITH_OPERATIONS = 8;
-const DEFAULT_PAGE = 2_000;
+const METADATA_BY_ID_MIN_VERSION = 12;
+const METADATA_OPERATIONS_MIN_VERSION = 8;
+const DEFAULT_PAGE_SIZE = 2_000;
 
 export function describeTopics(
-  door: AdminDoor,
+  context: AdminContext,
 ): OneOrMany<TopicRef, TopicDescription, DescribeTopicsOptions, string> {
   return oneOrMany(async (topics, options = {}) => {
     const items = topics.map((topic) =>
       typeof topic === 'object' && 'id' in topic && !('name' in topic)
-        ? { text: uuidToString(uuidOf(topic.id, 'a topic id')), byId: true }
+        ? { text: uuidToString(requireUuid(topic.id, 'a topic id')), byId: true }
         : { text: topicName(topic as string | AnyTopic), byId: false },
     );
-    const results = await askEach(
-      door,
+    const results = await executeBatch(
+      context,
       {
-        what: 'describing topics',
+        description: 'describing topics',
         items,
         // Names and IDs need different APIs, so they go into separate requests.
-        send: async (target, some, request) => {
-          const names = some.filter((item) => !item.byId).map((item) => item.text);
-          const ids = some.filter((item) => item.byId).map((item) => item.text);
+        send: async (target, batch, request) => {
+          const names = batch.filter((item) => !item.byId).map((item) => item.text);
+          const ids = batch.filter((item) => item.byId).map((item) => item.text);
           const [named, identified] = await Promise.all([
-            byName(door, target, names, options, request),
-            describeById(door, target, ids, options, request),
+            describeByName(context, target, names, options, request),
+            describeById(context, target, ids, options, request),
           ]);
-          return some.map((item) => (item.byId ? identified : named).get(item.text) ?? unknown(door, item));
+          return batch.map((item) => (item.byId ? identified : named).get(item.text) ?? unknownTopicOutcome(context, item));
         },
-        place: (item) => (item.byId ? {} : { topic: item.text }),
+        errorDetails: (item) => (item.byId ? {} : { topic: item.text }),
       },
       options,
     );
@@ -102,14 +102,14 @@ export function describeTopics(
   });
 }
 
-function unknown(door: AdminDoor, item: { readonly text: string; readonly byId: boolean }): Outcome<never> {
+function unknownTopicOutcome(context: AdminContext, item: { readonly text: string; readonly byId: boolean }): Outcome<never> {
   return item.byId
     ? { errorCode: ErrorCode.UNKNOWN_TOPIC_ID }
-    : { errorCode: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, again: door.isNewTopic(item.text) };
+    : { errorCode: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, retry: context.isNewTopic(item.text) };
 }
 
-async function byName(
-  door: AdminDoor,
+async function describeByName(
+  context: AdminContext,
   target: Target,
   names: readonly string[],
   options: DescribeTopicsOptions,
@@ -117,10 +117,10 @@ async function byName(
 ): Promise<Map<string, Outcome<TopicDescription>>> {
   const found = new Map<string, Outcome<TopicDescription>>();
   if (names.length === 0) return found;
-  if ((await door.cluster.version(target, pagesApi, request)) === undefined) {
+  if ((await context.cluster.version(target, describeTopicPartitionsApi, request)) === undefined) {
     const topics = names.map((name) => newMetadataRequestTopic({ name }));
-    for (const topic of await metadata(door, target, topics, options, request)) {
-      if (topic.name !== null) found.set(topic.name, outcomeOfMetadata(door, topic, options));
+    for (const topic of await fetchMetadata(context, target, topics, options, request)) {
+      if (topic.name !== null) found.set(topic.name, metadataToOutcome(context, topic, options));
     }
     return found;
   }
@@ -129,18 +129,18 @@ async function byName(
   do {
     const message = newDescribeTopicPartitionsRequest({
       topics,
-      responsePartitionLimit: options.pageSize ?? DEFAULT_PAGE,
+      responsePartitionLimit: options.pageSize ?? DEFAULT_PAGE_SIZE,
       cursor,
     });
-    const { message: page } = await door.ask(target, pagesApi, message, request);
-    for (const topic of page.topics) addPage(door, found, topic, options);
-    cursor = following(cursor, page.nextCursor);
+    const { message: page } = await context.request(target, describeTopicPartitionsApi, message, request);
+    for (const topic of page.topics) addPage(context, found, topic, options);
+    cursor = advanceCursor(cursor, page.nextCursor);
   } while (cursor !== null);
   return found;
 }
 
 /** Returns the next cursor. Throws if it has not advanced, which would cause an infinite loop. */
-function following(
+function advanceCursor(
   before: DescribeTopicPartitionsRequestCursor | null,
   next: DescribeTopicPartitionsRequestCursor | null,
 ): DescribeTopicPartitionsRequestCursor | null {
@@ -160,15 +160,15 @@ function following(
 
 /** Merges one page into `found`. A topic may span several pages. */
 function addPage(
-  door: AdminDoor,
+  context: AdminContext,
   found: Map<string, Outcome<TopicDescription>>,
   topic: DescribeTopicPartitionsResponseTopic,
   options: DescribeTopicsOptions,
 ): void {
   const name = topic.name ?? '';
   if (topic.errorCode !== 0) {
-    const again = topic.errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION && door.isNewTopic(name);
-    found.set(name, { errorCode: topic.errorCode, again });
+    const retry = topic.errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION && context.isNewTopic(name);
+    found.set(name, { errorCode: topic.errorCode, retry });
     return;
   }
   const before = found.get(name);
@@ -184,11 +184,11 @@ function addPage(
   }));
   const all =
     before !== undefined && 'value' in before ? [...before.value.partitions, ...partitions] : partitions;
-  found.set(name, { value: described({ ...topic, name }, all, options) });
+  found.set(name, { value: toTopicDescription({ ...topic, name }, all, options) });
 }
 
 async function describeById(
-  door: AdminDoor,
+  context: AdminContext,
   target: Target,
   ids: readonly string[],
   options: DescribeTopicsOptions,
@@ -197,15 +197,15 @@ async function describeById(
   const found = new Map<string, Outcome<TopicDescription>>();
   if (ids.length === 0) return found;
   const topics = ids.map((id) => newMetadataRequestTopic({ topicId: uuidFromString(id), name: null }));
-  const byIds = { ...request, minVersion: METADATA_BY_ID };
-  for (const topic of await metadata(door, target, topics, options, byIds)) {
-    found.set(uuidToString(topic.topicId), outcomeOfMetadata(door, topic, options));
+  const byIds = { ...request, minVersion: METADATA_BY_ID_MIN_VERSION };
+  for (const topic of await fetchMetadata(context, target, topics, options, byIds)) {
+    found.set(uuidToString(topic.topicId), metadataToOutcome(context, topic, options));
   }
   return found;
 }
 
-async function metadata(
-  door: AdminDoor,
+async function fetchMetadata(
+  context: AdminContext,
   target: Target,
   topics: ReturnType<typeof newMetadataRequestTopic>[],
   options: DescribeTopicsOptions,
@@ -219,19 +219,19 @@ async function metadata(
   });
   // Before version 4, a Metadata request may auto-create the topic. All brokers since Kafka 2.1 support
   // version 7.
-  const minVersion = includeTopicAuthorizedOperations ? METADATA_WITH_OPERATIONS : 4;
-  return (await door.ask(target, metadataApi, message, { minVersion, ...request })).message.topics;
+  const minVersion = includeTopicAuthorizedOperations ? METADATA_OPERATIONS_MIN_VERSION : 4;
+  return (await context.request(target, metadataApi, message, { minVersion, ...request })).message.topics;
 }
 
-function outcomeOfMetadata(
-  door: AdminDoor,
+function metadataToOutcome(
+  context: AdminContext,
   topic: MetadataResponseTopic,
   options: DescribeTopicsOptions,
 ): Outcome<TopicDescription> {
   const name = topic.name ?? '';
   if (topic.errorCode !== 0) {
-    const again = topic.errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION && door.isNewTopic(name);
-    return { errorCode: topic.errorCode, again };
+    const retry = topic.errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION && context.isNewTopic(name);
+    return { errorCode: topic.errorCode, retry };
   }
   const partitions = topic.partitions.map((partition) => ({
     partition: partition.partitionIndex,
@@ -241,10 +241,10 @@ function outcomeOfMetadata(
     isr: partition.isrNodes,
     offline: partition.offlineReplicas,
   }));
-  return { value: described({ ...topic, name }, partitions, options) };
+  return { value: toTopicDescription({ ...topic, name }, partitions, options) };
 }
 
-function described(
+function toTopicDescription(
   topic: {
     readonly name: string;
     readonly topicId: Uint8Array;
@@ -261,7 +261,7 @@ function described(
     partitions: partitions.toSorted((a, b) => a.partition - b.partition),
     // Newer brokers return the operations even if they were not requested.
     ...(options.authorizedOperations === true
-      ? { authorizedOperations: operationsOf(topic.topicAuthorizedOperations) }
+      ? { authorizedOperations: decodeOperations(topic.topicAuthorizedOperations) }
       : {}),
   };
 }

@@ -6,7 +6,7 @@
 // - Undeclared configs are kept unless `removeOtherConfigs` is set.
 // - The plan is empty if the topic matches its declaration.
 
-import type { ConfigText } from './create-topics.ts';
+import type { ConfigValue } from './create-topics.ts';
 
 export interface DeclaredTopic {
   readonly topic: string;
@@ -14,7 +14,7 @@ export interface DeclaredTopic {
   readonly partitions?: number;
   readonly replicationFactor?: number;
   /** Topic configs. Null resets a config to its default. */
-  readonly configs?: Readonly<Record<string, ConfigText | null>>;
+  readonly configs?: Readonly<Record<string, ConfigValue | null>>;
   /** Resets all undeclared configs to their defaults. Defaults to false. */
   readonly removeOtherConfigs?: boolean;
   /** Deletes the topic if it exists. Defaults to false. */
@@ -52,7 +52,7 @@ export type TopicStep =
       readonly to: readonly number[];
     }
   /** The declaration cannot be satisfied. No step of the plan is executed in that case. */
-  | { readonly step: 'refused'; readonly topic: string; readonly why: string };
+  | { readonly step: 'rejected'; readonly topic: string; readonly reason: string };
 
 /** The current state of a topic. */
 export interface ExistingTopic {
@@ -67,14 +67,14 @@ export interface ExistingTopic {
  *
  * @param brokers the IDs of the brokers that can host replicas
  */
-export function topicPlan(
+export function planTopic(
   declared: DeclaredTopic,
   existing: ExistingTopic | undefined,
   brokers: readonly number[],
 ): TopicStep[] {
   const { topic } = declared;
   if (declared.absent === true) return existing === undefined ? [] : [{ step: 'delete', topic }];
-  if (existing === undefined) return [creation(declared)];
+  if (existing === undefined) return [createStep(declared)];
   return [
     ...partitionSteps(declared, existing),
     ...replicaSteps(declared, existing, brokers),
@@ -82,7 +82,7 @@ export function topicPlan(
   ];
 }
 
-function creation({ topic, partitions, replicationFactor, configs }: DeclaredTopic): TopicStep {
+function createStep({ topic, partitions, replicationFactor, configs }: DeclaredTopic): TopicStep {
   const set = Object.entries(configs ?? {}).flatMap(([name, value]) =>
     value === null ? [] : [[name, String(value)] as const],
   );
@@ -93,8 +93,8 @@ function partitionSteps({ topic, partitions }: DeclaredTopic, { replicas }: Exis
   const from = replicas.length;
   if (partitions === undefined || partitions === from) return [];
   if (partitions > from) return [{ step: 'add-partitions', topic, from, to: partitions }];
-  const why = `it has ${from} partitions, and the count cannot be reduced to ${partitions}. Declare ${from}, ` + 'or delete and recreate the topic';
-  return [{ step: 'refused', topic, why }];
+  const reason = `it has ${from} partitions, and the count cannot be reduced to ${partitions}. Declare ${from}, ` + 'or delete and recreate the topic';
+  return [{ step: 'rejected', topic, reason }];
 }
 
 function replicaSteps(
@@ -103,18 +103,18 @@ function replicaSteps(
   brokers: readonly number[],
 ): TopicStep[] {
   if (replicationFactor === undefined) return [];
-  const differing = replicas.some((own) => own.length !== replicationFactor);
+  const differing = replicas.some((current) => current.length !== replicationFactor);
   if (!differing) return [];
   if (replicationFactor > brokers.length) {
-    const why = `the replication factor ${replicationFactor} exceeds the number of brokers (${brokers.length})`;
-    return [{ step: 'refused', topic, why }];
+    const reason = `the replication factor ${replicationFactor} exceeds the number of brokers (${brokers.length})`;
+    return [{ step: 'rejected', topic, reason }];
   }
   const load = new Map(brokers.map((broker) => [broker, 0]));
-  for (const own of replicas) for (const broker of own) load.set(broker, (load.get(broker) ?? 0) + 1);
-  return replicas.flatMap((own, partition) => {
-    if (own.length === replicationFactor) return [];
-    const to = resized(own, replicationFactor, brokers, load);
-    return [{ step: 'reassign' as const, topic, partition, from: own, to }];
+  for (const current of replicas) for (const broker of current) load.set(broker, (load.get(broker) ?? 0) + 1);
+  return replicas.flatMap((current, partition) => {
+    if (current.length === replicationFactor) return [];
+    const to = resizeReplicas(current, replicationFactor, brokers, load);
+    return [{ step: 'reassign' as const, topic, partition, from: current, to }];
   });
 }
 
@@ -122,21 +122,21 @@ function replicaSteps(
  * Resizes a replica list. It keeps the first replicas, so the preferred leader stays, and adds the brokers
  * with the fewest replicas.
  */
-function resized(
-  own: readonly number[],
+function resizeReplicas(
+  current: readonly number[],
   count: number,
   brokers: readonly number[],
   load: Map<number, number>,
 ): number[] {
-  const to = own.slice(0, count);
-  for (const gone of own.slice(count)) load.set(gone, (load.get(gone) ?? 1) - 1);
+  const to = current.slice(0, count);
+  for (const removed of current.slice(count)) load.set(removed, (load.get(removed) ?? 1) - 1);
   while (to.length < count) {
     const candidates = brokers.filter((broker) => !to.includes(broker));
-    const least = candidates.reduce((best, broker) =>
+    const leastLoaded = candidates.reduce((best, broker) =>
       (load.get(broker) ?? 0) < (load.get(best) ?? 0) ? broker : best,
     );
-    load.set(least, (load.get(least) ?? 0) + 1);
-    to.push(least);
+    load.set(leastLoaded, (load.get(leastLoaded) ?? 0) + 1);
+    to.push(leastLoaded);
   }
   return to;
 }

@@ -4,12 +4,12 @@ import { isZeroUuid, uuidToString } from '@moldau/protocol';
 import type { TopicPartition } from '../../record.ts';
 import { topicName, type TopicName } from '../core/arguments.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
+import type { AdminContext } from '../core/door.ts';
 import type { OneOrMany, Results } from '../core/results.ts';
-import { addPartitions, type MorePartitions } from './add-partitions.ts';
+import { addPartitions, type NewPartitions } from './add-partitions.ts';
 import { applyTopics, type ApplyOptions } from './apply-topics.ts';
 import { createTopics, type CreatedTopic, type CreateTopicsOptions, type NewTopic } from './create-topics.ts';
-import { deleteRecords, type RecordsBefore } from './delete-records.ts';
+import { deleteRecords, type RecordsToDelete } from './delete-records.ts';
 import { deleteTopics } from './delete-topics.ts';
 import {
   describeTopics,
@@ -58,7 +58,7 @@ export interface TopicsAdmin {
    * Increases the partition count of topics. Fails with INVALID_PARTITIONS if the new total is not higher.
    */
   readonly addPartitions: OneOrMany<
-    MorePartitions,
+    NewPartitions,
     void,
     CallOptions & { readonly validateOnly?: boolean },
     string
@@ -70,7 +70,7 @@ export interface TopicsAdmin {
    * TOPIC_AUTHORIZATION_FAILED.
    */
   readonly deleteRecords: OneOrMany<
-    RecordsBefore,
+    RecordsToDelete,
     { readonly startOffset: number },
     CallOptions,
     TopicPartition
@@ -90,12 +90,12 @@ export interface TopicsAdmin {
   apply(declared: readonly DeclaredTopic[], options?: ApplyOptions): Promise<readonly TopicStep[]>;
 }
 
-export function topicsAdmin(door: AdminDoor): TopicsAdmin {
-  const describe = describeTopics(door);
-  const remove = deleteRecords(door);
+export function topicsAdmin(context: AdminContext): TopicsAdmin {
+  const describe = describeTopics(context);
+  const remove = deleteRecords(context);
   return {
     list: async ({ internal = false, ...call } = {}) => {
-      const topics = await door.cluster.allTopics(call);
+      const topics = await context.cluster.allTopics(call);
       return topics
         .filter((topic) => internal || !topic.internal)
         .map((topic) => ({
@@ -108,9 +108,9 @@ export function topicsAdmin(door: AdminDoor): TopicsAdmin {
         .sort((a, b) => (a.name < b.name ? -1 : 1));
     },
     describe,
-    create: createTopics(door),
-    delete: deleteTopics(door),
-    addPartitions: addPartitions(door),
+    create: createTopics(context),
+    delete: deleteTopics(context),
+    addPartitions: addPartitions(context),
     deleteRecords: remove,
     empty: async (topic, options) => {
       const { name, partitions } = await describe(topicName(topic), options);
@@ -119,6 +119,6 @@ export function topicsAdmin(door: AdminDoor): TopicsAdmin {
         options,
       );
     },
-    apply: (declared, options) => applyTopics(door, declared, options),
+    apply: (declared, options) => applyTopics(context, declared, options),
   };
 }

@@ -10,10 +10,10 @@ import {
 } from '@moldau/protocol/generated/write-txn-markers.ts';
 import { clientError } from '../../errors/kafka-error.ts';
 import type { TopicPartition } from '../../record.ts';
-import { askEach } from '../core/ask-each.ts';
+import { executeBatch } from '../core/ask-each.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
-import { toLeaders } from '../core/routes.ts';
+import type { AdminContext } from '../core/door.ts';
+import { routeToLeaders } from '../core/routes.ts';
 import { describeProducers } from './describe-producers.ts';
 
 /** Identifies a transaction by its start offset, or by the producer that `describeProducers` returned. */
@@ -23,19 +23,19 @@ export type TransactionToAbort = TopicPartition &
     | { readonly producerId: number; readonly producerEpoch: number; readonly coordinatorEpoch: number }
   );
 
-const api = { request: writeTxnMarkersRequest, response: writeTxnMarkersResponse };
+const writeTxnMarkersApi = { request: writeTxnMarkersRequest, response: writeTxnMarkersResponse };
 
 /**
  * @throws KafkaError INVALID_ARGUMENT (no transaction starts at that offset), INVALID_PRODUCER_EPOCH,
  *   TRANSACTION_COORDINATOR_FENCED or CLUSTER_AUTHORIZATION_FAILED
  */
 export async function abortTransaction(
-  door: AdminDoor,
-  given: TransactionToAbort,
+  context: AdminContext,
+  transaction: TransactionToAbort,
   options: CallOptions = {},
 ): Promise<void> {
-  const { topic, partition } = given;
-  const producer = 'startOffset' in given ? await producerAt(door, given, options) : given;
+  const { topic, partition } = transaction;
+  const producer = 'startOffset' in transaction ? await findProducerByStartOffset(context, transaction, options) : transaction;
   const marker = newWritableTxnMarker({
     producerId: producer.producerId,
     producerEpoch: producer.producerEpoch,
@@ -44,27 +44,27 @@ export async function abortTransaction(
     transactionResult: false,
     topics: [{ name: topic, partitionIndexes: [partition] }],
   });
-  const results = await askEach<TopicPartition, void>(
-    door,
+  const results = await executeBatch<TopicPartition, void>(
+    context,
     {
-      what: 'aborting a transaction',
+      description: 'aborting a transaction',
       items: [{ topic, partition }],
-      route: toLeaders(door, (item) => item),
+      route: routeToLeaders(context, (item) => item),
       send: async (target, _, request) => {
-        const answer = await door.ask(target, api, newWriteTxnMarkersRequest({ markers: [marker] }), request);
+        const response = await context.request(target, writeTxnMarkersApi, newWriteTxnMarkersRequest({ markers: [marker] }), request);
         const errorCode =
-          answer.message.markers[0]?.topics[0]?.partitions[0]?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
+          response.message.markers[0]?.topics[0]?.partitions[0]?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
         return [errorCode === 0 ? { value: undefined } : { errorCode }];
       },
-      place: (item) => item,
+      errorDetails: (item) => item,
     },
     options,
   );
   results.orThrow();
 }
 
-async function producerAt(
-  door: AdminDoor,
+async function findProducerByStartOffset(
+  context: AdminContext,
   { topic, partition, startOffset }: TopicPartition & { readonly startOffset: number },
   options: CallOptions,
 ): Promise<{
@@ -72,7 +72,7 @@ async function producerAt(
   readonly producerEpoch: number;
   readonly coordinatorEpoch: number;
 }> {
-  const producers = await describeProducers(door)({ topic, partition }, options);
+  const producers = await describeProducers(context)({ topic, partition }, options);
   const found = producers.find(({ transactionStart }) => transactionStart === startOffset);
   if (found !== undefined) return found;
   throw clientError('INVALID_ARGUMENT', `no open transaction starts at offset ${startOffset}`, { topic, partition });

@@ -7,12 +7,12 @@ import {
   newDescribeProducersRequest,
 } from '@moldau/protocol/generated/describe-producers.ts';
 import type { TopicPartition } from '../../record.ts';
-import { groupBy, integerFrom, partitionKey } from '../core/arguments.ts';
-import { askEach, type Route } from '../core/ask-each.ts';
+import { groupBy, requireInteger, partitionKey } from '../core/arguments.ts';
+import { executeBatch, type Route } from '../core/ask-each.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
+import type { AdminContext } from '../core/door.ts';
 import { oneOrMany, type OneOrMany } from '../core/results.ts';
-import { toLeaders, unknownTopic } from '../core/routes.ts';
+import { routeToLeaders, unknownTopic } from '../core/routes.ts';
 
 export interface ActiveProducer {
   readonly producerId: number;
@@ -26,7 +26,7 @@ export interface ActiveProducer {
   readonly transactionStart: number | undefined;
 }
 
-const api = { request: describeProducersRequest, response: describeProducersResponse };
+const describeProducersApi = { request: describeProducersRequest, response: describeProducersResponse };
 
 export interface DescribeProducersOptions extends CallOptions {
   /** The ID of the broker whose replica to query. Defaults to the leader. */
@@ -38,41 +38,41 @@ export interface DescribeProducersOptions extends CallOptions {
  * `broker` has no replica of the partition.
  */
 export function describeProducers(
-  door: AdminDoor,
+  context: AdminContext,
 ): OneOrMany<TopicPartition, readonly ActiveProducer[], DescribeProducersOptions> {
   return oneOrMany((partitions, options = {}) =>
-    askEach<TopicPartition, readonly ActiveProducer[]>(
-      door,
+    executeBatch<TopicPartition, readonly ActiveProducer[]>(
+      context,
       {
-        what: 'describing producers',
+        description: 'describing producers',
         items: partitions,
-        route: options.broker === undefined ? toLeaders(door, (item) => item) : toBroker(options.broker),
-        send: async (target, some, request) => {
+        route: options.broker === undefined ? routeToLeaders(context, (item) => item) : routeToBroker(options.broker),
+        send: async (target, batch, request) => {
           const topics = Array.from(
-            groupBy(some, ({ topic }) => topic),
-            ([name, those]) => ({
+            groupBy(batch, ({ topic }) => topic),
+            ([name, entries]) => ({
               name,
-              partitionIndexes: those.map(({ partition }) => partition),
+              partitionIndexes: entries.map(({ partition }) => partition),
             }),
           );
-          const answer = (await door.ask(target, api, newDescribeProducersRequest({ topics }), request))
+          const response = (await context.request(target, describeProducersApi, newDescribeProducersRequest({ topics }), request))
             .message;
           const found = new Map(
-            answer.topics.flatMap(({ name, partitions: answers }) =>
-              answers.map((one) => [partitionKey(name, one.partitionIndex), one] as const),
+            response.topics.flatMap(({ name, partitions: responses }) =>
+              responses.map((entry) => [partitionKey(name, entry.partitionIndex), entry] as const),
             ),
           );
-          return some.map(({ topic, partition }) => {
-            const one = found.get(partitionKey(topic, partition));
-            if (one?.errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION) return unknownTopic(door, topic);
-            if (one?.errorCode !== 0) {
-              const errorCode = one?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
+          return batch.map(({ topic, partition }) => {
+            const entry = found.get(partitionKey(topic, partition));
+            if (entry?.errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION) return unknownTopic(context, topic);
+            if (entry?.errorCode !== 0) {
+              const errorCode = entry?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
               // Do not retry if the caller chose the broker, because no other replica may be substituted.
-              const again = options.broker === undefined ? false : 'never';
-              return { errorCode, message: one?.errorMessage ?? null, again };
+              const retry = options.broker === undefined ? false : 'never';
+              return { errorCode, message: entry?.errorMessage ?? null, retry };
             }
             return {
-              value: one.activeProducers.map((producer) => ({
+              value: entry.activeProducers.map((producer) => ({
                 producerId: producer.producerId,
                 producerEpoch: producer.producerEpoch,
                 lastSequence: producer.lastSequence,
@@ -84,14 +84,14 @@ export function describeProducers(
             };
           });
         },
-        place: ({ topic, partition }) => ({ topic, partition }),
+        errorDetails: ({ topic, partition }) => ({ topic, partition }),
       },
       options,
     ),
   );
 }
 
-function toBroker(broker: number): (items: readonly TopicPartition[]) => Promise<Route[]> {
-  const target = integerFrom(broker, 0, '`broker`');
+function routeToBroker(broker: number): (items: readonly TopicPartition[]) => Promise<Route[]> {
+  const target = requireInteger(broker, 0, '`broker`');
   return (items) => Promise.resolve(items.map(() => ({ target })));
 }

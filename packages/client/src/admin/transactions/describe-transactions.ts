@@ -7,12 +7,12 @@ import {
   newDescribeTransactionsRequest,
 } from '@moldau/protocol/generated/describe-transactions.ts';
 import type { TopicPartition } from '../../record.ts';
-import { nonEmpty } from '../core/arguments.ts';
-import { askEach } from '../core/ask-each.ts';
+import { requireNonEmpty } from '../core/arguments.ts';
+import { executeBatch } from '../core/ask-each.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
+import type { AdminContext } from '../core/door.ts';
 import { oneOrMany, type OneOrMany } from '../core/results.ts';
-import { toCoordinators } from '../core/routes.ts';
+import { routeToCoordinators } from '../core/routes.ts';
 
 export interface TransactionDescription {
   readonly transactionalId: string;
@@ -27,27 +27,27 @@ export interface TransactionDescription {
   readonly partitions: readonly TopicPartition[];
 }
 
-const api = { request: describeTransactionsRequest, response: describeTransactionsResponse };
+const describeTransactionsApi = { request: describeTransactionsRequest, response: describeTransactionsResponse };
 
 /** Per-ID errors: TRANSACTIONAL_ID_NOT_FOUND, TRANSACTIONAL_ID_AUTHORIZATION_FAILED. */
 export function describeTransactions(
-  door: AdminDoor,
+  context: AdminContext,
 ): OneOrMany<string, TransactionDescription, CallOptions> {
   return oneOrMany((ids, options = {}) =>
-    askEach<string, TransactionDescription>(
-      door,
+    executeBatch<string, TransactionDescription>(
+      context,
       {
-        what: 'describing transactions',
-        items: ids.map((id) => nonEmpty(id, 'a transactional id')),
-        route: toCoordinators(door, 'transaction', (id) => id),
-        moved: (id, errorCode) => {
-          if (errorCode === ErrorCode.NOT_COORDINATOR) door.cluster.coordinatorMoved('transaction', id);
+        description: 'describing transactions',
+        items: ids.map((id) => requireNonEmpty(id, 'a transactional id')),
+        route: routeToCoordinators(context, 'transaction', (id) => id),
+        onRetry: (id, errorCode) => {
+          if (errorCode === ErrorCode.NOT_COORDINATOR) context.cluster.invalidateCoordinator('transaction', id);
         },
-        send: async (target, some, request) => {
-          const message = newDescribeTransactionsRequest({ transactionalIds: [...some] });
-          const answer = (await door.ask(target, api, message, request)).message;
-          return some.map((id) => {
-            const found = answer.transactionStates.find(({ transactionalId }) => transactionalId === id);
+        send: async (target, batch, request) => {
+          const message = newDescribeTransactionsRequest({ transactionalIds: [...batch] });
+          const response = (await context.request(target, describeTransactionsApi, message, request)).message;
+          return batch.map((id) => {
+            const found = response.transactionStates.find(({ transactionalId }) => transactionalId === id);
             if (found?.errorCode !== 0)
               return { errorCode: found?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR };
             return {
@@ -65,7 +65,7 @@ export function describeTransactions(
             };
           });
         },
-        place: (id) => ({ hint: `Transactional id: ${id}.` }),
+        errorDetails: (id) => ({ hint: `Transactional id: ${id}.` }),
       },
       options,
     ),

@@ -8,12 +8,12 @@ import {
   initProducerIdResponse,
   newInitProducerIdRequest,
 } from '@moldau/protocol/generated/init-producer-id.ts';
-import { nonEmpty } from '../core/arguments.ts';
-import { askEach } from '../core/ask-each.ts';
+import { requireNonEmpty } from '../core/arguments.ts';
+import { executeBatch } from '../core/ask-each.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
+import type { AdminContext } from '../core/door.ts';
 import { oneOrMany, type OneOrMany } from '../core/results.ts';
-import { toCoordinators } from '../core/routes.ts';
+import { routeToCoordinators } from '../core/routes.ts';
 
 /** The new producer ID and epoch of a transactional ID. Producers with an earlier epoch are fenced. */
 export interface FencedProducer {
@@ -21,42 +21,42 @@ export interface FencedProducer {
   readonly producerEpoch: number;
 }
 
-const api = { request: initProducerIdRequest, response: initProducerIdResponse };
+const initProducerIdApi = { request: initProducerIdRequest, response: initProducerIdResponse };
 /** The transaction timeout to register until the next producer sets its own. Matches the Java default. */
-const TRANSACTION_TIMEOUT = 60_000;
+const TRANSACTION_TIMEOUT_MS = 60_000;
 /** The last stable version of the API. */
-const STABLE = 5;
+const INIT_PRODUCER_ID_MAX_VERSION = 5;
 
 /**
  * Per-ID errors: TRANSACTIONAL_ID_AUTHORIZATION_FAILED, and CONCURRENT_TRANSACTIONS if the abort does not
  * finish within the timeout.
  */
-export function fenceProducers(door: AdminDoor): OneOrMany<string, FencedProducer, CallOptions> {
+export function fenceProducers(context: AdminContext): OneOrMany<string, FencedProducer, CallOptions> {
   return oneOrMany((ids, options = {}) =>
-    askEach<string, FencedProducer>(
-      door,
+    executeBatch<string, FencedProducer>(
+      context,
       {
-        what: 'fencing producers',
-        items: ids.map((id) => nonEmpty(id, 'a transactional id')),
-        route: toCoordinators(door, 'transaction', (id) => id),
-        moved: (id, errorCode) => {
-          if (errorCode === ErrorCode.NOT_COORDINATOR) door.cluster.coordinatorMoved('transaction', id);
+        description: 'fencing producers',
+        items: ids.map((id) => requireNonEmpty(id, 'a transactional id')),
+        route: routeToCoordinators(context, 'transaction', (id) => id),
+        onRetry: (id, errorCode) => {
+          if (errorCode === ErrorCode.NOT_COORDINATOR) context.cluster.invalidateCoordinator('transaction', id);
         },
         // Each request covers one transactional ID.
-        send: (target, some, request) =>
+        send: (target, batch, request) =>
           Promise.all(
-            some.map(async (transactionalId) => {
+            batch.map(async (transactionalId) => {
               const message = newInitProducerIdRequest({
                 transactionalId,
-                transactionTimeoutMs: TRANSACTION_TIMEOUT,
+                transactionTimeoutMs: TRANSACTION_TIMEOUT_MS,
               });
-              const answer = (await door.ask(target, api, message, { ...request, maxVersion: STABLE }))
+              const response = (await context.request(target, initProducerIdApi, message, { ...request, maxVersion: INIT_PRODUCER_ID_MAX_VERSION }))
                 .message;
-              if (answer.errorCode !== 0) return { errorCode: answer.errorCode };
-              return { value: { producerId: answer.producerId, producerEpoch: answer.producerEpoch } };
+              if (response.errorCode !== 0) return { errorCode: response.errorCode };
+              return { value: { producerId: response.producerId, producerEpoch: response.producerEpoch } };
             }),
           ),
-        place: (id) => ({ hint: `Transactional id: ${id}.` }),
+        errorDetails: (id) => ({ hint: `Transactional id: ${id}.` }),
       },
       options,
     ),

@@ -4,7 +4,7 @@
 import type { TopicPartition } from '../../record.ts';
 import { partitionKey } from '../core/arguments.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
+import type { AdminContext } from '../core/door.ts';
 import { describeProducers, type ActiveProducer } from './describe-producers.ts';
 import { describeTransactions } from './describe-transactions.ts';
 import { listTransactions } from './list-transactions.ts';
@@ -28,41 +28,41 @@ export interface FindHangingOptions extends CallOptions {
   readonly olderThan?: number;
 }
 
-const DEFAULT_AGE = 20 * 60_000;
+const DEFAULT_HANGING_AGE_MS = 20 * 60_000;
 
 export async function findHanging(
-  door: AdminDoor,
+  context: AdminContext,
   options: FindHangingOptions = {},
 ): Promise<readonly HangingTransaction[]> {
-  const { topics, olderThan = DEFAULT_AGE, ...call } = options;
+  const { topics, olderThan = DEFAULT_HANGING_AGE_MS, ...call } = options;
   const known =
     topics === undefined
-      ? await door.cluster.allTopics(call)
-      : [...(await door.cluster.topics(topics, call)).values()];
-  const partitions = known.flatMap(({ name, partitions: own }) =>
-    own.map(({ partition }) => ({ topic: name, partition })),
+      ? await context.cluster.allTopics(call)
+      : [...(await context.cluster.topics(topics, call)).values()];
+  const partitions = known.flatMap(({ name, partitions: topicPartitions }) =>
+    topicPartitions.map(({ partition }) => ({ topic: name, partition })),
   );
-  const before = door.cluster.clock.now() - olderThan;
+  const cutoff = context.cluster.clock.now() - olderThan;
   const open: HangingTransaction[] = [];
-  for (const { item, value } of await describeProducers(door)(partitions, call)) {
+  for (const { item, value } of await describeProducers(context)(partitions, call)) {
     for (const producer of value ?? []) {
-      if (producer.transactionStart !== undefined && producer.lastTimestamp < before) {
-        open.push(hanging(item, producer, producer.transactionStart));
+      if (producer.transactionStart !== undefined && producer.lastTimestamp < cutoff) {
+        open.push(toHangingTransaction(item, producer, producer.transactionStart));
       }
     }
   }
   if (open.length === 0) return [];
-  const listed = await listTransactions(door, {
+  const listed = await listTransactions(context, {
     ...call,
     producerIds: [...new Set(open.map(({ producerId }) => producerId))],
   });
-  const described = await describeTransactions(door)(
+  const described = await describeTransactions(context)(
     listed.map(({ transactionalId }) => transactionalId),
     call,
   );
   const expected = new Set(
-    described.values.flatMap(({ producerId, partitions: own }) =>
-      own.map(({ topic, partition }) => `${producerId} ${partitionKey(topic, partition)}`),
+    described.values.flatMap(({ producerId, partitions: topicPartitions }) =>
+      topicPartitions.map(({ topic, partition }) => `${producerId} ${partitionKey(topic, partition)}`),
     ),
   );
   return open.filter(
@@ -70,7 +70,7 @@ export async function findHanging(
   );
 }
 
-function hanging(where: TopicPartition, producer: ActiveProducer, startOffset: number): HangingTransaction {
+function toHangingTransaction(partition: TopicPartition, producer: ActiveProducer, startOffset: number): HangingTransaction {
   const { producerId, producerEpoch, coordinatorEpoch, lastTimestamp } = producer;
-  return { ...where, producerId, producerEpoch, coordinatorEpoch, startOffset, lastTimestamp };
+  return { ...partition, producerId, producerEpoch, coordinatorEpoch, startOffset, lastTimestamp };
 }

@@ -10,8 +10,8 @@ import {
 } from '@moldau/protocol/generated/list-transactions.ts';
 import { clientError } from '../../errors/kafka-error.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminDoor } from '../core/door.ts';
-import { askBrokers, brokerIds } from '../core/every-broker.ts';
+import type { AdminContext } from '../core/door.ts';
+import { executeOnBrokers, fetchBrokerIds } from '../core/every-broker.ts';
 
 export interface ListedTransaction {
   readonly transactionalId: string;
@@ -34,29 +34,29 @@ export interface ListTransactionsOptions extends CallOptions {
   readonly pattern?: string;
 }
 
-const api = { request: listTransactionsRequest, response: listTransactionsResponse };
-const WITH_DURATION = 1;
-const WITH_PATTERN = 2;
+const listTransactionsApi = { request: listTransactionsRequest, response: listTransactionsResponse };
+const DURATION_FILTER_MIN_VERSION = 1;
+const PATTERN_FILTER_MIN_VERSION = 2;
 
 /**
  * @throws KafkaError INVALID_ARGUMENT (unknown state), INVALID_REGULAR_EXPRESSION, or the error of a broker
  *   that did not respond in time
  */
 export async function listTransactions(
-  door: AdminDoor,
+  context: AdminContext,
   options: ListTransactionsOptions = {},
 ): Promise<readonly ListedTransaction[]> {
-  const what = 'listing transactions';
+  const description = 'listing transactions';
   const minVersion =
     options.pattern !== undefined
-      ? WITH_PATTERN
+      ? PATTERN_FILTER_MIN_VERSION
       : options.runningLongerThan !== undefined
-        ? WITH_DURATION
+        ? DURATION_FILTER_MIN_VERSION
         : 0;
-  const results = await askBrokers(
-    door,
-    what,
-    await brokerIds(door, what, options),
+  const results = await executeOnBrokers(
+    context,
+    description,
+    await fetchBrokerIds(context, description, options),
     async (broker, request) => {
       const message = newListTransactionsRequest({
         stateFilters: [...(options.states ?? [])],
@@ -64,16 +64,16 @@ export async function listTransactions(
         ...(options.runningLongerThan === undefined ? {} : { durationFilter: options.runningLongerThan }),
         ...(options.pattern === undefined ? {} : { transactionalIdPattern: options.pattern }),
       });
-      const answer = (await door.ask(broker, api, message, { ...request, minVersion })).message;
-      if (answer.errorCode !== 0) return { errorCode: answer.errorCode };
-      if (answer.unknownStateFilters.length > 0) {
+      const response = (await context.request(broker, listTransactionsApi, message, { ...request, minVersion })).message;
+      if (response.errorCode !== 0) return { errorCode: response.errorCode };
+      if (response.unknownStateFilters.length > 0) {
         throw clientError(
           'INVALID_ARGUMENT',
-          `unknown transaction states: ${answer.unknownStateFilters.join(', ')}`,
+          `unknown transaction states: ${response.unknownStateFilters.join(', ')}`,
         );
       }
       return {
-        value: answer.transactionStates.map(({ transactionalId, producerId, transactionState }) => ({
+        value: response.transactionStates.map(({ transactionalId, producerId, transactionState }) => ({
           transactionalId,
           producerId,
           state: transactionState,

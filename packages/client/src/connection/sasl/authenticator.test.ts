@@ -23,7 +23,7 @@ import {
   saslHandshakeResponse,
 } from '@moldau/protocol/generated/sasl-handshake.ts';
 
-import { inEachWorld, ScriptedBroker, type World } from '../../testing/scripted-broker.ts';
+import { forEachSeed, ScriptedBroker, type Simulation } from '../../testing/scripted-broker.ts';
 import type { KafkaError } from '../../errors/kafka-error.ts';
 import { openConnection } from '../connect.ts';
 import type { KafkaConnection } from '../kafka-connection.ts';
@@ -37,40 +37,40 @@ const AUTHENTICATE = { request: saslAuthenticateRequest, response: saslAuthentic
 const ADDRESS = { host: 'broker', port: 9093 };
 const PLAIN: SaslOptions = { mechanism: 'PLAIN', username: 'alice', password: 'secret' };
 
-interface Story {
-  readonly world: World;
+interface Scenario {
+  readonly simulation: Simulation;
   readonly broker: ScriptedBroker;
   /** The payload of each SaslAuthenticate request. */
-  readonly said: string[];
+  readonly payloads: string[];
   readonly open: (sasl: SaslOptions) => Promise<KafkaConnection>;
 }
 
-function story(name: string, body: (story: Story) => Promise<void>): void {
+function scenario(name: string, body: (scenario: Scenario) => Promise<void>): void {
   void it(name, () =>
-    inEachWorld(async (world) => {
-      const said: string[] = [];
-      const broker = await new ScriptedBroker(world, ADDRESS)
+    forEachSeed(async (simulation) => {
+      const payloads: string[] = [];
+      const broker = await new ScriptedBroker(simulation, ADDRESS)
         .on(HEARTBEAT, () => newHeartbeatResponse())
         .on(HANDSHAKE, () => newSaslHandshakeResponse())
         .on(AUTHENTICATE, ({ authBytes }) => {
-          said.push(Buffer.from(authBytes).toString());
+          payloads.push(Buffer.from(authBytes).toString());
           return newSaslAuthenticateResponse({ sessionLifetimeMs: 10_000 });
         })
         .listen();
-      const { clock, random } = world.scheduler;
+      const { clock, random } = simulation.scheduler;
       const authenticators = new Map<SaslOptions, Authenticator>();
       // A client shares one authenticator among all its connections.
-      const authenticatorOf = (sasl: SaslOptions): Authenticator => {
+      const getAuthenticator = (sasl: SaslOptions): Authenticator => {
         const known = authenticators.get(sasl) ?? new Authenticator(sasl, clock, random, 500);
         authenticators.set(sasl, known);
         return known;
       };
       const open = (sasl: SaslOptions): Promise<KafkaConnection> =>
         openConnection({
-          network: world.network.host('client'),
+          network: simulation.network.host('client'),
           clock,
           random,
-          authenticator: authenticatorOf(sasl),
+          authenticator: getAuthenticator(sasl),
           closed: new AbortController().signal,
           clientId: 'test',
           ...ADDRESS,
@@ -81,12 +81,12 @@ function story(name: string, body: (story: Story) => Promise<void>): void {
           maxInFlight: 100,
           idleTimeout: 600_000,
         });
-      await body({ world, broker, said, open });
+      await body({ simulation, broker, payloads, open });
     }),
   );
 }
 
-function beat({ scheduler: { clock } }: World, connection: KafkaConnection): Promise<unknown> {
+function sendHeartbeat({ scheduler: { clock } }: Simulation, connection: KafkaConnection): Promise<unknown> {
   return new Promise((resolve, reject) => {
     const message = newHeartbeatRequest();
     const deadline = clock.monotonic() + 1_000;
@@ -106,44 +106,44 @@ function beat({ scheduler: { clock } }: World, connection: KafkaConnection): Pro
 }
 
 describe('authentication', () => {
-  story(
+  scenario(
     'is repeated before the session expires, and blocks only new requests (KIP-368)',
-    async ({ world, broker, said, open }) => {
+    async ({ simulation, broker, payloads, open }) => {
       const connection = await open(PLAIN);
-      assert.deepEqual(said, ['\0alice\0secret']);
-      const kept: (() => void)[] = [];
+      assert.deepEqual(payloads, ['\0alice\0secret']);
+      const retained: (() => void)[] = [];
       broker.on<SaslAuthenticateRequest, SaslAuthenticateResponse>(AUTHENTICATE, (_, __, reply) => {
-        kept.push(() => reply(newSaslAuthenticateResponse({ sessionLifetimeMs: 0 })));
+        retained.push(() => reply(newSaslAuthenticateResponse({ sessionLifetimeMs: 0 })));
         return undefined;
       });
-      await world.sleep(8_400);
-      assert.equal(kept.length, 0, 'not before 85% of the session lifetime');
-      const beats: Promise<unknown>[] = [];
-      while (kept.length === 0) {
-        beats.push(beat(world, connection));
-        await world.sleep(20);
+      await simulation.sleep(8_400);
+      assert.equal(retained.length, 0, 'not before 85% of the session lifetime');
+      const heartbeats: Promise<unknown>[] = [];
+      while (retained.length === 0) {
+        heartbeats.push(sendHeartbeat(simulation, connection));
+        await simulation.sleep(20);
       }
-      const came = broker.asked.filter((api) => api === 'Heartbeat').length;
-      beats.push(beat(world, connection));
-      await world.sleep(100);
-      assert.equal(broker.asked.filter((api) => api === 'Heartbeat').length, came, 'new requests are queued');
-      kept[0]!();
-      await Promise.all(beats);
+      const heartbeatCount = broker.requestedApis.filter((api) => api === 'Heartbeat').length;
+      heartbeats.push(sendHeartbeat(simulation, connection));
+      await simulation.sleep(100);
+      assert.equal(broker.requestedApis.filter((api) => api === 'Heartbeat').length, heartbeatCount, 'new requests are queued');
+      retained[0]!();
+      await Promise.all(heartbeats);
       assert.equal(broker.accepted, 1);
     },
   );
 
-  story('closes the connection if reauthentication fails', async ({ world, broker, open }) => {
+  scenario('closes the connection if reauthentication fails', async ({ simulation, broker, open }) => {
     const connection = await open(PLAIN);
     broker.on(AUTHENTICATE, () =>
       newSaslAuthenticateResponse({ errorCode: ErrorCode.SASL_AUTHENTICATION_FAILED }),
     );
-    await world.sleep(9_600);
+    await simulation.sleep(9_600);
     assert.equal(connection.open, false);
-    await assert.rejects(beat(world, connection), { code: 'SASL_AUTHENTICATION_FAILED', retriable: false });
+    await assert.rejects(sendHeartbeat(simulation, connection), { code: 'SASL_AUTHENTICATION_FAILED', retriable: false });
   });
 
-  story('lists the broker\'s mechanisms if the configured one is unsupported', async ({ world, broker, open }) => {
+  scenario('lists the broker\'s mechanisms if the configured one is unsupported', async ({ simulation, broker, open }) => {
     broker.on(HANDSHAKE, () =>
       newSaslHandshakeResponse({
         errorCode: ErrorCode.UNSUPPORTED_SASL_MECHANISM,
@@ -155,11 +155,11 @@ describe('authentication', () => {
       retriable: false,
       message: /does not offer PLAIN; it offers SCRAM-SHA-512.*Set `sasl.mechanism`/,
     });
-    await world.sleep(20);
+    await simulation.sleep(20);
     assert.equal(broker.connections.size, 0);
   });
 
-  story('never includes the password in an error', async ({ broker, open }) => {
+  scenario('never includes the password in an error', async ({ broker, open }) => {
     broker.on(AUTHENTICATE, () =>
       newSaslAuthenticateResponse({
         errorCode: ErrorCode.SASL_AUTHENTICATION_FAILED,
@@ -173,21 +173,21 @@ describe('authentication', () => {
     });
   });
 
-  story('requests a new token when the cached one is about to expire', async ({ world, said, open }) => {
-    let asked = 0;
+  scenario('requests a new token when the cached one is about to expire', async ({ simulation, payloads, open }) => {
+    let requested = 0;
     const token = (): OauthToken => ({
-      value: `token-${++asked}`,
-      expiresAt: world.scheduler.clock.now() + 90_000,
+      value: `token-${++requested}`,
+      expiresAt: simulation.scheduler.clock.now() + 90_000,
       extensions: { logicalCluster: 'lkc-1' },
     });
     const sasl: SaslOptions = { mechanism: 'OAUTHBEARER', token };
     await open(sasl);
-    await world.sleep(60_000);
-    assert.equal(said[0], 'n,,\u0001auth=Bearer token-1\u0001logicalCluster=lkc-1\u0001\u0001');
-    assert.equal(new Set(said).size, 2, 'a token is reused until it nears expiry');
+    await simulation.sleep(60_000);
+    assert.equal(payloads[0], 'n,,\u0001auth=Bearer token-1\u0001logicalCluster=lkc-1\u0001\u0001');
+    assert.equal(new Set(payloads).size, 2, 'a token is reused until it nears expiry');
   });
 
-  story('fails with a retriable error if the token callback throws', async ({ open }) => {
+  scenario('fails with a retriable error if the token callback throws', async ({ open }) => {
     const token = (): OauthToken => {
       throw new Error('the identity provider is down');
     };
@@ -198,84 +198,84 @@ describe('authentication', () => {
     });
   });
 
-  story(
+  scenario(
     'times out a hung token callback without blocking later connections',
-    async ({ world, open }) => {
+    async ({ simulation, open }) => {
       let calls = 0;
       const token = (): Promise<OauthToken> =>
         ++calls === 1 ? new Promise(() => {}) : Promise.resolve({ value: 'token' });
       const sasl: SaslOptions = { mechanism: 'OAUTHBEARER', token };
-      const late = {
+      const expectedError = {
         code: 'CONNECTION_FAILED',
         retriable: true,
         message: /OAUTHBEARER token callback did not settle within 500 ms.*`sasl\.token` function/,
       };
-      await Promise.all([assert.rejects(open(sasl), late), assert.rejects(open(sasl), late)]);
-      await world.sleep(500);
+      await Promise.all([assert.rejects(open(sasl), expectedError), assert.rejects(open(sasl), expectedError)]);
+      await simulation.sleep(500);
       assert.equal((await open(sasl)).open, true);
       assert.equal(calls, 2);
     },
   );
 
-  story(
+  scenario(
     'closes the connection if the token callback hangs during reauthentication',
-    async ({ world, open }) => {
+    async ({ simulation, open }) => {
       let calls = 0;
       const token = (): Promise<OauthToken> =>
         ++calls === 2 ? new Promise(() => {}) : Promise.resolve({ value: 'token' });
       const connection = await open({ mechanism: 'OAUTHBEARER', token });
-      await world.sleep(8_000);
+      await simulation.sleep(8_000);
       assert.equal(connection.open, true);
-      await world.sleep(2_100);
+      await simulation.sleep(2_100);
       assert.equal(calls, 2);
       assert.equal(connection.open, false);
     },
   );
 
-  story(
+  scenario(
     'caches a token that arrives after the timeout',
-    async ({ world, open }) => {
+    async ({ simulation, open }) => {
       let calls = 0;
-      let give: (token: OauthToken) => void = () => {};
+      let resolveToken: (token: OauthToken) => void = () => {};
       const token = (): Promise<OauthToken> => {
         calls++;
-        return new Promise((resolve) => (give = resolve));
+        return new Promise((resolve) => (resolveToken = resolve));
       };
       const sasl: SaslOptions = { mechanism: 'OAUTHBEARER', token };
       await assert.rejects(open(sasl), { code: 'CONNECTION_FAILED' });
-      give({ value: 'token', expiresAt: world.scheduler.clock.now() + 600_000 });
-      await world.sleep(1);
+      resolveToken({ value: 'token', expiresAt: simulation.scheduler.clock.now() + 600_000 });
+      await simulation.sleep(1);
       assert.equal((await open(sasl)).open, true);
       assert.equal(calls, 1);
     },
   );
 
-  story(
+  scenario(
     'relays the messages of a custom mechanism',
-    async ({ broker, said, open }) => {
-      const heard: string[] = [];
+    async ({ broker, payloads, open }) => {
+      const received: string[] = [];
       broker.on<SaslAuthenticateRequest, SaslAuthenticateResponse>(AUTHENTICATE, ({ authBytes }) => {
-        said.push(Buffer.from(authBytes).toString());
-        return newSaslAuthenticateResponse({ authBytes: Buffer.from(`answer ${said.length}`) });
+        payloads.push(Buffer.from(authBytes).toString());
+        return newSaslAuthenticateResponse({ authBytes: Buffer.from(`answer ${payloads.length}`) });
       });
       const connection = await open({
         mechanism: 'SIMON',
         exchange: async (where) => ({
           first: () => Buffer.from(`hello ${where}`),
           next: async (challenge) => {
-            heard.push(Buffer.from(challenge).toString());
-            return heard.length === 1 ? Buffer.from('and good bye') : undefined;
+            received.push(Buffer.from(challenge).toString());
+            return received.length === 1 ? Buffer.from('and good bye') : undefined;
           },
         }),
       });
       assert.equal(connection.open, true);
-      assert.deepEqual(said, ['hello broker:9093', 'and good bye']);
-      assert.deepEqual(heard, ['answer 1', 'answer 2']);
+      assert.deepEqual(payloads, ['hello broker:9093', 'and good bye']);
+      assert.deepEqual(received, ['answer 1', 'answer 2']);
     },
   );
 
-  story('fails permanently if a custom mechanism throws', async ({ open }) => {
-    const login = (where: 'exchange' | 'first' | 'next'): SaslOptions => {
+  scenario('fails permanently if a custom mechanism throws', async ({ open }) => {
+    const createOptions = (where: 'exchange' | 'first' | 'next'): SaslOptions => {
       const fail = (at: string): void => {
         if (at === where) throw new Error(`no ${at}`);
       };
@@ -293,7 +293,7 @@ describe('authentication', () => {
       };
     };
     for (const where of ['exchange', 'first', 'next'] as const) {
-      await assert.rejects(open(login(where)), (error: KafkaError) => {
+      await assert.rejects(open(createOptions(where)), (error: KafkaError) => {
         assert.equal(error.code, 'SASL_AUTHENTICATION_FAILED');
         assert.equal(error.retriable, false);
         assert.match(error.message, new RegExp(`SIMON.*no ${where}`));
@@ -302,14 +302,14 @@ describe('authentication', () => {
     }
   });
 
-  story('rejects invalid options synchronously', async ({ open }) => {
-    const refused = (sasl: object): void => {
+  scenario('rejects invalid options synchronously', async ({ open }) => {
+    const assertRejected = (sasl: object): void => {
       assert.throws(() => open(sasl as SaslOptions), { code: 'INVALID_ARGUMENT' });
     };
-    refused({ mechanism: 'plain', username: 'a', password: 'b' });
-    refused({ mechanism: 'PLAIN', username: 'a' });
-    refused({ mechanism: 'OAUTHBEARER' });
-    refused({ mechanism: 'SIMON', exchange: 'x' });
+    assertRejected({ mechanism: 'plain', username: 'a', password: 'b' });
+    assertRejected({ mechanism: 'PLAIN', username: 'a' });
+    assertRejected({ mechanism: 'OAUTHBEARER' });
+    assertRejected({ mechanism: 'SIMON', exchange: 'x' });
     await Promise.resolve();
   });
 });

@@ -19,18 +19,18 @@ import {
 import type { Clock, Random } from '@moldau/runtime';
 
 import { brokerError, clientError, type KafkaError } from '../../errors/kafka-error.ts';
-import { exchange } from '../exchange.ts';
+import { sendControlRequest } from '../exchange.ts';
 import type { KafkaConnection } from '../kafka-connection.ts';
 import { oauthBearer } from './oauth-bearer.ts';
 import { plain } from './plain.ts';
 import type { SaslExchange } from './sasl-exchange.ts';
-import type { CustomLogin, OauthToken, SaslOptions } from './sasl-options.ts';
-import { SaltedPasswords, scram } from './scram.ts';
+import type { SaslCustomOptions, OauthToken, SaslOptions } from './sasl-options.ts';
+import { SaltedPasswordCache, scram } from './scram.ts';
 
 /** No known mechanism needs more round trips. */
 const MAX_MESSAGES = 5;
 /** A token is refreshed when it expires within this many ms. */
-const TOKEN_MARGIN = 60_000;
+const TOKEN_REFRESH_MARGIN_MS = 60_000;
 const MECHANISMS: readonly string[] = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'OAUTHBEARER'];
 
 export class Authenticator {
@@ -38,9 +38,9 @@ export class Authenticator {
   readonly #clock: Clock;
   readonly #random: Random;
   readonly #tokenTimeout: number;
-  readonly #passwords = new SaltedPasswords();
+  readonly #passwords = new SaltedPasswordCache();
   #token: OauthToken | undefined;
-  #asking: Promise<OauthToken> | undefined;
+  #tokenRequest: Promise<OauthToken> | undefined;
 
   /**
    * @param tokenTimeout timeout of the token callback, in ms
@@ -56,8 +56,8 @@ export class Authenticator {
   }
 
   /** The timeout error to report while the token callback is pending, otherwise undefined. */
-  get lateToken(): KafkaError | undefined {
-    return this.#asking === undefined ? undefined : lateToken(this.#tokenTimeout);
+  get tokenTimeoutError(): KafkaError | undefined {
+    return this.#tokenRequest === undefined ? undefined : tokenTimeoutError(this.#tokenTimeout);
   }
 
   /**
@@ -67,42 +67,42 @@ export class Authenticator {
    * @throws KafkaError SASL_AUTHENTICATION_FAILED, UNSUPPORTED_SASL_MECHANISM, ILLEGAL_SASL_STATE,
    *   PROTOCOL_ERROR, CONNECTION_FAILED
    */
-  async login(connection: KafkaConnection): Promise<number> {
+  async authenticate(connection: KafkaConnection): Promise<number> {
     const { host, port } = connection.options;
-    const sasl = await this.#begin(`${host}:${port}`);
+    const sasl = await this.#createExchange(`${host}:${port}`);
     await this.#handshake(connection);
-    const range = connection.versions!;
+    const versions = connection.versions!;
     const { apiKey, lowestVersion: min, highestVersion: max } = saslAuthenticateRequest;
-    const version = range.highest(apiKey, min, max);
-    if (version === undefined) throw range.unsupported({ apiKey, min, max }, connection.name);
+    const version = versions.highest(apiKey, min, max);
+    if (version === undefined) throw versions.unsupportedError({ apiKey, min, max }, connection.name);
     let message: Uint8Array | undefined = sasl.first();
     let lifetime = 0;
     for (let count = 0; message !== undefined; count++) {
       if (count === MAX_MESSAGES) {
         throw clientError('PROTOCOL_ERROR', `the SASL exchange did not finish within ${MAX_MESSAGES} messages`, { broker: connection.name });
       }
-      const answer: {
+      const response: {
         errorCode: number;
         errorMessage: string | null;
         authBytes: Uint8Array;
         sessionLifetimeMs: number;
-      } = await exchange(
+      } = await sendControlRequest(
         connection,
         saslAuthenticateRequest,
         saslAuthenticateResponse,
         newSaslAuthenticateRequest({ authBytes: message }),
         version,
       );
-      if (answer.errorCode !== 0) throw this.#refused(connection, answer.errorCode, answer.errorMessage);
-      lifetime = answer.sessionLifetimeMs;
-      message = await sasl.next(answer.authBytes);
+      if (response.errorCode !== 0) throw this.#authenticationError(connection, response.errorCode, response.errorMessage);
+      lifetime = response.sessionLifetimeMs;
+      message = await sasl.next(response.authBytes);
     }
     return lifetime;
   }
 
-  async #begin(broker: string): Promise<SaslExchange> {
+  async #createExchange(broker: string): Promise<SaslExchange> {
     const options = this.#options;
-    if ('exchange' in options) return guarded(options, broker);
+    if ('exchange' in options) return wrapCustomExchange(options, broker);
     switch (options.mechanism) {
       case 'PLAIN':
         return plain(options.username, options.password);
@@ -111,36 +111,36 @@ export class Authenticator {
       case 'SCRAM-SHA-512':
         return scram('sha512', options, this.#random, this.#passwords);
       default:
-        return oauthBearer(await this.#freshToken(() => options.token()));
+        return oauthBearer(await this.#getToken(() => options.token()));
     }
   }
 
-  async #freshToken(ask: () => Promise<OauthToken> | OauthToken): Promise<OauthToken> {
+  async #getToken(callback: () => Promise<OauthToken> | OauthToken): Promise<OauthToken> {
     const expiresAt = this.#token?.expiresAt;
     if (
       this.#token !== undefined &&
       expiresAt !== undefined &&
-      expiresAt - TOKEN_MARGIN > this.#clock.now()
+      expiresAt - TOKEN_REFRESH_MARGIN_MS > this.#clock.now()
     ) {
       return this.#token;
     }
     // Concurrent connections share one token request.
-    this.#asking ??= this.#withinTime(this.#askForToken(ask)).finally(() => (this.#asking = undefined));
-    return this.#asking;
+    this.#tokenRequest ??= this.#withTimeout(this.#requestToken(callback)).finally(() => (this.#tokenRequest = undefined));
+    return this.#tokenRequest;
   }
 
   /** Times out the token callback. Otherwise one hung call would block all later connections. */
-  #withinTime(asking: Promise<OauthToken>): Promise<OauthToken> {
+  #withTimeout(tokenRequest: Promise<OauthToken>): Promise<OauthToken> {
     return new Promise((resolve, reject) => {
-      const timer = this.#clock.setTimer(this.#tokenTimeout, () => reject(lateToken(this.#tokenTimeout)));
-      asking.then(resolve, reject).finally(() => timer.cancel());
+      const timer = this.#clock.setTimer(this.#tokenTimeout, () => reject(tokenTimeoutError(this.#tokenTimeout)));
+      tokenRequest.then(resolve, reject).finally(() => timer.cancel());
     });
   }
 
-  async #askForToken(ask: () => Promise<OauthToken> | OauthToken): Promise<OauthToken> {
+  async #requestToken(callback: () => Promise<OauthToken> | OauthToken): Promise<OauthToken> {
     try {
       // A token that arrives after the timeout is still cached for later connections.
-      this.#token = await ask();
+      this.#token = await callback();
       return this.#token;
     } catch (cause) {
       // Retriable, because the identity provider may recover.
@@ -158,7 +158,7 @@ export class Authenticator {
 
   async #handshake(connection: KafkaConnection): Promise<void> {
     const { mechanism } = this.#options;
-    const { errorCode, mechanisms } = await exchange(
+    const { errorCode, mechanisms } = await sendControlRequest(
       connection,
       saslHandshakeRequest,
       saslHandshakeResponse,
@@ -173,7 +173,7 @@ export class Authenticator {
         message: `the broker does not offer ${mechanism}; it offers ${offered}`,
         broker,
         retriable: false,
-        hint: mechanisms.some((each) => MECHANISMS.includes(each))
+        hint: mechanisms.some((entry) => MECHANISMS.includes(entry))
           ? 'Set `sasl.mechanism` to one of these.'
           : 'This client has no built-in support for any of these.',
       });
@@ -189,15 +189,15 @@ export class Authenticator {
     throw brokerError(errorCode, { broker, retriable: false });
   }
 
-  #refused(connection: KafkaConnection, errorCode: number, message: string | null): KafkaError {
+  #authenticationError(connection: KafkaConnection, errorCode: number, message: string | null): KafkaError {
     const options = this.#options;
-    const who =
+    const subject =
       'username' in options ? `user ${options.username}` : 'token' in options ? 'the token' : 'the credentials';
     // Do not reuse a rejected token.
     this.#token = undefined;
-    const said = message === null || message === '' ? '' : `: ${message}`;
+    const detail = message === null || message === '' ? '' : `: ${message}`;
     return brokerError(errorCode, {
-      message: `the broker rejected ${who} (${options.mechanism})${said}`,
+      message: `the broker rejected ${subject} (${options.mechanism})${detail}`,
       broker: connection.name,
       retriable: false,
       hint:
@@ -208,7 +208,7 @@ export class Authenticator {
   }
 }
 
-function lateToken(timeout: number): KafkaError {
+function tokenTimeoutError(timeout: number): KafkaError {
   return clientError(
     'CONNECTION_FAILED',
     `the OAUTHBEARER token callback did not settle within ${timeout} ms`,
@@ -220,7 +220,7 @@ function lateToken(timeout: number): KafkaError {
 }
 
 /** Wraps a custom mechanism so that its exceptions become non-retriable authentication failures. */
-async function guarded(options: CustomLogin, broker: string): Promise<SaslExchange> {
+async function wrapCustomExchange(options: SaslCustomOptions, broker: string): Promise<SaslExchange> {
   const guard = async <T>(call: () => Promise<T> | T): Promise<T> => {
     try {
       return await call();
@@ -234,9 +234,9 @@ async function guarded(options: CustomLogin, broker: string): Promise<SaslExchan
       });
     }
   };
-  const own = await guard(() => options.exchange(broker));
-  const first = await guard(() => own.first());
-  return { first: () => first, next: (challenge) => guard(() => own.next(challenge)) };
+  const custom = await guard(() => options.exchange(broker));
+  const first = await guard(() => custom.first());
+  return { first: () => first, next: (challenge) => guard(() => custom.next(challenge)) };
 }
 
 function checkOptions(options: SaslOptions): void {

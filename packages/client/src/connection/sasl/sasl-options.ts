@@ -15,7 +15,7 @@ export interface OauthToken {
   readonly extensions?: Readonly<Record<string, string>>;
 }
 
-export interface PasswordLogin {
+export interface SaslPasswordOptions {
   readonly mechanism: 'PLAIN' | 'SCRAM-SHA-256' | 'SCRAM-SHA-512';
   readonly username: string;
   readonly password: string;
@@ -26,7 +26,7 @@ export interface PasswordLogin {
   readonly delegationToken?: boolean;
 }
 
-export interface TokenLogin {
+export interface SaslOAuthBearerOptions {
   readonly mechanism: 'OAUTHBEARER';
   /**
    * Returns a token. Called when a connection authenticates or reauthenticates (KIP-368) and no valid token
@@ -36,7 +36,7 @@ export interface TokenLogin {
 }
 
 /** Options for a custom SASL mechanism, such as a cloud provider's. */
-export interface CustomLogin {
+export interface SaslCustomOptions {
   /** The mechanism name, as listed in the broker's `sasl.enabled.mechanisms`. */
   readonly mechanism: string;
   /**
@@ -46,4 +46,4 @@ export interface CustomLogin {
   exchange(broker: string): Promise<SaslExchange> | SaslExchange;
 }
 
-export type SaslOptions = PasswordLogin | TokenLogin | CustomLogin;
+export type SaslOptions = SaslPasswordOptions | SaslOAuthBearerOptions | SaslCustomOptions;

@@ -22,7 +22,7 @@ export function parseServerFirst(message: string): ServerFirst {
   if (!/^[\x21-\x2b\x2d-\x7e]+$/.test(nonce)) throw malformed('the nonce is not printable');
   if (salt.length === 0) throw malformed('the salt is empty');
   if (!/^[1-9][0-9]{0,8}$/.test(iterations)) throw malformed('the iteration count is invalid');
-  if (rest.some((each) => !/^[A-Za-z]=/.test(each))) throw malformed('an extension is invalid');
+  if (rest.some((entry) => !/^[A-Za-z]=/.test(entry))) throw malformed('an extension is invalid');
   return { nonce, salt, iterations: Number(iterations) };
 }
 
@@ -57,6 +57,6 @@ function base64(text: string): Buffer {
   return Buffer.from(text, 'base64');
 }
 
-function malformed(why: string): KafkaError {
-  return clientError('PROTOCOL_ERROR', `malformed SCRAM message from the broker: ${why}`);
+function malformed(reason: string): KafkaError {
+  return clientError('PROTOCOL_ERROR', `malformed SCRAM message from the broker: ${reason}`);
 }

@@ -7,7 +7,7 @@ import fc from 'fast-check';
 
 import { KafkaError } from '../../errors/kafka-error.ts';
 import { parseServerFinal, parseServerFirst, saslName } from './scram-message.ts';
-import { SaltedPasswords, scram, scramWithNonce, type ScramHash } from './scram.ts';
+import { SaltedPasswordCache, scram, scramWithNonce, type ScramHash } from './scram.ts';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 const text = (message: Uint8Array | undefined): string => Buffer.from(message ?? []).toString();
@@ -23,7 +23,7 @@ const RFC = {
 };
 
 const rfc = () =>
-  scramWithNonce('sha256', { username: 'user', password: 'pencil' }, RFC.nonce, new SaltedPasswords());
+  scramWithNonce('sha256', { username: 'user', password: 'pencil' }, RFC.nonce, new SaltedPasswordCache());
 
 /** The server side, implemented from the RFC. */
 function server(hash: ScramHash, password: string, iterations: number) {
@@ -52,10 +52,10 @@ function server(hash: ScramHash, password: string, iterations: number) {
 
 describe('SCRAM', () => {
   it('matches the example in RFC 7677', async () => {
-    const login = rfc();
-    assert.equal(text(login.first()), RFC.first);
-    assert.equal(text(await login.next(bytes(RFC.serverFirst))), RFC.final);
-    assert.equal(await login.next(bytes(RFC.serverFinal)), undefined);
+    const exchange = rfc();
+    assert.equal(text(exchange.first()), RFC.first);
+    assert.equal(text(await exchange.next(bytes(RFC.serverFirst))), RFC.final);
+    assert.equal(await exchange.next(bytes(RFC.serverFinal)), undefined);
   });
 
   for (const hash of ['sha256', 'sha512'] as const) {
@@ -67,26 +67,26 @@ describe('SCRAM', () => {
         ['a,b=c', 'pässwörd, ='],
       ] as const) {
         const broker = server(hash, password, 4096);
-        const login = scram(hash, { username, password }, random);
-        const first = text(login.first());
+        const exchange = scram(hash, { username, password }, random);
+        const first = text(exchange.first());
         assert.ok(first.startsWith(`n,,n=${saslName(username)},r=`));
         nonces.add(first.split('r=')[1]!);
-        const final = broker.final(text(await login.next(bytes(broker.first(first)))));
-        assert.equal(await login.next(bytes(final!)), undefined);
+        const final = broker.final(text(await exchange.next(bytes(broker.first(first)))));
+        assert.equal(await exchange.next(bytes(final!)), undefined);
       }
       assert.equal(nonces.size, 2);
     });
   }
 
-  const refused: [string, string, RegExp][] = [
+  const invalidMessages: [string, string, RegExp][] = [
     ['a nonce that does not extend the client nonce', 'r=other,s=c2FsdA==,i=4096', /nonce/],
     ['a nonce without a server part', `r=${RFC.nonce},s=c2FsdA==,i=4096`, /nonce/],
     ['too few iterations', `r=${RFC.nonce}x,s=c2FsdA==,i=4095`, /4095 iterations.*more iterations/],
     ['too many iterations', `r=${RFC.nonce}x,s=c2FsdA==,i=99999999`, /99999999 iterations/],
     ['a mandatory extension', `m=x,r=${RFC.nonce}x,s=c2FsdA==,i=4096`, /`r=` was expected/],
   ];
-  for (const [what, message, error] of refused) {
-    it(`rejects ${what}`, () =>
+  for (const [description, message, error] of invalidMessages) {
+    it(`rejects ${description}`, () =>
       assert.rejects(rfc().next(bytes(message)), { code: 'PROTOCOL_ERROR', message: error }));
   }
 
@@ -96,22 +96,22 @@ describe('SCRAM', () => {
       ['v=', /signature is wrong/],
       ['e=unknown-user', /unknown-user/],
     ] as const) {
-      const login = rfc();
-      await login.next(bytes(RFC.serverFirst));
-      await assert.rejects(login.next(bytes(final)), { code: 'PROTOCOL_ERROR', message });
+      const exchange = rfc();
+      await exchange.next(bytes(RFC.serverFirst));
+      await assert.rejects(exchange.next(bytes(final)), { code: 'PROTOCOL_ERROR', message });
     }
   });
 
   it('parses or rejects any server message', () => {
-    const piece = fc.oneof(
+    const chunk = fc.oneof(
       fc.constantFrom('r=', 's=', 'i=', 'v=', 'e=', ',', 'QUJD', '4096', '='),
       fc.string(),
     );
     fc.assert(
-      fc.property(fc.array(piece, { maxLength: 12 }), (pieces) => {
+      fc.property(fc.array(chunk, { maxLength: 12 }), (chunks) => {
         for (const parse of [parseServerFirst, parseServerFinal]) {
           try {
-            parse(pieces.join(''));
+            parse(chunks.join(''));
           } catch (error) {
             assert.ok(error instanceof KafkaError && error.code === 'PROTOCOL_ERROR');
           }

@@ -41,7 +41,7 @@ export interface ScramOptions {
 }
 
 /** Caches salted passwords, so that PBKDF2 does not run again for every connection. */
-export class SaltedPasswords {
+export class SaltedPasswordCache {
   readonly #known = new Map<string, Promise<Buffer>>();
 
   get(hash: ScramHash, password: string, salt: Buffer, iterations: number): Promise<Buffer> {
@@ -62,9 +62,9 @@ export function scram(
   hash: ScramHash,
   { username, password, delegationToken }: ScramOptions,
   random: Random,
-  passwords: SaltedPasswords = new SaltedPasswords(),
+  passwords: SaltedPasswordCache = new SaltedPasswordCache(),
 ): SaslExchange {
-  return scramWithNonce(hash, { username, password, delegationToken }, nonceOf(random), passwords);
+  return scramWithNonce(hash, { username, password, delegationToken }, createNonce(random), passwords);
 }
 
 /** Like `scram()` with a fixed nonce, for the RFC test vectors. */
@@ -72,7 +72,7 @@ export function scramWithNonce(
   hash: ScramHash,
   { username, password, delegationToken = false }: ScramOptions,
   nonce: string,
-  passwords: SaltedPasswords,
+  passwords: SaltedPasswordCache,
 ): SaslExchange {
   // Kafka's extension for delegation tokens.
   const extension = delegationToken ? ',tokenauth=true' : '';
@@ -80,11 +80,11 @@ export function scramWithNonce(
   let expected: Buffer | undefined;
   let done = false;
 
-  const prove = async (text: string, { nonce: both, salt, iterations }: ServerFirst): Promise<Uint8Array> => {
+  const prove = async (text: string, { nonce: combinedNonce, salt, iterations }: ServerFirst): Promise<Uint8Array> => {
     const salted = await passwords.get(hash, password, salt, iterations);
     const clientKey = hmac(hash, salted, 'Client Key');
     const storedKey = crypto().createHash(hash).update(clientKey).digest();
-    const withoutProof = `c=${CHANNEL},r=${both}`;
+    const withoutProof = `c=${CHANNEL},r=${combinedNonce}`;
     const signed = `${bare},${text},${withoutProof}`;
     const proof = xor(clientKey, hmac(hash, storedKey, signed));
     expected = hmac(hash, hmac(hash, salted, 'Server Key'), signed);
@@ -98,7 +98,7 @@ export function scramWithNonce(
       if (done) throw clientError('PROTOCOL_ERROR', 'the broker sent a SCRAM message after the exchange ended');
       if (expected === undefined) {
         const message = parseServerFirst(text);
-        refuseUnsafe(message, nonce);
+        validateServerFirst(message, nonce);
         return prove(text, message);
       }
       done = true;
@@ -108,7 +108,7 @@ export function scramWithNonce(
   };
 }
 
-function refuseUnsafe(message: ServerFirst, nonce: string): void {
+function validateServerFirst(message: ServerFirst, nonce: string): void {
   if (!message.nonce.startsWith(nonce) || message.nonce.length === nonce.length) {
     throw clientError('PROTOCOL_ERROR', 'the broker\'s SCRAM nonce does not extend the client\'s nonce', {
       hint: 'This may be a man-in-the-middle attack.',
@@ -139,7 +139,7 @@ function checkSignature(final: { signature: Buffer } | { error: string }, expect
   }
 }
 
-function nonceOf(random: Random): string {
+function createNonce(random: Random): string {
   return Buffer.from(random.bytes(NONCE_BYTES)).toString('base64');
 }
 
@@ -147,6 +147,6 @@ function hmac(hash: ScramHash, key: Uint8Array, text: string): Buffer {
   return crypto().createHmac(hash, key).update(text).digest();
 }
 
-function xor(one: Buffer, other: Buffer): Buffer {
-  return Buffer.from(one.map((byte, index) => byte ^ other[index]!));
+function xor(first: Buffer, other: Buffer): Buffer {
+  return Buffer.from(first.map((byte, index) => byte ^ other[index]!));
 }

@@ -22,7 +22,7 @@ export interface CommitterOptions {
   readonly interval: number | undefined;
   readonly partitions: ReadonlyMap<string, AssignedPartition>;
   /** Makes loops report their progress before a commit. */
-  readonly report: () => void;
+  readonly reportProgress: () => void;
 }
 
 export class Committer {
@@ -32,9 +32,9 @@ export class Committer {
   /** Number of callers that have suspended auto-commit. */
   #suspended = 0;
   /** Resolved when auto-commit resumes. Undefined while it is not suspended. */
-  #givenBack: PromiseWithResolvers<void> | undefined;
+  #resumed: PromiseWithResolvers<void> | undefined;
   /** The error of the last auto-commit, or undefined if it succeeded. */
-  trouble: KafkaError | undefined;
+  lastError: KafkaError | undefined;
 
   constructor(options: CommitterOptions) {
     this.#options = options;
@@ -45,10 +45,10 @@ export class Committer {
     const { cluster, interval, offsets } = this.#options;
     if (interval === undefined || offsets === undefined) return;
     this.#timer = cluster.clock.setTimer(interval, () => {
-      const committed = this.#suspended > 0 ? Promise.resolve() : this.commitDone(undefined);
+      const committed = this.#suspended > 0 ? Promise.resolve() : this.commitProcessed(undefined);
       committed
-        .then(() => (this.trouble = undefined))
-        .catch((error: unknown) => (this.trouble = error as KafkaError))
+        .then(() => (this.lastError = undefined))
+        .catch((error: unknown) => (this.lastError = error as KafkaError))
         .finally(() => {
           if (this.#timer !== undefined) this.start();
         });
@@ -68,21 +68,21 @@ export class Committer {
   /** Suspends auto-commit until the returned function is called. Waits for any in-flight commit. */
   async suspend(): Promise<() => void> {
     this.#suspended++;
-    this.#givenBack ??= Promise.withResolvers<void>();
+    this.#resumed ??= Promise.withResolvers<void>();
     await this.#last;
-    let over = false;
+    let released = false;
     return () => {
-      if (!over) this.#suspended--;
-      over = true;
+      if (!released) this.#suspended--;
+      released = true;
       if (this.#suspended > 0) return;
-      this.#givenBack?.resolve();
-      this.#givenBack = undefined;
+      this.#resumed?.resolve();
+      this.#resumed = undefined;
     };
   }
 
   /** Resolves when auto-commit resumes. Undefined while it is not suspended. */
-  get givenBack(): Promise<void> | undefined {
-    return this.#givenBack?.promise;
+  get resumed(): Promise<void> | undefined {
+    return this.#resumed?.promise;
   }
 
   /**
@@ -90,20 +90,20 @@ export class Committer {
    *
    * @throws KafkaError
    */
-  commitDone(only: readonly AssignedPartition[] | undefined, signal?: AbortSignal): Promise<void> {
-    return this.#inTurn(async () => {
-      this.#options.report();
+  commitProcessed(only: readonly AssignedPartition[] | undefined, signal?: AbortSignal): Promise<void> {
+    return this.#serialize(async () => {
+      this.#options.reportProgress();
       const offsets: OffsetToCommit[] = [];
-      const of: AssignedPartition[] = [];
+      const included: AssignedPartition[] = [];
       for (const partition of only ?? this.#options.partitions.values()) {
         const done = partition.toCommit;
-        if (done === undefined || !this.#isThere(partition)) continue;
+        if (done === undefined || !this.#topicStillExists(partition)) continue;
         offsets.push({ topic: partition.topic, partition: partition.partition, ...done });
-        of.push(partition);
+        included.push(partition);
       }
       if (offsets.length === 0) return;
       await this.#send(offsets, signal);
-      for (const [index, partition] of of.entries()) partition.committedUpTo(offsets[index]!.offset);
+      for (const [index, partition] of included.entries()) partition.markCommitted(offsets[index]!.offset);
     });
   }
 
@@ -113,7 +113,7 @@ export class Committer {
    * @throws KafkaError
    */
   commit(offsets: readonly OffsetToCommit[], signal?: AbortSignal): Promise<void> {
-    return this.#inTurn(() => this.#send(offsets, signal));
+    return this.#serialize(() => this.#send(offsets, signal));
   }
 
   async #send(offsets: readonly OffsetToCommit[], signal: AbortSignal | undefined): Promise<void> {
@@ -129,15 +129,15 @@ export class Committer {
   /**
    * Never commit for a deleted topic. The offset could apply to a recreated topic and skip its first records.
    */
-  #isThere({ topic, topicId }: AssignedPartition): boolean {
+  #topicStillExists({ topic, topicId }: AssignedPartition): boolean {
     if (topicId === undefined) return true;
     const known = this.#options.cluster.image.topics.get(topic);
     return known !== undefined && uuidEquals(known.id, topicId);
   }
 
-  #inTurn(work: () => Promise<void>): Promise<void> {
-    const turn = this.#last.then(work);
-    this.#last = turn.catch(() => {});
-    return turn;
+  #serialize(work: () => Promise<void>): Promise<void> {
+    const result = this.#last.then(work);
+    this.#last = result.catch(() => {});
+    return result;
   }
 }

@@ -1,18 +1,18 @@
 // The iterator behind `consumer.batches()`. A batch counts as processed when the next one is requested. If
 // the loop exits, its last batch is redelivered.
 
-import { aborted } from '../../errors/kafka-error.ts';
+import { abortedError } from '../../errors/kafka-error.ts';
 import type { ConsumerRecord } from '../../record.ts';
-import type { Taken } from './buffered-source.ts';
+import type { PolledSlice } from './buffered-source.ts';
 import type { Delivery } from './delivery.ts';
 import type { LoopOptions } from './record-loop.ts';
 
 /** Consecutive records of one partition. For several topics it is a union discriminated by `topic`. */
 export type RecordBatch<R extends ConsumerRecord = ConsumerRecord> = R extends ConsumerRecord
-  ? BatchOfTopic<R>
+  ? TopicRecordBatch<R>
   : never;
 
-interface BatchOfTopic<R extends ConsumerRecord> {
+interface TopicRecordBatch<R extends ConsumerRecord> {
   readonly topic: R['topic'];
   readonly partition: number;
   /** The records. Never empty. */
@@ -25,15 +25,15 @@ interface BatchOfTopic<R extends ConsumerRecord> {
   readonly signal: AbortSignal;
 }
 
-type Step = IteratorResult<RecordBatch, undefined>;
+type BatchStep = IteratorResult<RecordBatch, undefined>;
 
-const DONE: Step = { done: true, value: undefined };
+const BATCHES_DONE: BatchStep = { done: true, value: undefined };
 
 export class BatchLoop implements AsyncIterableIterator<RecordBatch, undefined> {
   readonly #delivery: Delivery;
   readonly #max: number;
   readonly #options: LoopOptions;
-  #over = false;
+  #finished = false;
 
   constructor(delivery: Delivery, max: number, options: LoopOptions) {
     this.#delivery = delivery;
@@ -45,22 +45,22 @@ export class BatchLoop implements AsyncIterableIterator<RecordBatch, undefined> 
     return this;
   }
 
-  async next(): Promise<Step> {
-    if (this.#over) return DONE;
+  async next(): Promise<BatchStep> {
+    if (this.#finished) return BATCHES_DONE;
     const delivery = this.#delivery;
     delivery.finish();
-    let taken: Taken | undefined;
+    let slice: PolledSlice | undefined;
     const { signal } = this.#options;
     try {
-      if (signal?.aborted === true) throw aborted(signal, 'waiting for records');
-      taken = delivery.takeNow(this.#max) ?? (await delivery.take(this.#max, signal));
+      if (signal?.aborted === true) throw abortedError(signal, 'waiting for records');
+      slice = delivery.tryPoll(this.#max) ?? (await delivery.poll(this.#max, signal));
     } finally {
       // `for await` does not call `return()` after `next()` rejects.
-      if (taken === undefined) await this.return();
+      if (slice === undefined) await this.return();
     }
-    if (taken === undefined) return DONE;
-    delivery.handedOut();
-    const { partition, records, nextOffset, highWatermark } = taken;
+    if (slice === undefined) return BATCHES_DONE;
+    delivery.markBatchDelivered();
+    const { partition, records, nextOffset, highWatermark } = slice;
     const value = {
       topic: partition.topic,
       partition: partition.partition,
@@ -72,12 +72,12 @@ export class BatchLoop implements AsyncIterableIterator<RecordBatch, undefined> 
     return { done: false, value };
   }
 
-  async return(): Promise<Step> {
-    if (!this.#over) {
-      this.#over = true;
+  async return(): Promise<BatchStep> {
+    if (!this.#finished) {
+      this.#finished = true;
       this.#delivery.end();
-      this.#options.ended();
+      this.#options.onEnd();
     }
-    return DONE;
+    return BATCHES_DONE;
   }
 }

@@ -6,7 +6,7 @@
 // - No reader keeps waiting while the queue is not empty.
 // - After `fail()` every poll throws that error. After `close()` every poll returns undefined.
 
-import { aborted, clientError, type KafkaError } from '../../errors/kafka-error.ts';
+import { abortedError, clientError, type KafkaError } from '../../errors/kafka-error.ts';
 import type { AssignedPartition } from '../assigned-partition.ts';
 import { DeserializationError } from '../deserialization-error.ts';
 import type { ReadRecords } from '../fetch/partition-buffer.ts';
@@ -16,34 +16,34 @@ import type {
   RawRecord,
   RecordSource,
   SkippedRecord,
-  TakenRecords,
+  FetchedRecords,
 } from '../record-source.ts';
 import type { ConsumerRecord } from '../../record.ts';
 
 export interface SourceHooks {
   /** Called after a buffer was read, which may allow another fetch. */
-  drained(partition: AssignedPartition): void;
+  onDrained(partition: AssignedPartition): void;
   /** Called when a reader starts waiting for records. */
-  waiting(): void;
+  onWaiting(): void;
   /** Commits all processed offsets. */
   commit(signal: AbortSignal | undefined): Promise<void>;
   /** Suspends auto-commit. Resolves with a function that resumes it. */
   suspendCommits(): Promise<() => void>;
   /** Called after a position change, to trigger a fetch. */
-  moved(): void;
+  onPositionChanged(): void;
   /** Returns whether to skip a record that failed deserialization. */
-  skips(error: DeserializationError): boolean;
+  shouldSkip(error: DeserializationError): boolean;
 }
 
 export type RevokeListener = (partitions: readonly OwnedPartition[], deadline: AbortSignal) => Promise<void>;
 
 interface Waiter {
   readonly only: AssignedPartition | undefined;
-  readonly settle: () => void;
+  readonly wake: () => void;
 }
 
 /** `FetchedRecords` with the internal state needed to return records to the buffer. */
-export interface Taken extends TakenRecords {
+export interface PolledSlice extends FetchedRecords {
   readonly partition: OwnedPosition;
   readonly read: ReadRecords;
 }
@@ -73,7 +73,7 @@ export class BufferedSource implements RecordSource {
 
   /** Queues the partition if it is pollable. */
   offer(partition: AssignedPartition): void {
-    if (!partition.takeable) return;
+    if (!partition.pollable) return;
     if (!partition.queued) {
       partition.queued = true;
       this.#queue.push(partition);
@@ -82,27 +82,27 @@ export class BufferedSource implements RecordSource {
     this.#wake();
   }
 
-  async take(maxRecords: number, signal?: AbortSignal): Promise<Taken | undefined> {
-    return this.takeOf(undefined, maxRecords, signal);
+  async poll(maxRecords: number, signal?: AbortSignal): Promise<PolledSlice | undefined> {
+    return this.pollPartition(undefined, maxRecords, signal);
   }
 
   /** Like `poll()`, optionally for one partition. Also returns undefined if that partition is revoked. */
-  async takeOf(
+  async pollPartition(
     only: AssignedPartition | undefined,
     maxRecords: number,
     signal?: AbortSignal,
-  ): Promise<Taken | undefined> {
+  ): Promise<PolledSlice | undefined> {
     checkMax(maxRecords);
     for (;;) {
-      if (signal?.aborted === true) throw aborted(signal, 'waiting for records');
+      if (signal?.aborted === true) throw abortedError(signal, 'waiting for records');
       if (only?.closed === true) return undefined;
-      const taken = only === undefined ? this.takeNow(maxRecords) : this.#takeFrom(only, maxRecords);
-      if (taken !== undefined || this.#closed) return taken;
+      const slice = only === undefined ? this.tryPoll(maxRecords) : this.#readSlice(only, maxRecords);
+      if (slice !== undefined || this.#closed) return slice;
       await this.#wait(only, signal);
     }
   }
 
-  takeNow(maxRecords: number): Taken | undefined {
+  tryPoll(maxRecords: number): PolledSlice | undefined {
     if (this.#failure !== undefined) throw this.#failure;
     if (this.#closed) return undefined;
     while (this.#head < this.#queue.length) {
@@ -112,9 +112,9 @@ export class BufferedSource implements RecordSource {
         this.#head = 0;
       }
       partition.queued = false;
-      if (!partition.takeable) continue;
-      const taken = this.#takeFrom(partition, maxRecords);
-      if (taken !== undefined) return taken;
+      if (!partition.pollable) continue;
+      const slice = this.#readSlice(partition, maxRecords);
+      if (slice !== undefined) return slice;
     }
     this.#queue.length = 0;
     this.#head = 0;
@@ -147,38 +147,38 @@ export class BufferedSource implements RecordSource {
   }
 
   done(partition: OwnedPartition, nextOffset: number): void {
-    const own = this.#own(partition);
-    if (own === undefined) return;
-    own.done(nextOffset);
-    this.#hooks.drained(own);
+    const assigned = this.#resolveHandle(partition);
+    if (assigned === undefined) return;
+    assigned.done(nextOffset);
+    this.#hooks.onDrained(assigned);
   }
 
   hold(partition: OwnedPartition): void {
-    const own = this.#own(partition);
-    if (own !== undefined) own.held = true;
+    const assigned = this.#resolveHandle(partition);
+    if (assigned !== undefined) assigned.backpressured = true;
   }
 
   release(partition: OwnedPartition): void {
-    const own = this.#own(partition);
-    if (own !== undefined) this.#release(own);
+    const assigned = this.#resolveHandle(partition);
+    if (assigned !== undefined) this.#release(assigned);
   }
 
-  giveBack(partition: OwnedPartition): void {
-    const own = this.#own(partition);
-    if (own === undefined) return;
-    if (own.inWork && own.state.phase === 'ready') {
-      own.startAt(own.doneOffset, own.doneEpoch, false);
-      this.#hooks.moved();
+  redeliver(partition: OwnedPartition): void {
+    const assigned = this.#resolveHandle(partition);
+    if (assigned === undefined) return;
+    if (assigned.hasUnprocessed && assigned.state.phase === 'ready') {
+      assigned.startAt(assigned.processedOffset, assigned.processedEpoch, false);
+      this.#hooks.onPositionChanged();
     }
-    this.#release(own);
+    this.#release(assigned);
   }
 
   rewind(partition: OwnedPartition, offset: number): void {
-    const own = this.#own(partition);
-    if (own === undefined) return;
-    own.startAt(offset, -1, false);
-    own.state = { phase: 'ready' };
-    this.#hooks.moved();
+    const assigned = this.#resolveHandle(partition);
+    if (assigned === undefined) return;
+    assigned.startAt(offset, -1, false);
+    assigned.state = { phase: 'ready' };
+    this.#hooks.onPositionChanged();
   }
 
   onRevoke(listener: RevokeListener): () => void {
@@ -190,26 +190,26 @@ export class BufferedSource implements RecordSource {
     return this.#hooks.commit(signal);
   }
 
-  takeOverCommits(): Promise<() => void> {
+  suspendAutoCommit(): Promise<() => void> {
     return this.#hooks.suspendCommits();
   }
 
   committed(partition: OwnedPartition, nextOffset: number): void {
-    const own = this.#own(partition);
-    if (own === undefined) return;
-    own.committedElsewhere(nextOffset);
-    this.#hooks.drained(own);
+    const assigned = this.#resolveHandle(partition);
+    if (assigned === undefined) return;
+    assigned.markCommittedExternally(nextOffset);
+    this.#hooks.onDrained(assigned);
   }
 
   /** Resolves when the partitions' records are no longer being processed, or at the deadline. */
-  async revoking(partitions: readonly AssignedPartition[], deadline: AbortSignal): Promise<void> {
+  async waitForRevocation(partitions: readonly AssignedPartition[], deadline: AbortSignal): Promise<void> {
     const owned = partitions.map((partition) => partition.owned);
     await Promise.allSettled([...this.#revokeListeners].map(async (listener) => listener(owned, deadline)));
   }
 
-  isWaitedFor(partition: AssignedPartition): boolean {
+  hasWaitingReader(partition: AssignedPartition): boolean {
     for (const { only } of this.#waiters) {
-      if (only === undefined ? !partition.held : only === partition) return true;
+      if (only === undefined ? !partition.backpressured : only === partition) return true;
     }
     return false;
   }
@@ -230,31 +230,31 @@ export class BufferedSource implements RecordSource {
   }
 
   #release(partition: AssignedPartition): void {
-    partition.held = false;
+    partition.backpressured = false;
     this.offer(partition);
-    this.#hooks.drained(partition);
+    this.#hooks.onDrained(partition);
   }
 
-  #takeFrom(partition: AssignedPartition, maxRecords: number): Taken | undefined {
+  #readSlice(partition: AssignedPartition, maxRecords: number): PolledSlice | undefined {
     if (this.#failure !== undefined) throw this.#failure;
-    if (this.#closed || !partition.takeable) return undefined;
+    if (this.#closed || !partition.pollable) return undefined;
     for (;;) {
       let read: ReadRecords | undefined;
       try {
-        read = partition.take(maxRecords);
+        read = partition.poll(maxRecords);
       } catch (error) {
-        if (error instanceof DeserializationError && this.#hooks.skips(error)) {
-          const inWork = partition.inWork;
+        if (error instanceof DeserializationError && this.#hooks.shouldSkip(error)) {
+          const hadUnprocessed = partition.hasUnprocessed;
           const next = partition.skip(error);
           // If earlier records are still in progress, the skipped one is marked done together with later
           // ones.
-          if (next !== undefined && !inWork) partition.done(next);
+          if (next !== undefined && !hadUnprocessed) partition.done(next);
           if (next !== undefined) continue;
         }
         this.offer(partition);
         throw error;
       }
-      this.#hooks.drained(partition);
+      this.#hooks.onDrained(partition);
       if (read === undefined) return undefined;
       this.offer(partition);
       const { records, nextOffset, highWatermark } = read;
@@ -263,23 +263,23 @@ export class BufferedSource implements RecordSource {
   }
 
   /** Returns the partition of a handle, or undefined if the handle is no longer valid. */
-  #own(partition: OwnedPartition): AssignedPartition | undefined {
-    return partition instanceof OwnedPosition && partition.counts ? partition.of : undefined;
+  #resolveHandle(partition: OwnedPartition): AssignedPartition | undefined {
+    return partition instanceof OwnedPosition && partition.valid ? partition.assigned : undefined;
   }
 
   #wait(only: AssignedPartition | undefined, signal: AbortSignal | undefined): Promise<void> {
     return new Promise((resolve) => {
       const waiter: Waiter = {
         only,
-        settle: () => {
+        wake: () => {
           this.#waiters.delete(waiter);
-          signal?.removeEventListener('abort', waiter.settle);
+          signal?.removeEventListener('abort', waiter.wake);
           resolve();
         },
       };
       this.#waiters.add(waiter);
-      signal?.addEventListener('abort', waiter.settle, { once: true });
-      this.#hooks.waiting();
+      signal?.addEventListener('abort', waiter.wake, { once: true });
+      this.#hooks.onWaiting();
     });
   }
 
@@ -287,12 +287,12 @@ export class BufferedSource implements RecordSource {
   #wake(): void {
     if (this.#waiters.size === 0) return;
     for (const waiter of this.#waiters) {
-      if (waiter.only === undefined || waiter.only.takeable) waiter.settle();
+      if (waiter.only === undefined || waiter.only.pollable) waiter.wake();
     }
   }
 
   #wakeAll(): void {
-    for (const waiter of this.#waiters) waiter.settle();
+    for (const waiter of this.#waiters) waiter.wake();
   }
 }
 

@@ -14,25 +14,25 @@ import {
 } from '@moldau/protocol/generated/offset-for-leader-epoch.ts';
 import { buildBatch, buildEndTransactionBatch } from '@moldau/protocol/records/index.ts';
 
-import { AT, consume, story } from '../../testing/consumer-story.ts';
-import { FETCH, hasNews, type ScriptedPartition } from '../../testing/scripted-cluster.ts';
+import { PARTITION_0, consume, scenario } from '../../testing/consumer-story.ts';
+import { FETCH, hasRecordsOrErrors, type ScriptedPartition } from '../../testing/scripted-cluster.ts';
 import type { Consumer } from '../consumer-api.ts';
 import { createConsumer } from '../consumer.ts';
 
 /** Reads values and breaks out of the loop at `until`. */
-async function read(consumer: Consumer, until: string, then: () => void = () => {}): Promise<string> {
+async function read(consumer: Consumer, until: string, beforeBreak: () => void = () => {}): Promise<string> {
   const values: string[] = [];
   for await (const { value } of consumer) {
     values.push(Buffer.from(value as Uint8Array).toString());
     if (values.at(-1) !== until) continue;
-    then();
+    beforeBreak();
     break;
   }
   return values.join(' ');
 }
 
 void describe('a loop', () => {
-  story('that exits redelivers its current record to the next loop', async ({ partition, client, commits }) => {
+  scenario('that exits redelivers its current record to the next loop', async ({ partition, client, commits }) => {
     partition.write('a', 'b', 'c', 'd');
     const consumer = consume(client);
     assert.equal(await read(consumer, 'b'), 'a b');
@@ -41,43 +41,43 @@ void describe('a loop', () => {
     assert.deepEqual(commits, [3]);
   });
 
-  story(
+  scenario(
     'that seeks and exits starts the next loop at the seek target',
     async ({ partition, client, commits }) => {
       partition.write('a', 'b', 'c', 'd');
       const consumer = consume(client);
-      assert.equal(await read(consumer, 'c', () => consumer.seek(AT, 1)), 'a b c');
-      assert.equal(await read(consumer, 'd', () => consumer.seek(AT, 'earliest')), 'b c d');
-      assert.equal(await read(consumer, 'b', () => consumer.seek(AT, 3)), 'a b');
+      assert.equal(await read(consumer, 'c', () => consumer.seek(PARTITION_0, 1)), 'a b c');
+      assert.equal(await read(consumer, 'd', () => consumer.seek(PARTITION_0, 'earliest')), 'b c d');
+      assert.equal(await read(consumer, 'b', () => consumer.seek(PARTITION_0, 3)), 'a b');
       assert.equal(await read(consumer, 'd'), 'd');
       await consumer.close();
       assert.deepEqual(commits, [3]);
     },
   );
 
-  story('that pauses and exits redelivers its current record after resume', async ({ world, partition, client }) => {
+  scenario('that pauses and exits redelivers its current record after resume', async ({ simulation, partition, client }) => {
     partition.write('a', 'b', 'c');
     const consumer = consume(client);
-    assert.equal(await read(consumer, 'b', () => consumer.pause([AT])), 'a b');
+    assert.equal(await read(consumer, 'b', () => consumer.pause([PARTITION_0])), 'a b');
     const more = read(consumer, 'c');
-    await world.sleep(1_000);
-    consumer.resume([AT]);
+    await simulation.sleep(1_000);
+    consumer.resume([PARTITION_0]);
     assert.equal(await more, 'b c');
   });
 
-  story(
+  scenario(
     'commits a record only after the next one is requested',
-    async ({ world, partition, client, commits }) => {
+    async ({ simulation, partition, client, commits }) => {
       partition.write('a', 'b', 'c');
       const consumer = consume(client, { autoCommit: { interval: 100 } });
       const records = consumer[Symbol.asyncIterator]();
       for (const done of [0, 1, 2]) {
         await records.next();
-        await world.sleep(250);
+        await simulation.sleep(250);
         assert.equal(commits.at(-1), done);
       }
       const next = records.next();
-      await world.sleep(250);
+      await simulation.sleep(250);
       assert.equal(commits.at(-1), 3);
       await consumer.close();
       assert.equal((await next).done, true);
@@ -85,17 +85,17 @@ void describe('a loop', () => {
     },
   );
 
-  story(
+  scenario(
     'retries a failed auto-commit at the next interval',
-    async ({ world, partition, client, commits, refusals }) => {
+    async ({ simulation, partition, client, commits, commitErrors }) => {
       partition.write('a', 'b');
       const consumer = consume(client, { autoCommit: { interval: 100 } });
       const records = consumer[Symbol.asyncIterator]();
       await records.next();
       await records.next();
-      refusals.push(ErrorCode.GROUP_AUTHORIZATION_FAILED, ErrorCode.GROUP_AUTHORIZATION_FAILED);
-      await world.sleep(1_000);
-      assert.deepEqual(refusals, []);
+      commitErrors.push(ErrorCode.GROUP_AUTHORIZATION_FAILED, ErrorCode.GROUP_AUTHORIZATION_FAILED);
+      await simulation.sleep(1_000);
+      assert.deepEqual(commitErrors, []);
       assert.equal(commits.at(-1), 1);
       await consumer.close();
     },
@@ -103,7 +103,7 @@ void describe('a loop', () => {
 });
 
 void describe('a partition stream', () => {
-  story(
+  scenario(
     'ends when another loop starts, and its current record is redelivered',
     async ({ partition, client, commits }) => {
       partition.write('a', 'b', 'c');
@@ -122,31 +122,31 @@ void describe('a partition stream', () => {
 });
 
 void describe('a finished run()', () => {
-  story('releases held partitions for the next reader', async ({ world, partition, client }) => {
+  scenario('releases held partitions for the next reader', async ({ simulation, partition, client }) => {
     partition.write('a', 'b', 'c');
     const consumer = consume(client);
-    const over = new AbortController();
+    const stop = new AbortController();
     const run = consumer.run({
-      signal: over.signal,
+      signal: stop.signal,
       // One record in progress is enough to put the partition on hold.
-      maxRecordsOfPartition: 1,
-      handler: () => over.abort(),
+      maxRecordsPerPartition: 1,
+      handler: () => stop.abort(),
     });
     await run;
-    assert.equal(await Promise.race([read(consumer, 'c'), world.sleep(5_000)]), 'b c');
+    assert.equal(await Promise.race([read(consumer, 'c'), simulation.sleep(5_000)]), 'b c');
   });
 
-  story('commits nothing if the consumer has no group', async ({ partition, client }) => {
+  scenario('commits nothing if the consumer has no group', async ({ partition, client }) => {
     partition.write('a');
-    const consumer = createConsumer(client, { assign: [AT], from: 'earliest' });
-    const over = new AbortController();
-    await consumer.run({ signal: over.signal, handler: () => over.abort() });
+    const consumer = createConsumer(client, { assign: [PARTITION_0], from: 'earliest' });
+    const stop = new AbortController();
+    await consumer.run({ signal: stop.signal, handler: () => stop.abort() });
     await consumer.close();
   });
 });
 
 void describe('log truncation during a loop', () => {
-  story('does not commit the current record', async ({ world, cluster, partition, client, commits }) => {
+  scenario('does not commit the current record', async ({ simulation, cluster, partition, client, commits }) => {
     partition.write('a', 'b', 'c');
     partition.write('gone');
     const consumer = consume(client, { autoCommit: { interval: 100 } });
@@ -165,12 +165,12 @@ void describe('log truncation during a loop', () => {
       );
     const records = consumer[Symbol.asyncIterator]();
     await records.next();
-    partition.cut(3);
+    partition.truncate(3);
     partition.leader = 2;
     partition.epoch = 4;
     partition.write('d');
-    await world.sleep(5_000);
-    assert.ok(cluster.asked('OffsetForLeaderEpoch').length > 0);
+    await simulation.sleep(5_000);
+    assert.ok(cluster.requests('OffsetForLeaderEpoch').length > 0);
     assert.equal(commits.at(-1), 0, 'a is still being processed');
     const values: string[] = [];
     for (;;) {
@@ -180,7 +180,7 @@ void describe('log truncation during a loop', () => {
     }
     assert.equal(values.filter((value) => value === 'd').length, 1);
     assert.deepEqual(values.slice(0, 2), ['b', 'c']);
-    await world.sleep(250);
+    await simulation.sleep(250);
     assert.equal(commits.at(-1), 3);
   });
 });
@@ -211,20 +211,20 @@ void describe('transactions', () => {
     partition.store(marker(7, 'commit'));
   }
 
-  for (const { isolation, seen } of [
-    { isolation: 'read_committed', seen: 'c e d' },
-    { isolation: 'read_uncommitted', seen: 'a c b e d' },
+  for (const { isolation, observed } of [
+    { isolation: 'read_committed', observed: 'c e d' },
+    { isolation: 'read_uncommitted', observed: 'a c b e d' },
   ] as const) {
     // Fetch everything in one response, and also one batch per response, so that the aborted transaction is
     // listed repeatedly.
     for (const batches of [Infinity, 1]) {
-      story(
-        `${isolation} with ${batches} batches per fetch delivers ${seen}`,
-        async ({ world, cluster, partition, client, commits }) => {
+      scenario(
+        `${isolation} with ${batches} batches per fetch delivers ${observed}`,
+        async ({ simulation, cluster, partition, client, commits }) => {
           write(partition);
           cluster.broker(1).on(FETCH, (request, _, reply) => {
             const offset = request.topics[0]?.partitions[0]?.fetchOffset ?? 0;
-            const answer = cluster.fetch(1, request, (data, { batches: all }) => {
+            const response = cluster.fetch(1, request, (data, { batches: all }) => {
               const rest = all.filter((__, index) => index >= offset).slice(0, batches);
               const aborted = offset <= 3 ? [newAbortedTransaction({ producerId: 7, firstOffset: 0 })] : [];
               return {
@@ -233,8 +233,8 @@ void describe('transactions', () => {
                 abortedTransactions: request.isolationLevel === 1 ? aborted : null,
               };
             });
-            if (hasNews(answer)) return answer;
-            void world.sleep(request.maxWaitMs).then(() => reply(answer));
+            if (hasRecordsOrErrors(response)) return response;
+            void simulation.sleep(request.maxWaitMs).then(() => reply(response));
             return undefined;
           });
           const consumer = consume(client, { isolation, autoCommit: { interval: 100 } });
@@ -242,8 +242,8 @@ void describe('transactions', () => {
           void (async (): Promise<void> => {
             for await (const { value } of consumer) values.push(Buffer.from(value as Uint8Array).toString());
           })();
-          await world.sleep(2_000);
-          assert.equal(values.join(' '), seen);
+          await simulation.sleep(2_000);
+          assert.equal(values.join(' '), observed);
           // The commit includes the final marker, so the group shows no lag.
           assert.equal(commits.at(-1), 8);
           await consumer.close();

@@ -13,165 +13,165 @@ import type { TopicPartition } from '../../record.ts';
 import type { FetchedRecord } from '../fetch/fetched-record.ts';
 import { OwnedPosition } from '../owned-position.ts';
 import type { OwnedPartition } from '../record-source.ts';
-import type { BufferedSource, Taken } from './buffered-source.ts';
+import type { BufferedSource, PolledSlice } from './buffered-source.ts';
 
 const NONE: readonly FetchedRecord[] = [];
 
 export class Delivery {
   readonly #source: BufferedSource;
   readonly #only: AssignedPartition | undefined;
-  #taken: Taken | undefined;
+  #slice: PolledSlice | undefined;
   /** The deliverable records of `#slice`. `deliveredCount` of them have been delivered. */
   records: readonly FetchedRecord[] = NONE;
-  given = 0;
+  deliveredCount = 0;
   /** The offset after the current record, if the slice was interrupted. */
   #interruptedAt: number | undefined;
   /** Whether the slice was delivered as one batch. */
-  #whole = false;
-  #freed: (() => void)[] = [];
-  #over = false;
-  readonly #stop: () => void;
+  #deliveredAsBatch = false;
+  #idleWaiters: (() => void)[] = [];
+  #finished = false;
+  readonly #unsubscribe: () => void;
 
   constructor(source: BufferedSource, only: AssignedPartition | undefined) {
     this.#source = source;
     this.#only = only;
-    this.#stop = source.onRevoke((partitions, deadline) => this.#revoked(partitions, deadline));
+    this.#unsubscribe = source.onRevoke((partitions, deadline) => this.#onRevoke(partitions, deadline));
   }
 
-  get taken(): Taken | undefined {
-    return this.#taken;
+  get slice(): PolledSlice | undefined {
+    return this.#slice;
   }
 
   /** Marks the delivered records as processed. */
   finish(): void {
-    const taken = this.#taken;
-    if (taken !== undefined) {
-      this.#taken = undefined;
-      this.#source.done(taken.partition, this.#interruptedAt ?? taken.nextOffset);
+    const slice = this.#slice;
+    if (slice !== undefined) {
+      this.#slice = undefined;
+      this.#source.done(slice.partition, this.#interruptedAt ?? slice.nextOffset);
     }
     this.#clear();
   }
 
   /** Returns the next slice if one is buffered. */
-  takeNow(max: number): Taken | undefined {
-    if (this.#only !== undefined || this.#over) return undefined;
-    return this.#begin(this.#source.takeNow(max));
+  tryPoll(max: number): PolledSlice | undefined {
+    if (this.#only !== undefined || this.#finished) return undefined;
+    return this.#begin(this.#source.tryPoll(max));
   }
 
-  async take(max: number, signal: AbortSignal | undefined): Promise<Taken | undefined> {
-    while (!this.#over) {
-      const taken = await this.#source.takeOf(this.#only, max, signal);
+  async poll(max: number, signal: AbortSignal | undefined): Promise<PolledSlice | undefined> {
+    while (!this.#finished) {
+      const slice = await this.#source.pollPartition(this.#only, max, signal);
       // The partition may have been paused or revoked while the promise was resolving.
-      if (taken === undefined || this.#counts(taken)) return this.#begin(taken);
+      if (slice === undefined || this.#isDeliverable(slice)) return this.#begin(slice);
     }
     return undefined;
   }
 
   /** Records that the slice was delivered as one batch. */
-  handedOut(): void {
-    this.#whole = true;
+  markBatchDelivered(): void {
+    this.#deliveredAsBatch = true;
   }
 
   /** Marks the records before the current one as processed. */
-  report(): void {
-    if (this.#whole) return;
-    const inHand = this.given > 0 ? this.records[this.given - 1] : undefined;
-    if (this.#taken !== undefined && inHand !== undefined)
-      this.#source.done(this.#taken.partition, inHand.offset);
+  reportProgress(): void {
+    if (this.#deliveredAsBatch) return;
+    const current = this.deliveredCount > 0 ? this.records[this.deliveredCount - 1] : undefined;
+    if (this.#slice !== undefined && current !== undefined)
+      this.#source.done(this.#slice.partition, current.offset);
   }
 
   /** Returns the next offset to deliver if the slice belongs to this partition. */
-  nextOf(at: TopicPartition): number | undefined {
-    const taken = this.#taken;
-    if (taken?.partition.topic !== at.topic || taken.partition.partition !== at.partition || this.#whole) {
+  nextOffsetFor(at: TopicPartition): number | undefined {
+    const slice = this.#slice;
+    if (slice?.partition.topic !== at.topic || slice.partition.partition !== at.partition || this.#deliveredAsBatch) {
       return undefined;
     }
-    return this.records[this.given]?.offset;
+    return this.records[this.deliveredCount]?.offset;
   }
 
   /** Returns this partition's undelivered records to its buffer. */
   interrupt(partition: AssignedPartition): void {
-    const taken = this.#taken;
-    if (taken?.partition.of !== partition || this.#interruptedAt !== undefined || this.#whole) return;
-    this.report();
-    const inHand = this.records[this.given - 1];
-    this.#putBack(taken, this.given);
+    const slice = this.#slice;
+    if (slice?.partition.assigned !== partition || this.#interruptedAt !== undefined || this.#deliveredAsBatch) return;
+    this.reportProgress();
+    const current = this.records[this.deliveredCount - 1];
+    this.#putBack(slice, this.deliveredCount);
     this.records = NONE;
-    if (inHand === undefined) {
-      this.#taken = undefined;
+    if (current === undefined) {
+      this.#slice = undefined;
       this.#clear();
     } else {
-      this.#interruptedAt = inHand.offset + 1;
-      this.given = 0;
+      this.#interruptedAt = current.offset + 1;
+      this.deliveredCount = 0;
     }
   }
 
   /** Ends the loop. The current record stays unprocessed. */
   end(): void {
-    this.#over = true;
-    const taken = this.#taken;
-    if (taken !== undefined && taken.partition.counts) {
-      this.report();
-      if (this.#whole) this.#putBack(taken, 0);
-      else if (this.#interruptedAt === undefined) this.#putBack(taken, Math.max(0, this.given - 1));
+    this.#finished = true;
+    const slice = this.#slice;
+    if (slice !== undefined && slice.partition.valid) {
+      this.reportProgress();
+      if (this.#deliveredAsBatch) this.#putBack(slice, 0);
+      else if (this.#interruptedAt === undefined) this.#putBack(slice, Math.max(0, this.deliveredCount - 1));
       else {
-        const { doneOffset } = taken.partition.of;
-        this.#source.rewind(taken.partition, Math.max(this.#interruptedAt - 1, doneOffset));
+        const { processedOffset } = slice.partition.assigned;
+        this.#source.rewind(slice.partition, Math.max(this.#interruptedAt - 1, processedOffset));
       }
     }
-    this.#taken = undefined;
+    this.#slice = undefined;
     this.#clear();
-    this.#stop();
+    this.#unsubscribe();
   }
 
   /** Returns whether the slice may be delivered. If not, its valid records go back to the buffer. */
-  #counts(taken: Taken): boolean {
-    if (!taken.partition.counts) return false;
-    const { paused, revoking } = taken.partition.of;
-    if (!paused && !revoking && !this.#over) return true;
-    this.#putBack(taken, 0);
+  #isDeliverable(slice: PolledSlice): boolean {
+    if (!slice.partition.valid) return false;
+    const { paused, revoking } = slice.partition.assigned;
+    if (!paused && !revoking && !this.#finished) return true;
+    this.#putBack(slice, 0);
     return false;
   }
 
-  #putBack(taken: Taken, from: number): void {
-    const { read } = taken;
-    const partition = taken.partition.of;
-    const done = partition.doneOffset;
+  #putBack(slice: PolledSlice, from: number): void {
+    const { read } = slice;
+    const partition = slice.partition.assigned;
+    const done = partition.processedOffset;
     const records = read.records.slice(from).filter(({ offset }) => offset >= done);
-    if (records.length === 0 || !taken.partition.counts) return;
+    if (records.length === 0 || !slice.partition.valid) return;
     partition.putBack({ ...read, records });
     this.#source.offer(partition);
   }
 
-  #begin(taken: Taken | undefined): Taken | undefined {
-    this.#taken = taken;
+  #begin(slice: PolledSlice | undefined): PolledSlice | undefined {
+    this.#slice = slice;
     this.#interruptedAt = undefined;
-    this.given = 0;
-    this.records = taken?.read.records ?? NONE;
-    return taken;
+    this.deliveredCount = 0;
+    this.records = slice?.read.records ?? NONE;
+    return slice;
   }
 
   #clear(): void {
     this.records = NONE;
-    this.given = 0;
+    this.deliveredCount = 0;
     this.#interruptedAt = undefined;
-    this.#whole = false;
-    for (const freed of this.#freed.splice(0)) freed();
+    this.#deliveredAsBatch = false;
+    for (const idleWaiters of this.#idleWaiters.splice(0)) idleWaiters();
   }
 
-  async #revoked(partitions: readonly OwnedPartition[], deadline: AbortSignal): Promise<void> {
-    const partition = this.#taken?.partition.of;
+  async #onRevoke(partitions: readonly OwnedPartition[], deadline: AbortSignal): Promise<void> {
+    const partition = this.#slice?.partition.assigned;
     // Wait even after a seek, so that the next owner does not process the current record concurrently.
-    if (partition === undefined || !partitions.some((owned) => isOf(owned, partition))) return;
+    if (partition === undefined || !partitions.some((owned) => isHandleFor(owned, partition))) return;
     this.interrupt(partition);
-    if (this.#taken === undefined || deadline.aborted) return;
+    if (this.#slice === undefined || deadline.aborted) return;
     await new Promise<void>((resolve) => {
-      this.#freed.push(resolve);
+      this.#idleWaiters.push(resolve);
       deadline.addEventListener('abort', () => resolve(), { once: true });
     });
   }
 }
 
-function isOf(owned: OwnedPartition, partition: AssignedPartition): boolean {
-  return owned instanceof OwnedPosition && owned.of === partition;
+function isHandleFor(owned: OwnedPartition, partition: AssignedPartition): boolean {
+  return owned instanceof OwnedPosition && owned.assigned === partition;
 }

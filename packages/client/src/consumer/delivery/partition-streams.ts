@@ -4,11 +4,11 @@ import type { ConsumerRecord } from '../../record.ts';
 import type { AssignedPartition } from '../assigned-partition.ts';
 import type { PartitionStream } from '../consumer-api.ts';
 import type { ConsumerCore } from '../consumer-core.ts';
-import { aborted } from '../../errors/kafka-error.ts';
+import { abortedError } from '../../errors/kafka-error.ts';
 import { BatchLoop, type RecordBatch } from './batch-loop.ts';
 import { RecordLoop, type LoopOptions } from './record-loop.ts';
 
-const DEFAULT_BATCH = 1000;
+const DEFAULT_BATCH_RECORDS = 1000;
 
 type Step = IteratorResult<PartitionStream, undefined>;
 
@@ -17,15 +17,15 @@ const DONE: Step = { done: true, value: undefined };
 export class PartitionStreams implements AsyncIterableIterator<PartitionStream, undefined> {
   readonly #core: ConsumerCore;
   readonly #options: LoopOptions;
-  readonly #given = new WeakSet<AssignedPartition>();
-  #waiting: (() => void) | undefined;
-  #over = false;
+  readonly #yielded = new WeakSet<AssignedPartition>();
+  #resolveWait: (() => void) | undefined;
+  #finished = false;
 
   constructor(core: ConsumerCore, options: LoopOptions) {
     this.#core = core;
     this.#options = options;
-    core.watchers.add(this.#look);
-    options.signal?.addEventListener('abort', this.#look);
+    core.watchers.add(this.#wake);
+    options.signal?.addEventListener('abort', this.#wake);
   }
 
   [Symbol.asyncIterator](): this {
@@ -37,37 +37,37 @@ export class PartitionStreams implements AsyncIterableIterator<PartitionStream, 
       const { signal } = this.#options;
       if (signal?.aborted === true) {
         await this.return();
-        throw aborted(signal, 'waiting for partitions');
+        throw abortedError(signal, 'waiting for partitions');
       }
       const { failure, closed } = this.#core.source;
-      if (failure !== undefined && !this.#over) {
+      if (failure !== undefined && !this.#finished) {
         await this.return();
         throw failure;
       }
-      if (this.#over || closed) return this.return();
+      if (this.#finished || closed) return this.return();
       for (const partition of this.#core.assignments.partitions.values()) {
-        if (this.#given.has(partition) || partition.revoking) continue;
-        this.#given.add(partition);
+        if (this.#yielded.has(partition) || partition.revoking) continue;
+        this.#yielded.add(partition);
         return { done: false, value: this.#stream(partition) };
       }
-      await new Promise<void>((resolve) => (this.#waiting = resolve));
+      await new Promise<void>((resolve) => (this.#resolveWait = resolve));
     }
   }
 
   async return(): Promise<Step> {
-    if (!this.#over) {
-      this.#over = true;
-      this.#core.watchers.delete(this.#look);
-      this.#options.signal?.removeEventListener('abort', this.#look);
-      this.#options.ended();
-      this.#look();
+    if (!this.#finished) {
+      this.#finished = true;
+      this.#core.watchers.delete(this.#wake);
+      this.#options.signal?.removeEventListener('abort', this.#wake);
+      this.#options.onEnd();
+      this.#wake();
     }
     return DONE;
   }
 
-  readonly #look = (): void => {
-    this.#waiting?.();
-    this.#waiting = undefined;
+  readonly #wake = (): void => {
+    this.#resolveWait?.();
+    this.#resolveWait = undefined;
   };
 
   #stream(partition: AssignedPartition): PartitionStream {
@@ -75,20 +75,20 @@ export class PartitionStreams implements AsyncIterableIterator<PartitionStream, 
     const options = this.#options;
     const loop = <T>(
       signal: AbortSignal | undefined,
-      make: (delivery: ReturnType<ConsumerCore['deliver']>, own: LoopOptions) => T,
+      create: (delivery: ReturnType<ConsumerCore['deliver']>, loopOptions: LoopOptions) => T,
     ): T => {
       const delivery = core.deliver(partition);
-      const ended = (): void => void core.deliveries.delete(delivery);
-      return make(delivery, { ...options, signal: signal ?? options.signal, ended });
+      const onEnd = (): void => void core.deliveries.delete(delivery);
+      return create(delivery, { ...options, signal: signal ?? options.signal, onEnd });
     };
     return {
       topic: partition.topic,
       partition: partition.partition,
       signal: partition.signal,
-      batches: ({ max = DEFAULT_BATCH, signal } = {}): AsyncIterableIterator<RecordBatch, undefined> =>
-        loop(signal, (delivery, own) => new BatchLoop(delivery, max, own)),
+      batches: ({ max = DEFAULT_BATCH_RECORDS, signal } = {}): AsyncIterableIterator<RecordBatch, undefined> =>
+        loop(signal, (delivery, loopOptions) => new BatchLoop(delivery, max, loopOptions)),
       [Symbol.asyncIterator]: (): AsyncIterator<ConsumerRecord, undefined> =>
-        loop(undefined, (delivery, own) => new RecordLoop(delivery, own)),
+        loop(undefined, (delivery, loopOptions) => new RecordLoop(delivery, loopOptions)),
     };
   }
 }

@@ -4,20 +4,20 @@
 // A record counts as processed when the next one is requested. If the loop exits, its last record is
 // redelivered.
 
-import { aborted } from '../../errors/kafka-error.ts';
+import { abortedError } from '../../errors/kafka-error.ts';
 import { processChannel, type ProcessContext } from '../../diagnostics/channels.ts';
 import type { FetchedRecord } from '../fetch/fetched-record.ts';
 import type { Delivery } from './delivery.ts';
 
 /** Number of records decoded per poll. Larger values are not faster. */
-const SLICE = 256;
+const SLICE_RECORDS = 256;
 
 export interface LoopOptions {
   readonly signal: AbortSignal | undefined;
   readonly clientId: string;
   readonly group: string | undefined;
   /** Called when the loop ends for any reason. */
-  readonly ended: () => void;
+  readonly onEnd: () => void;
 }
 
 type Step = IteratorResult<FetchedRecord, undefined>;
@@ -27,7 +27,7 @@ const DONE: Step = { done: true, value: undefined };
 export class RecordLoop implements AsyncIterableIterator<FetchedRecord, undefined> {
   readonly #delivery: Delivery;
   readonly #options: LoopOptions;
-  #over = false;
+  #finished = false;
   #traced: ProcessContext | undefined;
 
   constructor(delivery: Delivery, options: LoopOptions) {
@@ -42,10 +42,10 @@ export class RecordLoop implements AsyncIterableIterator<FetchedRecord, undefine
 
   next(): Promise<Step> {
     const delivery = this.#delivery;
-    const { given, records } = delivery;
-    if (given < records.length && this.#traced === undefined && !this.#over) {
-      delivery.given = given + 1;
-      const value = records[given]!;
+    const { deliveredCount, records } = delivery;
+    if (deliveredCount < records.length && this.#traced === undefined && !this.#finished) {
+      delivery.deliveredCount = deliveredCount + 1;
+      const value = records[deliveredCount]!;
       if (processChannel.hasSubscribers) this.#trace(value);
       return Promise.resolve({ done: false, value });
     }
@@ -58,18 +58,18 @@ export class RecordLoop implements AsyncIterableIterator<FetchedRecord, undefine
   }
 
   #nextSlice(): Promise<Step> {
-    if (this.#over) return Promise.resolve(DONE);
+    if (this.#finished) return Promise.resolve(DONE);
     this.#endTrace();
     const delivery = this.#delivery;
-    if (delivery.given < delivery.records.length) return this.next();
+    if (delivery.deliveredCount < delivery.records.length) return this.next();
     delivery.finish();
     const { signal } = this.#options;
     if (signal?.aborted === true) {
       this.#end();
-      return Promise.reject(aborted(signal, 'waiting for records'));
+      return Promise.reject(abortedError(signal, 'waiting for records'));
     }
     try {
-      if (delivery.takeNow(SLICE) !== undefined)
+      if (delivery.tryPoll(SLICE_RECORDS) !== undefined)
         return delivery.records.length > 0 ? this.next() : this.#nextSlice();
     } catch (error) {
       this.#end();
@@ -81,7 +81,7 @@ export class RecordLoop implements AsyncIterableIterator<FetchedRecord, undefine
   async #wait(): Promise<Step> {
     let more = false;
     try {
-      more = (await this.#delivery.take(SLICE, this.#options.signal)) !== undefined;
+      more = (await this.#delivery.poll(SLICE_RECORDS, this.#options.signal)) !== undefined;
     } finally {
       // `for await` does not call `return()` after `next()` rejects.
       if (!more) this.#end();
@@ -90,17 +90,17 @@ export class RecordLoop implements AsyncIterableIterator<FetchedRecord, undefine
   }
 
   #end(): void {
-    if (this.#over) return;
-    this.#over = true;
+    if (this.#finished) return;
+    this.#finished = true;
     this.#endTrace();
     this.#options.signal?.removeEventListener('abort', this.#interrupt);
     this.#delivery.end();
-    this.#options.ended();
+    this.#options.onEnd();
   }
 
   /** Drops the rest of the slice on abort, so that the loop stops without processing it. */
   readonly #interrupt = (): void => {
-    const partition = this.#delivery.taken?.partition.of;
+    const partition = this.#delivery.slice?.partition.assigned;
     if (partition !== undefined) this.#delivery.interrupt(partition);
   };
 

@@ -16,16 +16,16 @@ export interface AbortedTransaction {
 
 export class AbortedTransactions {
   /** Sorted by first offset. */
-  readonly #waiting: AbortedTransaction[];
+  readonly #sorted: AbortedTransaction[];
   #next = 0;
   readonly #open = new Set<number>();
 
   constructor(aborted: readonly AbortedTransaction[]) {
-    this.#waiting = aborted.toSorted((a, b) => a.firstOffset - b.firstOffset);
+    this.#sorted = aborted.toSorted((a, b) => a.firstOffset - b.firstOffset);
   }
 
   /** Returns whether this transactional batch was aborted. */
-  leavesOut(producerId: number, lastOffset: number): boolean {
+  isAborted(producerId: number, lastOffset: number): boolean {
     this.#openUpTo(lastOffset);
     return this.#open.has(producerId);
   }
@@ -35,15 +35,15 @@ export class AbortedTransactions {
    *
    * @throws RecordError
    */
-  marker(producerId: number, lastOffset: number, cursor: RecordCursor): void {
+  onControlBatch(producerId: number, lastOffset: number, cursor: RecordCursor): void {
     this.#openUpTo(lastOffset);
     if (!this.#open.has(producerId) || !cursor.next()) return;
     if (readEndTransactionMarker(cursor.key, cursor.value)?.type === 'abort') this.#open.delete(producerId);
   }
 
   #openUpTo(lastOffset: number): void {
-    for (; this.#next < this.#waiting.length; this.#next++) {
-      const transaction = this.#waiting[this.#next]!;
+    for (; this.#next < this.#sorted.length; this.#next++) {
+      const transaction = this.#sorted[this.#next]!;
       if (transaction.firstOffset > lastOffset) return;
       this.#open.add(transaction.producerId);
     }

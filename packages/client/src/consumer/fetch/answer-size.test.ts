@@ -8,7 +8,7 @@ import {
 } from '@moldau/protocol/generated/fetch.ts';
 import { buildBatch } from '@moldau/protocol/records/index.ts';
 
-import { answerSize } from './answer-size.ts';
+import { measureFetchResponse } from './answer-size.ts';
 
 function batch(records: number): Uint8Array {
   return buildBatch({
@@ -18,11 +18,11 @@ function batch(records: number): Uint8Array {
 }
 
 it('sums the bytes and records of all partitions', () => {
-  const [one, two] = [batch(3), batch(4)];
-  const partitions = [one, null, two, new Uint8Array(0)].map((records) => newPartitionData({ records }));
+  const [first, second] = [batch(3), batch(4)];
+  const partitions = [first, null, second, new Uint8Array(0)].map((records) => newPartitionData({ records }));
   const message = newFetchResponse({
     responses: [newFetchableTopicResponse({ partitions }), newFetchableTopicResponse({ partitions: [] })],
   });
-  assert.deepEqual(answerSize(message), { bytes: one.length + two.length, records: 7 });
-  assert.deepEqual(answerSize(newFetchResponse({ responses: [] })), { bytes: 0, records: 0 });
+  assert.deepEqual(measureFetchResponse(message), { bytes: first.length + second.length, records: 7 });
+  assert.deepEqual(measureFetchResponse(newFetchResponse({ responses: [] })), { bytes: 0, records: 0 });
 });

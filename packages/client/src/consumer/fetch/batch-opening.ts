@@ -24,15 +24,15 @@ import {
 import type { ByteBudget } from './byte-budget.ts';
 
 /** Compressed batches of at least this size are decompressed off the event loop. */
-const DECOMPRESS_ASYNC_FROM = 64 * 1024;
+const ASYNC_DECOMPRESSION_BYTES = 64 * 1024;
 
-export interface BatchOpeningOptions {
+export interface BatchOpenerOptions {
   readonly budget: ByteBudget;
   readonly checkCrcs: boolean;
   /** Maximum decompressed size of one batch, in bytes. */
   readonly maxDecompressedSize: number;
   /** Called when an asynchronous decompression finishes. */
-  readonly ready: () => void;
+  readonly onReadable: () => void;
 }
 
 /** A fetched chunk of batches. Chunks are compared by object identity. */
@@ -40,47 +40,47 @@ export interface BatchBytes {
   readonly bytes: Uint8Array;
 }
 
-interface Ahead {
-  readonly part: BatchBytes;
+interface PrefetchedBatch {
+  readonly chunk: BatchBytes;
   readonly at: number;
   /** Undefined while decompression is in progress. */
   cursor: RecordCursor | undefined;
   failure: unknown;
 }
 
-export class BatchOpening {
-  readonly #options: BatchOpeningOptions;
-  #ahead: Ahead | undefined;
+export class BatchOpener {
+  readonly #options: BatchOpenerOptions;
+  #prefetched: PrefetchedBatch | undefined;
   /** Decompressed batches that are not yet processed, in offset order. */
   #decompressed: { readonly nextOffset: number; readonly size: number }[] = [];
 
-  constructor(options: BatchOpeningOptions) {
+  constructor(options: BatchOpenerOptions) {
     this.#options = options;
   }
 
   reset(): void {
-    for (const { size } of this.#decompressed) this.#options.budget.giveBack(size);
+    for (const { size } of this.#decompressed) this.#options.budget.release(size);
     this.#decompressed = [];
-    this.#ahead = undefined;
+    this.#prefetched = undefined;
   }
 
   /** Releases the batches before `offset`, which have been processed. */
   done(offset: number): void {
     while (this.#decompressed.length > 0 && this.#decompressed[0]!.nextOffset <= offset) {
-      this.#options.budget.giveBack(this.#decompressed.shift()!.size);
+      this.#options.budget.release(this.#decompressed.shift()!.size);
     }
   }
 
   /** Whether this batch was already validated and its decompression has started. */
-  isAhead(part: BatchBytes, at: number): boolean {
-    return this.#ahead?.part === part && this.#ahead.at === at;
+  isPrefetched(chunk: BatchBytes, at: number): boolean {
+    return this.#prefetched?.chunk === chunk && this.#prefetched.at === at;
   }
 
   /** Whether this batch is still being decompressed. */
-  isPending(part: BatchBytes, at: number): boolean {
-    const ahead = this.#ahead;
+  isPending(chunk: BatchBytes, at: number): boolean {
+    const prefetched = this.#prefetched;
     return (
-      ahead?.part === part && ahead.at === at && ahead.cursor === undefined && ahead.failure === undefined
+      prefetched?.chunk === chunk && prefetched.at === at && prefetched.cursor === undefined && prefetched.failure === undefined
     );
   }
 
@@ -89,11 +89,11 @@ export class BatchOpening {
     const failure = this.#options.checkCrcs
       ? checkBatch(bytes, at, bytes.length, 'log')
       : checkBatchHeader(bytes, at, bytes.length, 'log');
-    if (failure !== undefined) throw new BrokenBatchError(failure);
+    if (failure !== undefined) throw new CorruptBatchError(failure);
   }
 
   /** Opens a batch synchronously without charging the budget. The caller must not retain the records. */
-  openNow(bytes: Uint8Array, at: number): RecordCursor {
+  openSync(bytes: Uint8Array, at: number): RecordCursor {
     const start = at + RECORD_BATCH_OVERHEAD;
     const end = at + batchSizeInBytes(bytes, at);
     const codec = batchCodecId(bytes, at);
@@ -107,68 +107,68 @@ export class BatchOpening {
    *
    * @throws if decompression fails
    */
-  open(part: BatchBytes, at: number): RecordCursor | undefined {
-    const ahead = this.#ahead;
-    if (ahead === undefined || ahead.part !== part || ahead.at !== at) return this.#openSoon(part, at);
-    if (ahead.cursor === undefined && ahead.failure === undefined) return undefined;
-    this.#ahead = undefined;
-    if (ahead.failure !== undefined) throw ahead.failure;
-    return ahead.cursor;
+  open(chunk: BatchBytes, at: number): RecordCursor | undefined {
+    const prefetched = this.#prefetched;
+    if (prefetched === undefined || prefetched.chunk !== chunk || prefetched.at !== at) return this.#openOrDefer(chunk, at);
+    if (prefetched.cursor === undefined && prefetched.failure === undefined) return undefined;
+    this.#prefetched = undefined;
+    if (prefetched.failure !== undefined) throw prefetched.failure;
+    return prefetched.cursor;
   }
 
   /** Starts decompressing the batch at `at` if it is large. */
-  openAhead(part: BatchBytes, at: number): void {
-    const { bytes } = part;
+  prefetch(chunk: BatchBytes, at: number): void {
+    const { bytes } = chunk;
     if (at >= bytes.length || batchCodecId(bytes, at) === 0 || this.#options.budget.free === 0) return;
-    if (batchIsControl(bytes, at) || batchSizeInBytes(bytes, at) < DECOMPRESS_ASYNC_FROM) return;
+    if (batchIsControl(bytes, at) || batchSizeInBytes(bytes, at) < ASYNC_DECOMPRESSION_BYTES) return;
     try {
       this.check(bytes, at);
     } catch {
       return; // The error is reported when the reader reaches this batch.
     }
-    this.#decompress(part, at);
+    this.#decompress(chunk, at);
   }
 
-  #openSoon(part: BatchBytes, at: number): RecordCursor | undefined {
-    this.#ahead = undefined;
-    const { bytes } = part;
+  #openOrDefer(chunk: BatchBytes, at: number): RecordCursor | undefined {
+    this.#prefetched = undefined;
+    const { bytes } = chunk;
     const codec = batchCodecId(bytes, at);
-    if (codec === 0) return this.openNow(bytes, at);
+    if (codec === 0) return this.openSync(bytes, at);
     const size = batchSizeInBytes(bytes, at);
-    if (size >= DECOMPRESS_ASYNC_FROM) {
-      this.#decompress(part, at);
+    if (size >= ASYNC_DECOMPRESSION_BYTES) {
+      this.#decompress(chunk, at);
       return undefined;
     }
     const body = bytes.subarray(at + RECORD_BATCH_OVERHEAD, at + size);
-    return this.#counted(part, at, decompress(codec, body, this.#options.maxDecompressedSize));
+    return this.#createChargedCursor(chunk, at, decompress(codec, body, this.#options.maxDecompressedSize));
   }
 
-  #decompress(part: BatchBytes, at: number): void {
-    const ahead: Ahead = { part, at, cursor: undefined, failure: undefined };
-    this.#ahead = ahead;
-    const { bytes } = part;
+  #decompress(chunk: BatchBytes, at: number): void {
+    const prefetched: PrefetchedBatch = { chunk, at, cursor: undefined, failure: undefined };
+    this.#prefetched = prefetched;
+    const { bytes } = chunk;
     const body = bytes.subarray(at + RECORD_BATCH_OVERHEAD, at + batchSizeInBytes(bytes, at));
     decompressAsync(batchCodecId(bytes, at), body, this.#options.maxDecompressedSize).then(
       (records) => {
-        if (this.#ahead !== ahead) return;
-        ahead.cursor = this.#counted(part, at, records);
-        this.#options.ready();
+        if (this.#prefetched !== prefetched) return;
+        prefetched.cursor = this.#createChargedCursor(chunk, at, records);
+        this.#options.onReadable();
       },
       (error: unknown) => {
-        if (this.#ahead !== ahead) return;
-        ahead.failure = error;
-        this.#options.ready();
+        if (this.#prefetched !== prefetched) return;
+        prefetched.failure = error;
+        this.#options.onReadable();
       },
     );
   }
 
-  #counted(part: BatchBytes, at: number, records: Uint8Array): RecordCursor {
+  #createChargedCursor(chunk: BatchBytes, at: number, records: Uint8Array): RecordCursor {
     this.#options.budget.use(records.length);
-    this.#decompressed.push({ nextOffset: batchLastOffset(part.bytes, at) + 1, size: records.length });
-    return new RecordCursor(part.bytes, at, records, 0, records.length);
+    this.#decompressed.push({ nextOffset: batchLastOffset(chunk.bytes, at) + 1, size: records.length });
+    return new RecordCursor(chunk.bytes, at, records, 0, records.length);
   }
 }
 
-class BrokenBatchError extends Error {
-  override readonly name = 'BrokenBatchError';
+class CorruptBatchError extends Error {
+  override readonly name = 'CorruptBatchError';
 }

@@ -8,7 +8,7 @@ import {
 } from '@moldau/protocol/records/index.ts';
 
 /** The complete batches at the start of a fetched chunk. */
-export interface WholeBatches {
+export interface CompleteBatches {
   /**
    * Byte position after the last complete batch. After an invalid length it is the end of the chunk, so that
    * reading reports the corruption.
@@ -21,15 +21,15 @@ export interface WholeBatches {
 }
 
 /** The largest size that a Fetch can request for a partition. */
-const LARGEST_BATCH = 2 ** 31 - 1;
+const MAX_BATCH_BYTES = 2 ** 31 - 1;
 
-export function wholeBatches(bytes: Uint8Array): WholeBatches {
+export function scanCompleteBatches(bytes: Uint8Array): CompleteBatches {
   let at = 0;
   let nextOffset: number | undefined;
   let leaderEpoch = -1;
   while (bytes.length - at >= RECORD_BATCH_OVERHEAD) {
     const size = batchSizeInBytes(bytes, at);
-    if (size < RECORD_BATCH_OVERHEAD || size > LARGEST_BATCH)
+    if (size < RECORD_BATCH_OVERHEAD || size > MAX_BATCH_BYTES)
       return { end: bytes.length, nextOffset, leaderEpoch };
     if (size > bytes.length - at) break;
     nextOffset = batchNextOffset(bytes, at);

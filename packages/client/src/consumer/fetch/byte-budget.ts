@@ -49,17 +49,17 @@ export class ByteBudget {
     this.#used += bytes;
   }
 
-  giveBack(bytes: number): void {
+  release(bytes: number): void {
     this.#used -= bytes;
     assert(this.#used >= 0, 'more bytes released than used');
   }
 }
 
 /** Reference-counts the memory of one Fetch response, which the chunks of its partitions share. */
-export class Frame {
+export class ResponseBuffer {
   readonly #budget: ByteBudget;
   readonly #bytes: number;
-  #parts = 0;
+  #refCount = 0;
 
   constructor(budget: ByteBudget, bytes: number) {
     this.#budget = budget;
@@ -67,13 +67,13 @@ export class Frame {
     budget.use(bytes);
   }
 
-  keep(): void {
-    this.#parts++;
+  retain(): void {
+    this.#refCount++;
   }
 
   /** Drops a reference. The last one returns the bytes to the budget. */
   release(): void {
-    assert(this.#parts > 0, 'a response buffer was released more often than retained');
-    if (--this.#parts === 0) this.#budget.giveBack(this.#bytes);
+    assert(this.#refCount > 0, 'a response buffer was released more often than retained');
+    if (--this.#refCount === 0) this.#budget.release(this.#bytes);
   }
 }

@@ -23,8 +23,8 @@ import {
 import { batchLeaderEpoch, batchNextOffset } from '@moldau/protocol/records/index.ts';
 
 import type { OpenCluster } from '../../cluster/open-cluster.ts';
-import { inEachWorld, type World } from '../../testing/scripted-broker.ts';
-import { FETCH, hasNews, ScriptedCluster, type ScriptedPartition } from '../../testing/scripted-cluster.ts';
+import { forEachSeed, type Simulation } from '../../testing/scripted-broker.ts';
+import { FETCH, hasRecordsOrErrors, ScriptedCluster, type ScriptedPartition } from '../../testing/scripted-cluster.ts';
 import { createConsumer } from '../consumer.ts';
 
 const EPOCHS = { request: offsetForLeaderEpochRequest, response: offsetForLeaderEpochResponse };
@@ -33,20 +33,20 @@ const EPOCHS = { request: offsetForLeaderEpochRequest, response: offsetForLeader
  * Serves OffsetForLeaderEpoch like a leader: returns the end offset of the largest epoch that is not above
  * the requested one.
  */
-function epochEnds(cluster: ScriptedCluster): void {
+function serveEpochEndOffsets(cluster: ScriptedCluster): void {
   for (const broker of cluster.brokers) {
     broker.on(EPOCHS, ({ topics }) =>
       newOffsetForLeaderEpochResponse({
         topics: topics.map(({ topic, partitions }) =>
           newOffsetForLeaderTopicResult({
             topic,
-            partitions: partitions.map(({ partition, leaderEpoch: asked }) => {
+            partitions: partitions.map(({ partition, leaderEpoch: requested }) => {
               const { batches, end } = cluster.topics.get(topic)!.partitions[partition]!;
               const epochs = batches
                 .map((batch) => batchLeaderEpoch(batch, 0))
-                .filter((epoch) => epoch <= asked);
+                .filter((epoch) => epoch <= requested);
               const epoch = epochs.at(-1) ?? -1;
-              const next = batches.findIndex((batch) => batchLeaderEpoch(batch, 0) > asked);
+              const next = batches.findIndex((batch) => batchLeaderEpoch(batch, 0) > requested);
               const endOffset = next < 0 ? end : next === 0 ? 0 : batchNextOffset(batches[next - 1]!, 0);
               return newEpochEndOffset({ partition, leaderEpoch: epoch, endOffset });
             }),
@@ -57,23 +57,23 @@ function epochEnds(cluster: ScriptedCluster): void {
   }
 }
 
-interface Story {
-  readonly world: World;
+interface Scenario {
+  readonly simulation: Simulation;
   readonly cluster: ScriptedCluster;
   readonly partition: ScriptedPartition;
   readonly client: OpenCluster;
 }
 
 /** Runs a test with two brokers and one partition, led by broker 1 in epoch 3. */
-function story(name: string, tell: (story: Story) => Promise<void>): void {
+function scenario(name: string, run: (scenario: Scenario) => Promise<void>): void {
   void it(name, () =>
-    inEachWorld(async (world) => {
-      const cluster = new ScriptedCluster(world, { brokers: 2 });
+    forEachSeed(async (simulation) => {
+      const cluster = new ScriptedCluster(simulation, { brokers: 2 });
       const [partition] = cluster.topic('t', [{ leader: 1, epoch: 3 }]);
-      epochEnds(cluster);
+      serveEpochEndOffsets(cluster);
       await cluster.listen();
       const client = cluster.client();
-      await tell({ world, cluster, partition: partition!, client });
+      await run({ simulation, cluster, partition: partition!, client });
       await client.close();
     }),
   );
@@ -109,51 +109,51 @@ class Reader {
 function fetches(cluster: ScriptedCluster, id: number): FetchRequest[] {
   return cluster
     .broker(id)
-    .seen.filter(({ api }) => api === 'Fetch')
+    .received.filter(({ api }) => api === 'Fetch')
     .map(({ message }) => message as FetchRequest);
 }
 
 /** Moves the leader. The client learns of it from the next Metadata response. */
-function move(partition: ScriptedPartition, leader: number): void {
+function moveLeader(partition: ScriptedPartition, leader: number): void {
   partition.leader = leader;
   partition.epoch++;
 }
 
 void describe('after a leader change', () => {
-  story('the consumer continues at its position on the new leader', async ({ cluster, partition, client }) => {
+  scenario('the consumer continues at its position on the new leader', async ({ cluster, partition, client }) => {
     partition.write('a', 'b');
     const reader = new Reader(client);
     assert.equal(await reader.next(2), 'a b');
-    move(partition, 2);
+    moveLeader(partition, 2);
     partition.write('c');
     assert.equal(await reader.next(1), 'c');
-    move(partition, 1);
+    moveLeader(partition, 1);
     partition.write('d');
     assert.equal(await reader.next(1), 'd');
     assert.ok(fetches(cluster, 2).length > 0);
   });
 
-  story('a fetch that spans two epochs is validated against the later one', async ({ partition, client }) => {
+  scenario('a fetch that spans two epochs is validated against the later one', async ({ partition, client }) => {
     partition.write('a', 'b');
     partition.epoch = 5;
     partition.write('c', 'd');
     const reader = new Reader(client, { from: 'error' });
     assert.equal(await reader.next(4), 'a b c d');
-    move(partition, 2);
+    moveLeader(partition, 2);
     partition.write('e');
     assert.equal(await reader.next(1), 'e');
   });
 
-  story(
+  scenario(
     'a leader hint in the response is used without a metadata refresh',
-    async ({ world, cluster, partition, client }) => {
+    async ({ simulation, cluster, partition, client }) => {
       partition.write('a');
       const reader = new Reader(client);
       assert.equal(await reader.next(1), 'a');
-      const metadata = cluster.asked('Metadata').length;
-      move(partition, 2);
+      const metadata = cluster.requests('Metadata').length;
+      moveLeader(partition, 2);
       partition.write('b');
-      const named = (request: FetchRequest): ReturnType<typeof newFetchResponse> =>
+      const withLeaderHint = (request: FetchRequest): ReturnType<typeof newFetchResponse> =>
         newFetchResponse({
           responses: request.topics.map(({ topic, topicId, partitions }) =>
             newFetchableTopicResponse({
@@ -170,25 +170,25 @@ void describe('after a leader change', () => {
           ),
           nodeEndpoints: [newNodeEndpoint({ nodeId: 2, host: 'b2', port: 9092 })],
         });
-      cluster.broker(1).on(FETCH, named);
-      const before = world.scheduler.clock.monotonic();
+      cluster.broker(1).on(FETCH, withLeaderHint);
+      const before = simulation.scheduler.clock.monotonic();
       assert.equal(await reader.next(1), 'b');
-      assert.equal(cluster.asked('Metadata').length, metadata, 'no Metadata request was sent');
-      assert.ok(world.scheduler.clock.monotonic() - before < 1_000);
+      assert.equal(cluster.requests('Metadata').length, metadata, 'no Metadata request was sent');
+      assert.ok(simulation.scheduler.clock.monotonic() - before < 1_000);
     },
   );
 
   for (const error of ['FENCED_LEADER_EPOCH', 'UNKNOWN_LEADER_EPOCH'] as const) {
-    story(
+    scenario(
       `${error} is retried until the epochs agree`,
       async ({ cluster, partition, client }) => {
         partition.write('a', 'b');
-        let refusals = 3;
+        let rejections = 3;
         cluster
           .broker(1)
           .on(FETCH, (request) =>
             cluster.fetch(1, request, (data) =>
-              refusals-- > 0
+              rejections-- > 0
                 ? newPartitionData({ partitionIndex: data.partitionIndex, errorCode: ErrorCode[error] })
                 : data,
             ),
@@ -199,9 +199,9 @@ void describe('after a leader change', () => {
     );
   }
 
-  story(
+  scenario(
     'a response from the old leader is discarded during validation',
-    async ({ world, cluster, partition, client }) => {
+    async ({ simulation, cluster, partition, client }) => {
       partition.write('a');
       const reader = new Reader(client);
       assert.equal(await reader.next(1), 'a');
@@ -211,8 +211,8 @@ void describe('after a leader change', () => {
       let hold = true;
       cluster.broker(1).on(FETCH, (request, _, reply) => {
         if (!hold) return cluster.fetch(1, request);
-        const answer = cluster.fetch(1, request);
-        held.push(() => reply(answer));
+        const response = cluster.fetch(1, request);
+        held.push(() => reply(response));
         return undefined;
       });
       const checks: (() => void)[] = [];
@@ -232,17 +232,17 @@ void describe('after a leader change', () => {
         );
         return undefined;
       });
-      await world.sleep(600);
+      await simulation.sleep(600);
       assert.ok(held.length > 0);
       hold = false;
-      partition.cut(1);
-      move(partition, 2);
+      partition.truncate(1);
+      moveLeader(partition, 2);
       partition.write('b');
       await client.refreshMetadata('test');
-      await world.sleep(100);
+      await simulation.sleep(100);
       assert.ok(checks.length > 0, 'the position is being validated');
       for (const reply of held) reply();
-      await world.sleep(100);
+      await simulation.sleep(100);
       for (const reply of checks) reply();
       assert.equal(await reader.next(1), 'b');
     },
@@ -250,56 +250,56 @@ void describe('after a leader change', () => {
 });
 
 void describe('a truncated log', () => {
-  story(
+  scenario(
     'is read from the divergence point without rereading earlier records',
     async ({ cluster, partition, client }) => {
       partition.write('a');
       partition.write('b');
       const reader = new Reader(client);
       assert.equal(await reader.next(2), 'a b');
-      partition.cut(1);
-      move(partition, 2);
+      partition.truncate(1);
+      moveLeader(partition, 2);
       partition.write('c');
       partition.write('d');
       assert.equal(await reader.next(2), 'c d');
-      assert.equal(cluster.asked('OffsetForLeaderEpoch').length > 0, true);
+      assert.equal(cluster.requests('OffsetForLeaderEpoch').length > 0, true);
     },
   );
 
-  story('fails a consumer with from: error', async ({ partition, client }) => {
+  scenario('fails a consumer with from: error', async ({ partition, client }) => {
     partition.write('a');
     partition.write('b');
     const reader = new Reader(client, { from: 'error' });
     assert.equal(await reader.next(2), 'a b');
-    partition.cut(1);
-    move(partition, 2);
+    partition.truncate(1);
+    moveLeader(partition, 2);
     await assert.rejects(reader.next(1), { code: 'LOG_TRUNCATED' });
   });
 });
 
 void describe('a preferred read replica', () => {
-  story(
+  scenario(
     'is used until it returns OFFSET_OUT_OF_RANGE',
     async ({ cluster, partition, client }) => {
       partition.write('a');
-      let behind = false;
+      let lagging = false;
       cluster.broker(1).on(FETCH, (request, _, reply) => {
         assert.equal(request.rackId, 'here');
-        const answer = cluster.fetch(1, request, (data) =>
-          behind ? data : { ...data, records: null, preferredReadReplica: 2 },
+        const response = cluster.fetch(1, request, (data) =>
+          lagging ? data : { ...data, records: null, preferredReadReplica: 2 },
         );
-        if (!behind || hasNews(answer)) return answer;
-        void cluster.world.sleep(request.maxWaitMs).then(() => reply(cluster.fetch(1, request)));
+        if (!lagging || hasRecordsOrErrors(response)) return response;
+        void cluster.simulation.sleep(request.maxWaitMs).then(() => reply(cluster.fetch(1, request)));
         return undefined;
       });
       cluster.broker(2).on(FETCH, (request, _, reply) => {
         partition.leader = 2;
-        const answer = cluster.fetch(2, request, (data) =>
-          behind ? newPartitionData({ partitionIndex: 0, errorCode: ErrorCode.OFFSET_OUT_OF_RANGE }) : data,
+        const response = cluster.fetch(2, request, (data) =>
+          lagging ? newPartitionData({ partitionIndex: 0, errorCode: ErrorCode.OFFSET_OUT_OF_RANGE }) : data,
         );
         partition.leader = 1;
-        if (hasNews(answer)) return answer;
-        void cluster.world.sleep(request.maxWaitMs).then(() => reply(answer));
+        if (hasRecordsOrErrors(response)) return response;
+        void cluster.simulation.sleep(request.maxWaitMs).then(() => reply(response));
         return undefined;
       });
       const reader = new Reader(client, { rack: 'here' });
@@ -307,39 +307,39 @@ void describe('a preferred read replica', () => {
       partition.write('b');
       assert.equal(await reader.next(1), 'b');
       assert.ok(fetches(cluster, 2).length >= 2);
-      behind = true;
+      lagging = true;
       partition.write('c');
       assert.equal(
         await reader.next(1),
         'c',
         'a lagging follower must not cause an offset reset',
       );
-      assert.equal(cluster.asked('ListOffsets').length, 1, 'only the initial offset lookup was sent');
+      assert.equal(cluster.requests('ListOffsets').length, 1, 'only the initial offset lookup was sent');
     },
   );
 });
 
 void describe('a fetch session', () => {
   for (const error of ['FETCH_SESSION_ID_NOT_FOUND', 'INVALID_FETCH_SESSION_EPOCH'] as const) {
-    story(
+    scenario(
       `falls back to a full fetch after ${error}, without gaps or duplicates`,
-      async ({ world, cluster, partition, client }) => {
+      async ({ simulation, cluster, partition, client }) => {
         partition.write('a');
-        let refuse = false;
+        let reject = false;
         cluster.broker(1).on(FETCH, (request, _, reply) => {
-          if (refuse && request.sessionEpoch > 0) {
-            refuse = false;
+          if (reject && request.sessionEpoch > 0) {
+            reject = false;
             return newFetchResponse({ errorCode: ErrorCode[error] });
           }
           // An incremental fetch lists only the partitions that changed.
-          const answer = { ...cluster.fetch(1, request), sessionId: 77 };
-          if (hasNews(answer)) return answer;
-          void world.sleep(request.maxWaitMs).then(() => reply(answer));
+          const response = { ...cluster.fetch(1, request), sessionId: 77 };
+          if (hasRecordsOrErrors(response)) return response;
+          void simulation.sleep(request.maxWaitMs).then(() => reply(response));
           return undefined;
         });
         const reader = new Reader(client);
         assert.equal(await reader.next(1), 'a');
-        refuse = true;
+        reject = true;
         partition.write('b');
         assert.equal(await reader.next(1), 'b');
         const epochs = fetches(cluster, 1).map(
@@ -351,7 +351,7 @@ void describe('a fetch session', () => {
     );
   }
 
-  story('loses no records when the connection drops', async ({ cluster, partition, client }) => {
+  scenario('loses no records when the connection drops', async ({ cluster, partition, client }) => {
     partition.write('a');
     const reader = new Reader(client);
     assert.equal(await reader.next(1), 'a');

@@ -3,7 +3,7 @@
 import { ErrorCode } from '@moldau/protocol';
 import type { PartitionData } from '@moldau/protocol/generated/fetch.ts';
 
-export type AnswerVerdict =
+export type FetchOutcome =
   /** Buffer the records. */
   | 'records'
   /** The broker redirects the consumer to a preferred read replica. */
@@ -14,13 +14,13 @@ export type AnswerVerdict =
   | 'topic-moved'
   | 'out-of-range'
   /** Retry after a backoff. */
-  | 'again'
+  | 'retry'
   /** The log is corrupt. Retrying will not help. */
-  | 'broken'
+  | 'corrupt'
   /** Authorization failed. The consumer fails. */
-  | 'refused';
+  | 'unauthorized';
 
-export function verdictOf(data: PartitionData): AnswerVerdict {
+export function classifyPartitionData(data: PartitionData): FetchOutcome {
   switch (data.errorCode) {
     case ErrorCode.NONE:
       return data.preferredReadReplica >= 0 && isEmpty(data) ? 'other-replica' : 'records';
@@ -38,11 +38,11 @@ export function verdictOf(data: PartitionData): AnswerVerdict {
     case ErrorCode.OFFSET_OUT_OF_RANGE:
       return 'out-of-range';
     case ErrorCode.TOPIC_AUTHORIZATION_FAILED:
-      return 'refused';
+      return 'unauthorized';
     case ErrorCode.CORRUPT_MESSAGE:
-      return 'broken';
+      return 'corrupt';
     default:
-      return 'again';
+      return 'retry';
   }
 }
 

@@ -8,31 +8,31 @@
 import { ErrorCode, uuidToString } from '@moldau/protocol';
 import type { FetchResponse, PartitionData } from '@moldau/protocol/generated/fetch.ts';
 import { RECORD_BATCH_OVERHEAD, batchSizeInBytes } from '@moldau/protocol/records/index.ts';
-import { inOnePiece } from '@moldau/protocol/records/record-pieces.ts';
+import { concatRecords } from '@moldau/protocol/records/record-pieces.ts';
 
 import type { Cluster } from '../../cluster/cluster.ts';
 import { fetchChannel } from '../../diagnostics/channels.ts';
 import { brokerError, type KafkaError } from '../../errors/kafka-error.ts';
 import type { AssignedPartition } from '../assigned-partition.ts';
 import { AbortedTransactions } from './aborted-transactions.ts';
-import { wholeBatches } from './batch-walk.ts';
-import { Frame, type ByteBudget } from './byte-budget.ts';
-import { verdictOf } from './fetch-answer.ts';
-import { FRAME_KEPT, type BrokerPlan } from './fetch-plan.ts';
+import { scanCompleteBatches } from './batch-walk.ts';
+import { ResponseBuffer, type ByteBudget } from './byte-budget.ts';
+import { classifyPartitionData } from './fetch-answer.ts';
+import { MAX_RETENTION_RATIO, type BrokerPlan } from './fetch-plan.ts';
 import { countRecords } from './record-count.ts';
 
 export type FetchResponseMessage = FetchResponse;
 
 export interface FetchEvents {
   /** Called when the partition has records or an error to read. */
-  received(partition: AssignedPartition): void;
+  onReceived(partition: AssignedPartition): void;
   /** Called when the fetch offset is out of range. */
-  outOfRange(partition: AssignedPartition): void;
+  onOutOfRange(partition: AssignedPartition): void;
   /** Called on a fatal error. */
-  refused(error: KafkaError): void;
+  onFatalError(error: KafkaError): void;
 }
 
-export interface AnswerOptions {
+export interface FetchResponseOptions {
   readonly group: string | undefined;
   readonly isolation: 'read_committed' | 'read_uncommitted';
 }
@@ -41,11 +41,11 @@ export interface AnswerOptions {
  * How long a preferred replica is used before returning to the leader. It equals the default
  * `metadataMaxAge`.
  */
-const PREFERRED_FOR = 300_000;
+const PREFERRED_REPLICA_TTL_MS = 300_000;
 
-export class FetchAnswers {
+export class FetchResponseHandler {
   readonly #cluster: Cluster;
-  readonly #options: AnswerOptions;
+  readonly #options: FetchResponseOptions;
   readonly #partitions: ReadonlyMap<string, AssignedPartition>;
   readonly #budget: ByteBudget;
   readonly #events: FetchEvents;
@@ -53,7 +53,7 @@ export class FetchAnswers {
   // oxlint-disable-next-line eslint/max-params -- constructed in one place
   constructor(
     cluster: Cluster,
-    options: AnswerOptions,
+    options: FetchResponseOptions,
     partitions: ReadonlyMap<string, AssignedPartition>,
     budget: ByteBudget,
     events: FetchEvents,
@@ -66,15 +66,15 @@ export class FetchAnswers {
   }
 
   /** @param positionVersions each partition's `positionVersion` when the request was sent */
-  take(broker: number, plan: BrokerPlan, message: FetchResponse, lives: ReadonlyMap<string, number>): void {
+  handle(broker: number, plan: BrokerPlan, message: FetchResponse, positionVersions: ReadonlyMap<string, number>): void {
     const names = new Map<string, string>();
-    for (const { topic, topicId } of plan.wanted.values()) names.set(uuidToString(topicId), topic);
+    for (const { topic, topicId } of plan.requested.values()) names.set(uuidToString(topicId), topic);
     let total = 0;
     for (const { partitions } of message.responses) {
       for (const { records } of partitions) if (records instanceof Uint8Array) total += records.length;
     }
-    const frame = new Frame(this.#budget, total);
-    frame.keep();
+    const responseBuffer = new ResponseBuffer(this.#budget, total);
+    responseBuffer.retain();
     for (const { topic, topicId, partitions } of message.responses) {
       const name = topic === '' ? names.get(uuidToString(topicId)) : topic;
       for (const data of partitions) {
@@ -82,106 +82,106 @@ export class FetchAnswers {
         const partition = this.#partitions.get(key);
         // Skip a partition that was revoked and reassigned since the request.
         if (partition === undefined || partition !== plan.partitions.get(key)) continue;
-        if (partition.closed || lives.get(key) !== partition.life) continue;
+        if (partition.closed || positionVersions.get(key) !== partition.positionVersion) continue;
         // Skip a partition whose leader has changed. The new leader returns the records if it has them.
         if (partition.state.phase !== 'ready') continue;
-        this.#takePartition(broker, partition, data, message, frame, total);
+        this.#handlePartition(broker, partition, data, message, responseBuffer, total);
       }
     }
-    frame.release();
+    responseBuffer.release();
   }
 
   /** Records a retriable error for these partitions and refreshes metadata. */
-  trouble(partitions: Iterable<AssignedPartition>, error: KafkaError): void {
+  recordFailure(partitions: Iterable<AssignedPartition>, error: KafkaError): void {
     for (const partition of partitions) {
       partition.failures++;
-      partition.trouble = error;
+      partition.lastError = error;
     }
     void this.#cluster.refreshMetadata(`Fetch: ${error.code}`).catch(() => {});
   }
 
   // oxlint-disable-next-line eslint/max-params -- one step of `handle`
-  #takePartition(
+  #handlePartition(
     broker: number,
     partition: AssignedPartition,
     data: PartitionData,
     message: FetchResponse,
-    frame: Frame,
+    responseBuffer: ResponseBuffer,
     total: number,
   ): void {
     const fromFollower = partition.preferredReplica === broker && partition.preferredUntil > 0;
-    switch (verdictOf(data)) {
+    switch (classifyPartitionData(data)) {
       case 'records':
-        this.#records(partition, data, frame, total);
+        this.#records(partition, data, responseBuffer, total);
         return;
       case 'other-replica':
         partition.preferredReplica = data.preferredReadReplica;
-        partition.preferredUntil = this.#cluster.clock.monotonic() + PREFERRED_FOR;
+        partition.preferredUntil = this.#cluster.clock.monotonic() + PREFERRED_REPLICA_TTL_MS;
         return;
       case 'out-of-range':
         // A follower may be lagging, so retry on the leader.
         if (fromFollower) partition.preferredUntil = 0;
         // A reset would drop buffered and unprocessed records. Delay it until they are consumed.
-        else if (partition.inWork || partition.position < partition.fetchOffset)
-          this.#backOff(partition, errorOf(partition, data.errorCode, broker));
-        else this.#events.outOfRange(partition);
+        else if (partition.hasUnprocessed || partition.position < partition.fetchOffset)
+          this.#backOff(partition, toFetchError(partition, data.errorCode, broker));
+        else this.#events.onOutOfRange(partition);
         return;
       case 'leader-moved':
         partition.preferredUntil = 0;
-        this.#leaderMoved(partition, data, message);
+        this.#handleLeaderChange(partition, data, message);
         return;
-      case 'refused':
-        this.#events.refused(errorOf(partition, data.errorCode, broker));
+      case 'unauthorized':
+        this.#events.onFatalError(toFetchError(partition, data.errorCode, broker));
         return;
-      case 'broken':
-        partition.buffer.fail(errorOf(partition, data.errorCode, broker));
-        this.#backOff(partition, errorOf(partition, data.errorCode, broker));
-        this.#events.received(partition);
+      case 'corrupt':
+        partition.buffer.fail(toFetchError(partition, data.errorCode, broker));
+        this.#backOff(partition, toFetchError(partition, data.errorCode, broker));
+        this.#events.onReceived(partition);
         return;
       case 'topic-moved':
-        this.#refresh(errorOf(partition, data.errorCode, broker));
-        this.#backOff(partition, errorOf(partition, data.errorCode, broker));
+        this.#refresh(toFetchError(partition, data.errorCode, broker));
+        this.#backOff(partition, toFetchError(partition, data.errorCode, broker));
         return;
-      case 'again':
-        this.#backOff(partition, errorOf(partition, data.errorCode, broker));
+      case 'retry':
+        this.#backOff(partition, toFetchError(partition, data.errorCode, broker));
     }
   }
 
-  #records(partition: AssignedPartition, data: PartitionData, frame: Frame, total: number): void {
+  #records(partition: AssignedPartition, data: PartitionData, responseBuffer: ResponseBuffer, total: number): void {
     if (this.#options.isolation === 'read_uncommitted' || data.lastStableOffset >= data.highWatermark)
-      partition.heldBackSince = undefined;
-    else if (partition.heldBackSince === undefined || data.lastStableOffset !== partition.lastStableOffset)
-      partition.heldBackSince = this.#cluster.clock.monotonic();
+      partition.blockedByTransactionSince = undefined;
+    else if (partition.blockedByTransactionSince === undefined || data.lastStableOffset !== partition.lastStableOffset)
+      partition.blockedByTransactionSince = this.#cluster.clock.monotonic();
     partition.highWatermark = data.highWatermark;
     partition.lastStableOffset = data.lastStableOffset;
     if (data.logStartOffset >= 0) partition.logStartOffset = data.logStartOffset;
-    partition.recovered();
-    const all = inOnePiece(data.records);
+    partition.clearError();
+    const all = concatRecords(data.records);
     if (all.length === 0) return;
-    const { end, nextOffset, leaderEpoch } = wholeBatches(all);
+    const { end, nextOffset, leaderEpoch } = scanCompleteBatches(all);
     if (end === 0) {
       // The broker truncated the first batch to the size limit. Request the full batch next time.
-      const before = partition.wholeBatch;
-      if (all.length >= RECORD_BATCH_OVERHEAD) partition.wholeBatch = batchSizeInBytes(all, 0);
-      else partition.wholeBatch = Math.max(partition.wholeBatch * 2, all.length * 2, 1024 * 1024);
+      const before = partition.oversizedBatchBytes;
+      if (all.length >= RECORD_BATCH_OVERHEAD) partition.oversizedBatchBytes = batchSizeInBytes(all, 0);
+      else partition.oversizedBatchBytes = Math.max(partition.oversizedBatchBytes * 2, all.length * 2, 1024 * 1024);
       // The full size was already requested. Back off to avoid a busy loop.
-      if (partition.wholeBatch === before)
-        this.#backOff(partition, errorOf(partition, ErrorCode.CORRUPT_MESSAGE, undefined));
+      if (partition.oversizedBatchBytes === before)
+        this.#backOff(partition, toFetchError(partition, ErrorCode.CORRUPT_MESSAGE, undefined));
       return;
     }
-    partition.wholeBatch = 0;
+    partition.oversizedBatchBytes = 0;
     if (nextOffset === undefined) {
       // The batch is corrupt, which the reader will report. Back off, because every fetch returns it again
       // until a seek.
-      this.#backOff(partition, errorOf(partition, ErrorCode.CORRUPT_MESSAGE, undefined));
-      if (partition.buffer.alive > 0) return;
+      this.#backOff(partition, toFetchError(partition, ErrorCode.CORRUPT_MESSAGE, undefined));
+      if (partition.buffer.retainedBytes > 0) return;
     }
     let bytes = all.subarray(0, end);
-    let ownFrame = frame;
-    if (bytes.length * FRAME_KEPT < total) {
+    let chunkBuffer = responseBuffer;
+    if (bytes.length * MAX_RETENTION_RATIO < total) {
       // `Buffer.slice()` would return a view, not a copy.
       bytes = new Uint8Array(bytes);
-      ownFrame = new Frame(this.#budget, bytes.length);
+      chunkBuffer = new ResponseBuffer(this.#budget, bytes.length);
     }
     const aborted =
       this.#options.isolation === 'read_committed'
@@ -191,7 +191,7 @@ export class FetchAnswers {
     partition.buffer.add({
       bytes,
       nextOffset: next,
-      frame: ownFrame,
+      responseBuffer: chunkBuffer,
       aborted,
       highWatermark: data.highWatermark,
     });
@@ -200,19 +200,19 @@ export class FetchAnswers {
     // the position, which would look like truncation.
     partition.offsetEpoch = Math.max(partition.offsetEpoch, leaderEpoch);
     if (fetchChannel.hasSubscribers) this.#publish(partition, bytes, data.highWatermark);
-    this.#events.received(partition);
+    this.#events.onReceived(partition);
   }
 
-  #leaderMoved(partition: AssignedPartition, data: PartitionData, message: FetchResponse): void {
+  #handleLeaderChange(partition: AssignedPartition, data: PartitionData, message: FetchResponse): void {
     const { leaderId, leaderEpoch } = data.currentLeader;
     if (leaderId < 0 || leaderEpoch < 0) {
-      const error = errorOf(partition, data.errorCode, undefined);
+      const error = toFetchError(partition, data.errorCode, undefined);
       this.#refresh(error);
       this.#backOff(partition, error);
       return;
     }
     const endpoint = message.nodeEndpoints.find(({ nodeId }) => nodeId === leaderId);
-    this.#cluster.leaderMoved(
+    this.#cluster.updateLeader(
       partition.topic,
       partition.partition,
       leaderId,
@@ -222,7 +222,7 @@ export class FetchAnswers {
         : { id: leaderId, host: endpoint.host, port: endpoint.port, rack: endpoint.rack },
     );
     // Retry immediately the first time. Back off if the hinted leader keeps failing.
-    if (partition.failures > 0) this.#backOff(partition, errorOf(partition, data.errorCode, undefined));
+    if (partition.failures > 0) this.#backOff(partition, toFetchError(partition, data.errorCode, undefined));
     else partition.failures++;
   }
 
@@ -249,7 +249,7 @@ export class FetchAnswers {
   }
 }
 
-function errorOf(partition: AssignedPartition, errorCode: number, broker: number | undefined): KafkaError {
+function toFetchError(partition: AssignedPartition, errorCode: number, broker: number | undefined): KafkaError {
   return brokerError(errorCode === 0 ? ErrorCode.UNKNOWN_SERVER_ERROR : errorCode, {
     topic: partition.topic,
     partition: partition.partition,

@@ -10,10 +10,10 @@ import { ZERO_UUID } from '@moldau/protocol';
 
 import type { ClusterImage } from '../../cluster/cluster.ts';
 import type { AssignedPartition } from '../assigned-partition.ts';
-import type { WantedPartition } from './fetch-session.ts';
+import type { PartitionToFetch } from './fetch-session.ts';
 
 export interface BrokerPlan {
-  readonly wanted: Map<string, WantedPartition>;
+  readonly requested: Map<string, PartitionToFetch>;
   readonly partitions: Map<string, AssignedPartition>;
   /** Partitions with a full buffer that their reader is currently draining. */
   draining: AssignedPartition[];
@@ -30,26 +30,26 @@ export interface FetchPlan {
 }
 
 /** Minimum allowance of a partition, regardless of the partition count. */
-const SMALLEST_SHARE = 8 * 1024;
+const MIN_ALLOWANCE_BYTES = 8 * 1024;
 /** Chunks that a partition may hold: one being read and one waiting. */
-const PARTS_PER_PARTITION = 2;
+const CHUNKS_PER_PARTITION = 2;
 /**
  * A chunk may retain at most this multiple of its own size. It is slightly above 2 because two chunks of one
  * response are never exactly equal.
  */
-export const FRAME_KEPT = 2.5;
+export const MAX_RETENTION_RATIO = 2.5;
 
 /** Returns the number of bytes that each partition may request per fetch. */
-export function shareOf(budget: number, partitions: number, most: number): number {
-  const share = Math.floor(budget / (PARTS_PER_PARTITION * FRAME_KEPT * Math.max(1, partitions)));
-  return Math.min(most, Math.max(SMALLEST_SHARE, share));
+export function partitionAllowance(budget: number, partitions: number, max: number): number {
+  const allowance = Math.floor(budget / (CHUNKS_PER_PARTITION * MAX_RETENTION_RATIO * Math.max(1, partitions)));
+  return Math.min(max, Math.max(MIN_ALLOWANCE_BYTES, allowance));
 }
 
 export function planFetches(
   partitions: Iterable<AssignedPartition>,
   image: ClusterImage,
   now: number,
-  share: number,
+  allowance: number,
 ): FetchPlan {
   const brokers = new Map<number, BrokerPlan>();
   const leaderless: AssignedPartition[] = [];
@@ -70,12 +70,12 @@ export function planFetches(
     const broker = follower ? partition.preferredReplica : info.leader;
     let plan = brokers.get(broker);
     if (plan === undefined) {
-      plan = { wanted: new Map(), partitions: new Map(), draining: [], withIds: true };
+      plan = { requested: new Map(), partitions: new Map(), draining: [], withIds: true };
       brokers.set(broker, plan);
     }
     if (partition.paused) continue;
-    if (partition.buffer.unread >= share || partition.buffer.alive >= 2 * share) {
-      if (!partition.held && !partition.slow) plan.draining.push(partition);
+    if (partition.buffer.unreadBytes >= allowance || partition.buffer.retainedBytes >= 2 * allowance) {
+      if (!partition.backpressured && !partition.slow) plan.draining.push(partition);
       continue;
     }
     partition.slow = false;
@@ -83,13 +83,13 @@ export function planFetches(
     if (partition.leaderEpoch < 0) partition.leaderEpoch = info.leaderEpoch;
     if (topic.id.every((byte) => byte === 0)) plan.withIds = false;
     plan.partitions.set(partition.key, partition);
-    plan.wanted.set(partition.key, {
+    plan.requested.set(partition.key, {
       topic: partition.topic,
       topicId: topic.id.length === 0 ? ZERO_UUID : topic.id,
       partition: partition.partition,
       offset: partition.fetchOffset,
       leaderEpoch: info.leaderEpoch,
-      maxBytes: Math.max(share, partition.wholeBatch),
+      maxBytes: Math.max(allowance, partition.oversizedBatchBytes),
     });
   }
   return { brokers, leaderless, nextRetry };

@@ -15,7 +15,7 @@ import {
   type ForgottenTopic,
 } from '@moldau/protocol/generated/fetch.ts';
 
-export interface WantedPartition {
+export interface PartitionToFetch {
   readonly topic: string;
   readonly topicId: Uint8Array;
   readonly partition: number;
@@ -36,25 +36,25 @@ const INITIAL_EPOCH = 0;
 const FINAL_EPOCH = -1;
 const NO_SESSION = 0;
 
-export class FetchSession {
+export class FetchSessionHandler {
   #id = NO_SESSION;
   #epoch = INITIAL_EPOCH;
   #withIds = false;
   /** The partitions in the broker's session. */
-  #sent = new Map<string, WantedPartition>();
+  #sent = new Map<string, PartitionToFetch>();
 
   get id(): number {
     return this.#id;
   }
 
   /** Builds the next request. `withIds` identifies topics by id (version 13 or later). */
-  next(wanted: ReadonlyMap<string, WantedPartition>, withIds: boolean): SessionRequest {
+  next(requested: ReadonlyMap<string, PartitionToFetch>, withIds: boolean): SessionRequest {
     if (this.#epoch !== INITIAL_EPOCH && withIds !== this.#withIds) this.#epoch = INITIAL_EPOCH;
     this.#withIds = withIds;
     const full = this.#epoch === INITIAL_EPOCH;
-    const changed: WantedPartition[] = [];
-    const forgotten: WantedPartition[] = [];
-    for (const [key, partition] of wanted) {
+    const changed: PartitionToFetch[] = [];
+    const forgotten: PartitionToFetch[] = [];
+    for (const [key, partition] of requested) {
       const known = full ? undefined : this.#sent.get(key);
       if (known === undefined) changed.push(partition);
       else if (!uuidEquals(known.topicId, partition.topicId)) {
@@ -62,12 +62,12 @@ export class FetchSession {
         changed.push(partition);
       } else if (differs(known, partition)) changed.push(partition);
     }
-    if (!full) for (const [key, known] of this.#sent) if (!wanted.has(key)) forgotten.push(known);
-    this.#sent = new Map(wanted);
+    if (!full) for (const [key, known] of this.#sent) if (!requested.has(key)) forgotten.push(known);
+    this.#sent = new Map(requested);
     return {
       sessionId: this.#id,
       sessionEpoch: this.#epoch,
-      topics: grouped(changed),
+      topics: groupByTopic(changed),
       forgotten: forgottenTopics(forgotten),
     };
   }
@@ -76,14 +76,14 @@ export class FetchSession {
    * Handles a successful response. Session id 0 means that the broker created no session, so all requests are
    * full.
    */
-  answered(sessionId: number): void {
+  handleResponse(sessionId: number): void {
     this.#id = sessionId;
     this.#epoch =
       sessionId === NO_SESSION ? INITIAL_EPOCH : this.#epoch === 2 ** 31 - 1 ? 1 : this.#epoch + 1;
   }
 
   /** Handles a session error or a missing response. The next request is a full fetch. */
-  failed(error?: string): void {
+  handleError(error?: string): void {
     if (error === 'FETCH_SESSION_ID_NOT_FOUND') this.#id = NO_SESSION;
     // Epoch 0 with an existing id makes the broker close that session and create a new one.
     this.#epoch = INITIAL_EPOCH;
@@ -109,11 +109,11 @@ export function isSessionError(errorCode: number): boolean {
   );
 }
 
-function differs(a: WantedPartition, b: WantedPartition): boolean {
+function differs(a: PartitionToFetch, b: PartitionToFetch): boolean {
   return a.offset !== b.offset || a.maxBytes !== b.maxBytes || a.leaderEpoch !== b.leaderEpoch;
 }
 
-function grouped(partitions: readonly WantedPartition[]): FetchTopic[] {
+function groupByTopic(partitions: readonly PartitionToFetch[]): FetchTopic[] {
   const topics = new Map<string, FetchTopic>();
   for (const { topic, topicId, partition, offset, leaderEpoch, maxBytes } of partitions) {
     let entry = topics.get(topic);
@@ -130,7 +130,7 @@ function grouped(partitions: readonly WantedPartition[]): FetchTopic[] {
   return [...topics.values()];
 }
 
-function forgottenTopics(partitions: readonly WantedPartition[]): ForgottenTopic[] {
+function forgottenTopics(partitions: readonly PartitionToFetch[]): ForgottenTopic[] {
   const topics: ForgottenTopic[] = [];
   for (const { topic, topicId, partition } of partitions) {
     const entry = topics.find(

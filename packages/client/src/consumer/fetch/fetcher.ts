@@ -25,17 +25,17 @@ import {
 } from '@moldau/protocol/generated/fetch.ts';
 import type { Timer } from '@moldau/runtime';
 
-import type { BrokerAnswer, Cluster } from '../../cluster/cluster.ts';
-import { takeLane, type TakenLane } from '../../cluster/numbered-lanes.ts';
+import type { BrokerResponse, Cluster } from '../../cluster/cluster.ts';
+import { acquireConnectionKey, type ConnectionKeyLease } from '../../cluster/numbered-lanes.ts';
 import { brokerError, KafkaError } from '../../errors/kafka-error.ts';
 import type { AssignedPartition } from '../assigned-partition.ts';
-import { answerSize } from './answer-size.ts';
-import { FetchAnswers, type FetchEvents, type FetchResponseMessage } from './fetch-answers.ts';
+import { measureFetchResponse } from './answer-size.ts';
+import { FetchResponseHandler, type FetchEvents, type FetchResponseMessage } from './fetch-answers.ts';
 import type { ByteBudget } from './byte-budget.ts';
-import { planFetches, shareOf, type BrokerPlan } from './fetch-plan.ts';
-import { FetchSession, isSessionError, type SessionRequest } from './fetch-session.ts';
-import { frameOf, FrameSize } from './frame-size.ts';
-import { YoungCollections } from './young-collections.ts';
+import { planFetches, partitionAllowance, type BrokerPlan } from './fetch-plan.ts';
+import { FetchSessionHandler, isSessionError, type SessionRequest } from './fetch-session.ts';
+import { responseLimitFor, FetchSizer } from './frame-size.ts';
+import { MinorGcTrigger } from './young-collections.ts';
 
 export interface FetcherOptions {
   readonly group: string | undefined;
@@ -50,13 +50,13 @@ export interface FetcherOptions {
 
 export interface FetcherEvents extends FetchEvents {
   /** Returns whether a reader is waiting for this partition. */
-  isWaitedFor(partition: AssignedPartition): boolean;
+  hasWaitingReader(partition: AssignedPartition): boolean;
 }
 
 /** The fetch state of one broker. */
-interface Line {
-  readonly session: FetchSession;
-  readonly frames: FrameSize;
+interface BrokerFetchState {
+  readonly session: FetchSessionHandler;
+  readonly sizer: FetchSizer;
   inFlight: boolean;
   retryAt: number;
   failures: number;
@@ -66,14 +66,14 @@ interface Line {
 
 const API = { request: fetchRequest, response: fetchResponse };
 /** Maximum time that a fetch waits for draining partitions. */
-const WAIT_FOR_DRAINING = 10;
+const DRAIN_WAIT_MS = 10;
 /** Cap on the broker's wait time while a partition is draining. */
-const SHORT_WAIT = 50;
+const SHORT_MAX_WAIT_MS = 50;
 /** The last Fetch version that identifies topics by name. */
-const LAST_WITH_NAMES = 12;
+const LAST_VERSION_WITH_NAMES = 12;
 /** A fetch is not worth sending with less free budget than this. */
-const LEAST_FREE = 16 * 1024;
-const CLOSE_TIMEOUT = 1000;
+const MIN_FREE_BYTES = 16 * 1024;
+const CLOSE_TIMEOUT_MS = 1000;
 
 export class Fetcher {
   readonly #cluster: Cluster;
@@ -81,15 +81,15 @@ export class Fetcher {
   readonly #partitions: ReadonlyMap<string, AssignedPartition>;
   readonly #budget: ByteBudget;
   readonly #events: FetcherEvents;
-  readonly #answers: FetchAnswers;
-  readonly #collections = new YoungCollections();
-  readonly #lines = new Map<number, Line>();
+  readonly #responseHandler: FetchResponseHandler;
+  readonly #gcTrigger = new MinorGcTrigger();
+  readonly #brokerStates = new Map<number, BrokerFetchState>();
   /** Dedicated connections, so that a long poll does not delay other consumers. */
-  readonly #lane: TakenLane;
+  readonly #connectionKey: ConnectionKeyLease;
   readonly #closing = new AbortController();
-  #woken = false;
+  #wakeScheduled = false;
   /** Whether a partition was skipped because the budget is exhausted. */
-  #short = false;
+  #budgetExhausted = false;
   #timer: Timer | undefined;
   #timerAt = Infinity;
 
@@ -106,200 +106,200 @@ export class Fetcher {
     this.#partitions = partitions;
     this.#budget = budget;
     this.#events = events;
-    this.#lane = takeLane(cluster, 'fetch');
-    this.#answers = new FetchAnswers(cluster, options, partitions, budget, events);
+    this.#connectionKey = acquireConnectionKey(cluster, 'fetch');
+    this.#responseHandler = new FetchResponseHandler(cluster, options, partitions, budget, events);
   }
 
   /** Schedules a check for new fetches. Calls in the same tick are coalesced. */
   wake(): void {
-    if (this.#woken || this.#closing.signal.aborted) return;
-    this.#woken = true;
+    if (this.#wakeScheduled || this.#closing.signal.aborted) return;
+    this.#wakeScheduled = true;
     queueMicrotask(() => {
-      this.#woken = false;
-      this.#look();
+      this.#wakeScheduled = false;
+      this.#sendFetches();
     });
   }
 
   /** Called when records of the partition were read or processed. */
-  drained({ buffer, paused }: AssignedPartition): void {
-    if (buffer.unread < this.#share || (this.#short && (paused || this.#hasRoom))) this.wake();
+  onDrained({ buffer, paused }: AssignedPartition): void {
+    if (buffer.unreadBytes < this.#allowance || (this.#budgetExhausted && (paused || this.#hasCapacity))) this.wake();
   }
 
   /** Called when a reader starts waiting for records. */
-  waitedFor(): void {
-    if (this.#short) this.wake();
+  onReaderWaiting(): void {
+    if (this.#budgetExhausted) this.wake();
   }
 
   async close(): Promise<void> {
     if (this.#closing.signal.aborted) return;
     this.#closing.abort();
     this.#timer?.cancel();
-    this.#lane.release();
+    this.#connectionKey.release();
     if (this.#cluster.closed.aborted) return;
-    await Promise.all([...this.#lines].map(([broker, line]) => this.#endSession(broker, line)));
+    await Promise.all([...this.#brokerStates].map(([broker, state]) => this.#endSession(broker, state)));
   }
 
-  async #endSession(broker: number, line: Line): Promise<void> {
-    const end = line.session.close();
+  async #endSession(broker: number, state: BrokerFetchState): Promise<void> {
+    const end = state.session.close();
     if (end === undefined) return;
     const request = this.#request(end, 0, 1);
     try {
       // Use the main connection, so as not to queue after a long poll. Sessions are not tied to a connection.
-      await this.#cluster.request(broker, API, request, { timeout: CLOSE_TIMEOUT, minVersion: 7 });
+      await this.#cluster.request(broker, API, request, { timeout: CLOSE_TIMEOUT_MS, minVersion: 7 });
     } catch {
       // The broker evicts the session eventually.
     }
   }
 
-  get #share(): number {
-    return shareOf(this.#budget.limit, this.#partitions.size, this.#options.maxBytesPerPartition);
+  get #allowance(): number {
+    return partitionAllowance(this.#budget.limit, this.#partitions.size, this.#options.maxBytesPerPartition);
   }
 
-  #look(): void {
+  #sendFetches(): void {
     if (this.#closing.signal.aborted) return;
-    this.#short = false;
+    this.#budgetExhausted = false;
     const now = this.#cluster.clock.monotonic();
-    const plan = planFetches(this.#partitions.values(), this.#cluster.image, now, this.#share);
+    const plan = planFetches(this.#partitions.values(), this.#cluster.image, now, this.#allowance);
     let next = plan.nextRetry;
-    if (plan.leaderless.length > 0) next = Math.min(next, this.#askForLeaders(plan.leaderless, now));
+    if (plan.leaderless.length > 0) next = Math.min(next, this.#refreshLeaders(plan.leaderless, now));
     for (const [broker, brokerPlan] of plan.brokers) {
-      next = Math.min(next, this.#consider(broker, brokerPlan, now));
+      next = Math.min(next, this.#maybeFetch(broker, brokerPlan, now));
     }
     this.#arm(next, now);
   }
 
   /** Sends a fetch to the broker if possible. Returns the time of the next check. */
-  #consider(broker: number, plan: BrokerPlan, now: number): number {
-    let line = this.#lines.get(broker);
-    if (line === undefined) {
-      line = {
-        session: new FetchSession(),
-        frames: new FrameSize(this.#options.maxBytes),
+  #maybeFetch(broker: number, plan: BrokerPlan, now: number): number {
+    let state = this.#brokerStates.get(broker);
+    if (state === undefined) {
+      state = {
+        session: new FetchSessionHandler(),
+        sizer: new FetchSizer(this.#options.maxBytes),
         inFlight: false,
         retryAt: 0,
         failures: 0,
         waitingSince: undefined,
       };
-      this.#lines.set(broker, line);
+      this.#brokerStates.set(broker, state);
     }
-    if (line.inFlight || plan.wanted.size === 0) return Infinity;
-    if (line.retryAt > now) return line.retryAt;
-    if (!this.#hasRoom && !this.#emptyPaused()) {
-      this.#short = true;
+    if (state.inFlight || plan.requested.size === 0) return Infinity;
+    if (state.retryAt > now) return state.retryAt;
+    if (!this.#hasCapacity && !this.#evictPaused()) {
+      this.#budgetExhausted = true;
       for (const [key, partition] of plan.partitions) {
-        if (partition.buffer.alive === 0 && this.#events.isWaitedFor(partition)) continue;
+        if (partition.buffer.retainedBytes === 0 && this.#events.hasWaitingReader(partition)) continue;
         plan.partitions.delete(key);
-        plan.wanted.delete(key);
+        plan.requested.delete(key);
       }
-      if (plan.wanted.size === 0) return Infinity;
+      if (plan.requested.size === 0) return Infinity;
     }
     if (plan.draining.length > 0) {
-      line.waitingSince ??= now;
-      if (now < line.waitingSince + WAIT_FOR_DRAINING) return line.waitingSince + WAIT_FOR_DRAINING;
+      state.waitingSince ??= now;
+      if (now < state.waitingSince + DRAIN_WAIT_MS) return state.waitingSince + DRAIN_WAIT_MS;
       for (const partition of plan.draining) partition.slow = true;
     }
-    line.waitingSince = undefined;
-    void this.#fetch(broker, line, plan);
+    state.waitingSince = undefined;
+    void this.#fetch(broker, state, plan);
     return Infinity;
   }
 
-  get #hasRoom(): boolean {
-    return this.#budget.idle || this.#budget.free >= LEAST_FREE;
+  get #hasCapacity(): boolean {
+    return this.#budget.idle || this.#budget.free >= MIN_FREE_BYTES;
   }
 
   /**
    * Evicts the buffers of paused partitions, which could otherwise starve the rest. They are fetched again on
    * resume. Returns whether the budget now has capacity.
    */
-  #emptyPaused(): boolean {
+  #evictPaused(): boolean {
     for (const partition of this.#partitions.values()) {
-      if (!partition.paused || partition.inWork || partition.buffer.alive === 0) continue;
+      if (!partition.paused || partition.hasUnprocessed || partition.buffer.retainedBytes === 0) continue;
       if (partition.state.phase !== 'ready') continue;
-      partition.startAt(partition.position, partition.doneEpoch, false);
+      partition.startAt(partition.position, partition.processedEpoch, false);
     }
-    return this.#hasRoom;
+    return this.#hasCapacity;
   }
 
-  async #fetch(broker: number, line: Line, plan: BrokerPlan): Promise<void> {
-    line.inFlight = true;
+  async #fetch(broker: number, state: BrokerFetchState, plan: BrokerPlan): Promise<void> {
+    state.inFlight = true;
     const { maxWait } = this.#options;
-    const frame = Math.min(line.frames.bytes, frameOf(this.#share));
-    const most = this.#budget.idle ? frame : Math.min(frame, Math.max(LEAST_FREE, this.#budget.free));
-    let asked = 0;
-    for (const { maxBytes: bytes } of plan.wanted.values()) asked += bytes;
-    const reserved = Math.min(most, asked);
+    const responseLimit = Math.min(state.sizer.bytes, responseLimitFor(this.#allowance));
+    const requestMaxBytes = this.#budget.idle ? responseLimit : Math.min(responseLimit, Math.max(MIN_FREE_BYTES, this.#budget.free));
+    let requestedBytes = 0;
+    for (const { maxBytes: bytes } of plan.requested.values()) requestedBytes += bytes;
+    const reserved = Math.min(requestMaxBytes, requestedBytes);
     this.#budget.reserve(reserved);
-    const lives = new Map([...plan.partitions].map(([key, { life }]) => [key, life]));
-    const wait = plan.draining.length > 0 || this.#someSlow(plan) ? Math.min(SHORT_WAIT, maxWait) : maxWait;
+    const positionVersions = new Map([...plan.partitions].map(([key, { positionVersion }]) => [key, positionVersion]));
+    const wait = plan.draining.length > 0 || this.#hasSlowPartition(plan) ? Math.min(SHORT_MAX_WAIT_MS, maxWait) : maxWait;
     let session: SessionRequest | undefined;
-    let answer: BrokerAnswer<FetchResponseMessage> | undefined;
+    let response: BrokerResponse<FetchResponseMessage> | undefined;
     let failure: unknown;
     try {
-      answer = await this.#cluster.request(
+      response = await this.#cluster.request(
         broker,
         API,
         (version) => {
-          session ??= line.session.next(plan.wanted, version > LAST_WITH_NAMES);
-          return this.#request(session, wait, most, version);
+          session ??= state.session.next(plan.requested, version > LAST_VERSION_WITH_NAMES);
+          return this.#request(session, wait, requestMaxBytes, version);
         },
         {
-          lane: this.#lane.name,
-          brokerWaits: wait,
-          endsConnection: true,
+          connectionKey: this.#connectionKey.name,
+          brokerWaitMs: wait,
+          disconnectOnTimeout: true,
           signal: this.#closing.signal,
-          ...(plan.withIds ? {} : { maxVersion: LAST_WITH_NAMES }),
+          ...(plan.withIds ? {} : { maxVersion: LAST_VERSION_WITH_NAMES }),
         },
       );
     } catch (error) {
       failure = error;
     }
-    line.inFlight = false;
+    state.inFlight = false;
     this.#budget.unreserve(reserved);
     if (this.#closing.signal.aborted) return;
-    if (answer === undefined) this.#failed(broker, line, plan, failure);
-    else this.#answered(broker, line, plan, answer.message, lives);
+    if (response === undefined) this.#handleFailure(broker, state, plan, failure);
+    else this.#handleResponse(broker, state, plan, response.message, positionVersions);
     this.wake();
   }
 
   /** Whether a slow partition was left out with a full buffer. The long poll must then be short. */
-  #someSlow(plan: BrokerPlan): boolean {
+  #hasSlowPartition(plan: BrokerPlan): boolean {
     for (const partition of this.#partitions.values()) {
-      if (partition.slow && !partition.held && !partition.paused && !plan.partitions.has(partition.key))
+      if (partition.slow && !partition.backpressured && !partition.paused && !plan.partitions.has(partition.key))
         return true;
     }
     return false;
   }
 
-  #answered(
+  #handleResponse(
     broker: number,
-    line: Line,
+    state: BrokerFetchState,
     plan: BrokerPlan,
     message: FetchResponseMessage,
-    lives: ReadonlyMap<string, number>,
+    positionVersions: ReadonlyMap<string, number>,
   ): void {
     if (message.errorCode !== ErrorCode.NONE) {
-      line.session.failed(errorName(message.errorCode));
-      const retrySoon = isSessionError(message.errorCode) && line.failures === 0;
-      line.failures++;
-      if (!retrySoon) line.retryAt = this.#cluster.clock.monotonic() + this.#backoff(line.failures);
+      state.session.handleError(errorName(message.errorCode));
+      const retrySoon = isSessionError(message.errorCode) && state.failures === 0;
+      state.failures++;
+      if (!retrySoon) state.retryAt = this.#cluster.clock.monotonic() + this.#backoff(state.failures);
       if (!isSessionError(message.errorCode) || message.errorCode === ErrorCode.INCONSISTENT_TOPIC_ID) {
         const error = brokerError(message.errorCode, { broker: String(broker) });
-        this.#answers.trouble(plan.partitions.values(), error);
+        this.#responseHandler.recordFailure(plan.partitions.values(), error);
       }
       return;
     }
-    line.failures = 0;
-    line.session.answered(message.sessionId);
-    const size = answerSize(message);
-    line.frames.answered(size);
-    this.#collections.arrived(size);
-    this.#answers.take(broker, plan, message, lives);
+    state.failures = 0;
+    state.session.handleResponse(message.sessionId);
+    const size = measureFetchResponse(message);
+    state.sizer.update(size);
+    this.#gcTrigger.onResponse(size);
+    this.#responseHandler.handle(broker, plan, message, positionVersions);
   }
 
-  #failed(broker: number, line: Line, plan: BrokerPlan, failure: unknown): void {
-    line.session.failed();
-    line.failures++;
-    line.retryAt = this.#cluster.clock.monotonic() + this.#backoff(line.failures);
+  #handleFailure(broker: number, state: BrokerFetchState, plan: BrokerPlan, failure: unknown): void {
+    state.session.handleError();
+    state.failures++;
+    state.retryAt = this.#cluster.clock.monotonic() + this.#backoff(state.failures);
     const error =
       failure instanceof KafkaError
         ? failure
@@ -310,7 +310,7 @@ export class Fetcher {
           });
     if (error.code === 'CLOSED') return;
     for (const partition of plan.partitions.values()) partition.preferredUntil = 0;
-    this.#answers.trouble(plan.partitions.values(), error);
+    this.#responseHandler.recordFailure(plan.partitions.values(), error);
   }
 
   #backoff(failures: number): number {
@@ -318,7 +318,7 @@ export class Fetcher {
     return Math.min(max, initial * 2 ** Math.min(failures - 1, 20));
   }
 
-  #askForLeaders(partitions: readonly AssignedPartition[], now: number): number {
+  #refreshLeaders(partitions: readonly AssignedPartition[], now: number): number {
     const until = now + this.#backoff(1 + Math.max(...partitions.map(({ failures }) => failures)));
     for (const partition of partitions) {
       const { topic, partition: number } = partition;

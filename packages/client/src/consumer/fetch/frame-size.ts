@@ -12,25 +12,25 @@
 //
 // Invariants: the size never exceeds `max`, and is never so small that request overhead dominates.
 
-import type { AnswerSize } from './answer-size.ts';
+import type { FetchResponseSize } from './answer-size.ts';
 
 /** Target number of records per response. */
-export const RECORDS_PER_FRAME = 16_384;
-export const SMALLEST_FRAME = 1024 * 1024;
+export const RECORDS_PER_RESPONSE = 16_384;
+export const MIN_RESPONSE_BYTES = 1024 * 1024;
 
 /** Returns the response size limit for a per-partition allowance, in bytes. */
-export function frameOf(share: number): number {
-  return Math.max(SMALLEST_FRAME, 2 * share);
+export function responseLimitFor(allowance: number): number {
+  return Math.max(MIN_RESPONSE_BYTES, 2 * allowance);
 }
 
-export class FrameSize {
-  readonly #most: number;
+export class FetchSizer {
+  readonly #max: number;
   #bytes: number;
 
   /** @param max the configured `fetch.maxBytes` */
-  constructor(most: number) {
-    this.#most = most;
-    this.#bytes = most;
+  constructor(max: number) {
+    this.#max = max;
+    this.#bytes = max;
   }
 
   /** The size limit for the next fetch. */
@@ -38,9 +38,9 @@ export class FrameSize {
     return this.#bytes;
   }
 
-  answered({ bytes, records }: AnswerSize): void {
+  update({ bytes, records }: FetchResponseSize): void {
     if (records === 0) return;
-    const wanted = Math.ceil((bytes / records) * RECORDS_PER_FRAME);
-    this.#bytes = Math.min(this.#most, Math.max(SMALLEST_FRAME, wanted));
+    const target = Math.ceil((bytes / records) * RECORDS_PER_RESPONSE);
+    this.#bytes = Math.min(this.#max, Math.max(MIN_RESPONSE_BYTES, target));
   }
 }

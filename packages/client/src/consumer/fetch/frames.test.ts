@@ -5,24 +5,24 @@ import { describe, it } from 'node:test';
 
 import type { FetchRequest } from '@moldau/protocol/generated/fetch.ts';
 
-import { inEachWorld } from '../../testing/scripted-broker.ts';
+import { forEachSeed } from '../../testing/scripted-broker.ts';
 import { ScriptedCluster } from '../../testing/scripted-cluster.ts';
 import { createConsumer } from '../consumer.ts';
-import { SMALLEST_FRAME } from './frame-size.ts';
+import { MIN_RESPONSE_BYTES } from './frame-size.ts';
 
 interface Read {
   readonly partition: number;
   /** Size of the ArrayBuffer that backs the record's value. */
-  readonly keeps: number;
+  readonly retainedBytes: number;
 }
 
 /** Writes the given values to a topic's partitions and reads them all. */
-async function read(partitions: readonly (readonly string[])[]): Promise<{ read: Read[]; asked: number[] }> {
+async function read(partitions: readonly (readonly string[])[]): Promise<{ read: Read[]; requestedSizes: number[] }> {
   const found: Read[] = [];
-  let asked: number[] = [];
-  await inEachWorld(async (world) => {
+  let requestedSizes: number[] = [];
+  await forEachSeed(async (simulation) => {
     found.length = 0;
-    const cluster = new ScriptedCluster(world, { brokers: 1 });
+    const cluster = new ScriptedCluster(simulation, { brokers: 1 });
     const written = cluster.topic(
       't',
       partitions.map(() => ({ leader: 1, epoch: 0 })),
@@ -34,28 +34,28 @@ async function read(partitions: readonly (readonly string[])[]): Promise<{ read:
     const consumer = createConsumer(client, { assign, from: 'earliest' });
     const all = partitions.flat().length;
     for await (const { partition, value } of consumer) {
-      found.push({ partition, keeps: (value as Uint8Array).buffer.byteLength });
+      found.push({ partition, retainedBytes: (value as Uint8Array).buffer.byteLength });
       if (found.length === all) break;
     }
     // Wait for the next fetch to be sent.
-    await world.sleep(100);
-    asked = cluster.asked('Fetch').map(({ message }) => (message as FetchRequest).maxBytes);
+    await simulation.sleep(100);
+    requestedSizes = cluster.requests('Fetch').map(({ message }) => (message as FetchRequest).maxBytes);
     await client.close();
   });
-  return { read: found, asked };
+  return { read: found, requestedSizes };
 }
 
-void describe('frames', () => {
+void describe('responses', () => {
   void it('a record from a small chunk does not retain the rest of the response', async () => {
     const { read: records } = await read([['x'.repeat(100_000)], ['small']]);
-    const of = (wanted: number) => records.find(({ partition }) => partition === wanted)!.keeps;
-    assert.ok(of(0) > 100_000);
-    assert.ok(of(1) < 1000, `${of(1)} bytes`);
+    const retainedBy = (index: number) => records.find(({ partition }) => partition === index)!.retainedBytes;
+    assert.ok(retainedBy(0) > 100_000);
+    assert.ok(retainedBy(1) < 1000, `${retainedBy(1)} bytes`);
   });
 
   void it('the fetch size shrinks when records are small', async () => {
-    const { asked } = await read([Array.from({ length: 500 }, () => 'small')]);
-    assert.ok(asked[0]! > SMALLEST_FRAME, `${asked[0]} bytes`);
-    assert.equal(asked.at(-1), SMALLEST_FRAME);
+    const { requestedSizes } = await read([Array.from({ length: 500 }, () => 'small')]);
+    assert.ok(requestedSizes[0]! > MIN_RESPONSE_BYTES, `${requestedSizes[0]} bytes`);
+    assert.equal(requestedSizes.at(-1), MIN_RESPONSE_BYTES);
   });
 });

@@ -3,13 +3,13 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 
-import { inEachWorld, type World } from '../../testing/scripted-broker.ts';
+import { forEachSeed, type Simulation } from '../../testing/scripted-broker.ts';
 import { ScriptedCluster, type ScriptedPartition } from '../../testing/scripted-cluster.ts';
 import type { Consumer, PartitionStream } from '../consumer-api.ts';
 import { createConsumer } from '../consumer.ts';
 
-interface Story {
-  readonly world: World;
+interface Scenario {
+  readonly simulation: Simulation;
   readonly partitions: readonly ScriptedPartition[];
   readonly consumer: Consumer;
 }
@@ -18,10 +18,10 @@ const LARGE = 'x'.repeat(30_000);
 const at = (partition: number): { topic: string; partition: number } => ({ topic: 't', partition });
 
 /** Runs a test with four partitions. The first three together exceed the budget. */
-function story(name: string, tell: (story: Story) => Promise<void>): void {
+function scenario(name: string, run: (scenario: Scenario) => Promise<void>): void {
   void it(name, () =>
-    inEachWorld(async (world) => {
-      const cluster = new ScriptedCluster(world);
+    forEachSeed(async (simulation) => {
+      const cluster = new ScriptedCluster(simulation);
       const partitions = cluster.topic(
         't',
         Array.from({ length: 4 }, () => ({ leader: 1, epoch: 3 })),
@@ -32,8 +32,8 @@ function story(name: string, tell: (story: Story) => Promise<void>): void {
       const assign = [0, 1, 2, 3].map(at);
       const consumer = createConsumer(client, { assign, from: 'earliest', bufferBytes: 64 * 1024 });
       consumer.start();
-      await world.sleep(3_000);
-      await tell({ world, partitions, consumer });
+      await simulation.sleep(3_000);
+      await run({ simulation, partitions, consumer });
       await consumer.close();
       await client.close();
     }),
@@ -45,17 +45,17 @@ const first = ({ value }: IteratorResult<{ readonly value: unknown }, undefined>
     .toString()
     .slice(0, 1);
 
-story('reads a partition while paused partitions fill the budget', async ({ world, partitions, consumer }) => {
+scenario('reads a partition while paused partitions fill the budget', async ({ simulation, partitions, consumer }) => {
   consumer.pause([0, 1, 2].map(at));
   partitions[3]!.write('3');
-  const { clock } = world.scheduler;
+  const { clock } = simulation.scheduler;
   const before = clock.monotonic();
   assert.equal(first(await consumer[Symbol.asyncIterator]().next()), '3');
   // The record must arrive without waiting for a metadata refresh.
   assert.ok(clock.monotonic() - before < 1_000);
 });
 
-story('reads a stream while unread streams fill the budget', async ({ partitions, consumer }) => {
+scenario('reads a stream while unread streams fill the budget', async ({ partitions, consumer }) => {
   const streams: PartitionStream[] = [];
   for await (const stream of consumer.partitionStreams()) {
     streams.push(stream);
@@ -65,7 +65,7 @@ story('reads a stream while unread streams fill the budget', async ({ partitions
   partitions[3]!.write(`5${LARGE}`);
   partitions[3]!.write('6');
   const records = streams[3]![Symbol.asyncIterator]();
-  let seen = '';
-  for (let count = 0; count < 4; count++) seen += first(await records.next());
-  assert.equal(seen, '3456');
+  let observed = '';
+  for (let count = 0; count < 4; count++) observed += first(await records.next());
+  assert.equal(observed, '3456');
 });

@@ -7,7 +7,7 @@ import { LazyHeaders, NO_HEADERS } from './lazy-headers.ts';
 
 const utf8 = new TextEncoder();
 
-function headersOf(pairs: readonly (readonly [string, string | null])[]): LazyHeaders {
+function createHeaders(pairs: readonly (readonly [string, string | null])[]): LazyHeaders {
   const headers = pairs.map(([key, value]) => ({ key, value: value === null ? null : utf8.encode(value) }));
   const batch = buildBatch({ records: [{ value: utf8.encode('v'), headers }] });
   const cursor = openBatch(batch);
@@ -16,7 +16,7 @@ function headersOf(pairs: readonly (readonly [string, string | null])[]): LazyHe
 }
 
 test('get() returns the last header of a name, and iteration preserves order', () => {
-  const headers = headersOf([
+  const headers = createHeaders([
     ['a', '1'],
     ['größe', 'x'],
     ['a', '2'],
@@ -40,7 +40,7 @@ test('get() returns the last header of a name, and iteration preserves order', (
 });
 
 test('decoded headers are copies that do not retain the batch', () => {
-  const headers = headersOf([['a', 'payload']]);
+  const headers = createHeaders([['a', 'payload']]);
   const value = headers.get('a');
   assert(value instanceof Uint8Array);
   assert(value.buffer.byteLength < 20);
@@ -53,7 +53,7 @@ test('NO_HEADERS is empty', () => {
 
 test('reports the size of an oversized header list, but does not decode it', () => {
   const many = (count: number): LazyHeaders =>
-    headersOf(Array.from({ length: count }, () => ['a', 'b'] as const));
+    createHeaders(Array.from({ length: count }, () => ['a', 'b'] as const));
   const long = many(200);
   assert.deepEqual([[...long].length, long.text('a')], [200, 'b']);
   const oversized = many(65_537);

@@ -29,8 +29,8 @@ import type { Serde } from '../../serde/serde.ts';
 import { DeserializationError } from '../deserialization-error.ts';
 import type { RawRecord } from '../record-source.ts';
 import type { AbortedTransactions } from './aborted-transactions.ts';
-import { BatchOpening } from './batch-opening.ts';
-import type { ByteBudget, Frame } from './byte-budget.ts';
+import { BatchOpener } from './batch-opening.ts';
+import type { ByteBudget, ResponseBuffer } from './byte-budget.ts';
 import { FetchedRecord } from './fetched-record.ts';
 import { LazyHeaders, NO_HEADERS } from './lazy-headers.ts';
 
@@ -51,15 +51,15 @@ export interface PartitionBufferOptions {
   /** Maximum decompressed size of one batch, in bytes. */
   readonly maxDecompressedSize: number;
   /** Called when an asynchronous decompression makes more records readable. */
-  readonly ready: () => void;
+  readonly onReadable: () => void;
 }
 
 /** The batches of one partition from one Fetch response. */
-export interface FetchedPart {
+export interface FetchedChunk {
   /** Complete batches only. */
   readonly bytes: Uint8Array;
   readonly nextOffset: number;
-  readonly frame: Frame;
+  readonly responseBuffer: ResponseBuffer;
   /** Undefined with `read_uncommitted`. */
   readonly aborted: AbortedTransactions | undefined;
   readonly highWatermark: number;
@@ -75,9 +75,9 @@ export interface ReadRecords {
 
 export class PartitionBuffer {
   readonly #options: PartitionBufferOptions;
-  readonly #opening: BatchOpening;
+  readonly #opener: BatchOpener;
   /** The chunks before index `#reading` are fully read but not yet processed. */
-  #parts: FetchedPart[] = [];
+  #chunks: FetchedChunk[] = [];
   #reading = 0;
   /** Byte position of the next batch in the current chunk. */
   #at = 0;
@@ -87,13 +87,13 @@ export class PartitionBuffer {
   #putBack: ReadRecords | undefined;
   #failure: KafkaError | undefined;
   #failAtEnd: KafkaError | undefined;
-  #unread = 0;
-  #alive = 0;
+  #unreadBytes = 0;
+  #retainedBytes = 0;
   #position = -1;
 
   constructor(options: PartitionBufferOptions) {
     this.#options = options;
-    this.#opening = new BatchOpening(options);
+    this.#opener = new BatchOpener(options);
   }
 
   /** The next offset to read. */
@@ -102,42 +102,42 @@ export class PartitionBuffer {
   }
 
   /** Size of the batches that have not been opened. */
-  get unread(): number {
-    return this.#unread;
+  get unreadBytes(): number {
+    return this.#unreadBytes;
   }
 
   /** Size of the chunks that are not fully processed. */
-  get alive(): number {
-    return this.#alive;
+  get retainedBytes(): number {
+    return this.#retainedBytes;
   }
 
   /** Discards everything and continues at `position`. */
   reset(position: number): void {
-    for (const part of this.#parts) part.frame.release();
-    this.#opening.reset();
-    this.#parts = [];
+    for (const chunk of this.#chunks) chunk.responseBuffer.release();
+    this.#opener.reset();
+    this.#chunks = [];
     this.#reading = 0;
     this.#at = 0;
     this.#cursor = undefined;
     this.#putBack = undefined;
     this.#failure = undefined;
     this.#failAtEnd = undefined;
-    this.#unread = 0;
-    this.#alive = 0;
+    this.#unreadBytes = 0;
+    this.#retainedBytes = 0;
     this.#position = position;
   }
 
   /** Discards unread data and keeps the position. */
-  cut(): void {
+  discardUnread(): void {
     const position = this.#position;
-    const begun = this.#reading + (this.#at > 0 ? 1 : 0);
-    const parts = this.#parts.slice(0, begun);
-    for (const part of parts) part.frame.keep();
+    const openedCount = this.#reading + (this.#at > 0 ? 1 : 0);
+    const chunks = this.#chunks.slice(0, openedCount);
+    for (const chunk of chunks) chunk.responseBuffer.retain();
     this.reset(position);
     // Keep the chunks that were read, because their records are still being processed.
-    this.#parts = parts.map((part) => ({ ...part, nextOffset: Math.min(part.nextOffset, position) }));
-    this.#reading = parts.length;
-    for (const { bytes } of parts) this.#alive += bytes.length;
+    this.#chunks = chunks.map((chunk) => ({ ...chunk, nextOffset: Math.min(chunk.nextOffset, position) }));
+    this.#reading = chunks.length;
+    for (const { bytes } of chunks) this.#retainedBytes += bytes.length;
   }
 
   /** Sets an error that `read()` throws after the buffered records. */
@@ -145,30 +145,30 @@ export class PartitionBuffer {
     this.#failAtEnd = error;
   }
 
-  add(part: FetchedPart): void {
-    part.frame.keep();
-    this.#parts.push(part);
-    this.#unread += part.bytes.length;
-    this.#alive += part.bytes.length;
+  add(chunk: FetchedChunk): void {
+    chunk.responseBuffer.retain();
+    this.#chunks.push(chunk);
+    this.#unreadBytes += chunk.bytes.length;
+    this.#retainedBytes += chunk.bytes.length;
   }
 
   /** Releases the data before `offset`, which has been processed. */
   done(offset: number): void {
-    while (this.#reading > 0 && this.#parts[0]!.nextOffset <= offset) {
-      const part = this.#parts.shift()!;
+    while (this.#reading > 0 && this.#chunks[0]!.nextOffset <= offset) {
+      const chunk = this.#chunks.shift()!;
       this.#reading--;
-      this.#alive -= part.bytes.length;
-      part.frame.release();
+      this.#retainedBytes -= chunk.bytes.length;
+      chunk.responseBuffer.release();
     }
-    this.#opening.done(offset);
+    this.#opener.done(offset);
   }
 
   /** Whether `read()` may return records or throw. */
   get readable(): boolean {
     if (this.#putBack !== undefined || this.#failure !== undefined || this.#cursor !== undefined) return true;
-    const part = this.#parts[this.#reading];
-    if (part === undefined) return this.#failAtEnd !== undefined;
-    return !this.#opening.isPending(part, this.#at);
+    const chunk = this.#chunks[this.#reading];
+    if (chunk === undefined) return this.#failAtEnd !== undefined;
+    return !this.#opener.isPending(chunk, this.#at);
   }
 
   /** Returns undelivered records to the buffer. They are read first. */
@@ -190,7 +190,7 @@ export class PartitionBuffer {
     if (this.#failure !== undefined) throw this.#failure;
     const from = this.#position;
     const records: FetchedRecord[] = [];
-    let highWatermark = this.#parts[Math.min(this.#reading, this.#parts.length - 1)]?.highWatermark ?? -1;
+    let highWatermark = this.#chunks[Math.min(this.#reading, this.#chunks.length - 1)]?.highWatermark ?? -1;
     let leaderEpoch = this.#cursorEpoch;
     let bytesLeft = MAX_READ_BYTES;
     const isFull = (): boolean => records.length >= max || bytesLeft <= 0;
@@ -198,7 +198,7 @@ export class PartitionBuffer {
       while (this.#cursor !== undefined || this.#open(!isFull())) {
         if (isFull()) break;
         leaderEpoch = this.#cursorEpoch;
-        highWatermark = this.#parts[this.#reading]?.highWatermark ?? highWatermark;
+        highWatermark = this.#chunks[this.#reading]?.highWatermark ?? highWatermark;
         bytesLeft = this.#fill(this.#cursor!, records, max, bytesLeft);
       }
     } catch (error) {
@@ -222,13 +222,13 @@ export class PartitionBuffer {
 
   /** Returns an unprocessed record without deserializing it. */
   raw(offset: number): RawRecord | undefined {
-    const part = this.#parts.find((candidate) => offset < candidate.nextOffset);
-    if (part === undefined) return undefined;
-    for (let at = 0; at < part.bytes.length; at += batchSizeInBytes(part.bytes, at)) {
-      if (batchLastOffset(part.bytes, at) < offset) continue;
-      const cursor = this.#opening.openNow(part.bytes, at);
+    const chunk = this.#chunks.find((candidate) => offset < candidate.nextOffset);
+    if (chunk === undefined) return undefined;
+    for (let at = 0; at < chunk.bytes.length; at += batchSizeInBytes(chunk.bytes, at)) {
+      if (batchLastOffset(chunk.bytes, at) < offset) continue;
+      const cursor = this.#opener.openSync(chunk.bytes, at);
       while (cursor.next()) {
-        if (cursor.offset === offset) return this.#rawRecord(cursor, batchLeaderEpoch(part.bytes, at));
+        if (cursor.offset === offset) return this.#rawRecord(cursor, batchLeaderEpoch(chunk.bytes, at));
       }
       return undefined;
     }
@@ -236,16 +236,16 @@ export class PartitionBuffer {
   }
 
   #readPutBack(max: number): ReadRecords {
-    const whole = this.#putBack!;
-    if (whole.records.length <= max) {
+    const pending = this.#putBack!;
+    if (pending.records.length <= max) {
       this.#putBack = undefined;
-      this.#position = whole.nextOffset;
-      return whole;
+      this.#position = pending.nextOffset;
+      return pending;
     }
-    const records = whole.records.slice(0, max);
-    this.#putBack = { ...whole, records: whole.records.slice(max) };
+    const records = pending.records.slice(0, max);
+    this.#putBack = { ...pending, records: pending.records.slice(max) };
     this.#position = this.#putBack.records[0]!.offset;
-    return { ...whole, records, nextOffset: this.#position };
+    return { ...pending, records, nextOffset: this.#position };
   }
 
   /** Decodes records from the cursor. Returns the remainder of `bytesLeft`. */
@@ -307,51 +307,51 @@ export class PartitionBuffer {
    * Opens the next batch that has records. Returns false if none is available. If `openRecords` is false, it
    * only advances the position past markers and empty batches.
    */
-  #open(wanted: boolean): boolean {
+  #open(openRecords: boolean): boolean {
     for (;;) {
-      const part = this.#parts[this.#reading];
-      if (part === undefined) {
+      const chunk = this.#chunks[this.#reading];
+      if (chunk === undefined) {
         if (this.#failAtEnd !== undefined) throw this.#failAtEnd;
         return false;
       }
-      if (this.#at >= part.bytes.length) {
+      if (this.#at >= chunk.bytes.length) {
         this.#reading++;
         this.#at = 0;
         continue;
       }
-      const { bytes } = part;
+      const { bytes } = chunk;
       const at = this.#at;
-      if (!this.#opening.isAhead(part, at)) this.#opening.check(bytes, at);
+      if (!this.#opener.isPrefetched(chunk, at)) this.#opener.check(bytes, at);
       const next = batchLastOffset(bytes, at) + 1;
-      if (this.#hasNothing(part, at)) {
-        this.#pass(bytes, at);
+      if (this.#shouldSkip(chunk, at)) {
+        this.#advance(bytes, at);
         this.#position = Math.max(this.#position, next);
         continue;
       }
-      if (!wanted) return false;
-      const cursor = this.#opening.open(part, at);
+      if (!openRecords) return false;
+      const cursor = this.#opener.open(chunk, at);
       if (cursor === undefined) return false;
       this.#cursor = cursor;
       this.#cursorNext = next;
       this.#cursorEpoch = batchLeaderEpoch(bytes, at);
-      this.#pass(bytes, at);
-      this.#opening.openAhead(part, this.#at);
+      this.#advance(bytes, at);
+      this.#opener.prefetch(chunk, this.#at);
       return true;
     }
   }
 
-  #pass(bytes: Uint8Array, at: number): void {
+  #advance(bytes: Uint8Array, at: number): void {
     const size = batchSizeInBytes(bytes, at);
     this.#at = at + size;
-    this.#unread -= size;
+    this.#unreadBytes -= size;
   }
 
-  #hasNothing(part: FetchedPart, at: number): boolean {
-    const { bytes, aborted } = part;
+  #shouldSkip(chunk: FetchedChunk, at: number): boolean {
+    const { bytes, aborted } = chunk;
     const last = batchLastOffset(bytes, at);
     if (batchIsControl(bytes, at)) {
       if (aborted !== undefined && batchRecordCount(bytes, at) > 0) {
-        aborted.marker(batchProducerId(bytes, at), last, this.#opening.openNow(bytes, at));
+        aborted.onControlBatch(batchProducerId(bytes, at), last, this.#opener.openSync(bytes, at));
       }
       return true;
     }
@@ -359,7 +359,7 @@ export class PartitionBuffer {
     return (
       aborted !== undefined &&
       batchIsTransactional(bytes, at) &&
-      aborted.leavesOut(batchProducerId(bytes, at), last)
+      aborted.isAborted(batchProducerId(bytes, at), last)
     );
   }
 

@@ -11,15 +11,15 @@ import {
   offsetForLeaderEpochResponse,
 } from '@moldau/protocol/generated/offset-for-leader-epoch.ts';
 
-import { inEachWorld } from '../../testing/scripted-broker.ts';
+import { forEachSeed } from '../../testing/scripted-broker.ts';
 import { ScriptedCluster } from '../../testing/scripted-cluster.ts';
 import { createConsumer } from '../consumer.ts';
 
 const at = (partition: number): { topic: string; partition: number } => ({ topic: 't', partition });
 
 void it('paused partitions with full buffers neither block others nor lose records', () =>
-  inEachWorld(async (world) => {
-    const cluster = new ScriptedCluster(world);
+  forEachSeed(async (simulation) => {
+    const cluster = new ScriptedCluster(simulation);
     const partitions = cluster.topic(
       't',
       Array.from({ length: 4 }, () => ({ leader: 1, epoch: 3 })),
@@ -31,29 +31,29 @@ void it('paused partitions with full buffers neither block others nor lose recor
     const assign = [0, 1, 2, 3].map(at);
     const consumer = createConsumer(client, { assign, from: 'earliest', bufferBytes: 64 * 1024 });
     consumer.start();
-    await world.sleep(3_000);
+    await simulation.sleep(3_000);
     // Leave one partition in the middle of its batch.
     const records = consumer[Symbol.asyncIterator]();
     const next = async (): Promise<string> =>
       Buffer.from((await records.next()).value!.value as Uint8Array)
         .toString()
         .slice(0, 2);
-    const seen = [await next()];
-    const begun = Number(seen[0]![0]);
+    const observed = [await next()];
+    const startedPartition = Number(observed[0]![0]);
     consumer.pause([0, 1, 2].map(at));
     partitions[3]!.write('3a');
-    seen.push(await next());
-    assert.deepEqual(seen, [`${begun}a`, '3a']);
+    observed.push(await next());
+    assert.deepEqual(observed, [`${startedPartition}a`, '3a']);
     consumer.resume([0, 1, 2].map(at));
-    for (let count = 0; count < 5; count++) seen.push(await next());
-    assert.deepEqual(seen.toSorted(), ['0a', '0b', '1a', '1b', '2a', '2b', '3a']);
+    for (let count = 0; count < 5; count++) observed.push(await next());
+    assert.deepEqual(observed.toSorted(), ['0a', '0b', '1a', '1b', '2a', '2b', '3a']);
     await consumer.close();
     await client.close();
   }));
 
 void it('recovers from truncation while paused in the middle of a large batch', () =>
-  inEachWorld(async (world) => {
-    const cluster = new ScriptedCluster(world, { brokers: 2 });
+  forEachSeed(async (simulation) => {
+    const cluster = new ScriptedCluster(simulation, { brokers: 2 });
     const [partition] = cluster.topic('t', [{ leader: 1, epoch: 3 }]);
     partition!.write('a', `b${'x'.repeat(40_000)}`);
     partition!.write('gone');
@@ -82,20 +82,20 @@ void it('recovers from truncation while paused in the middle of a large batch', 
       Buffer.from((await records.next()).value!.value as Uint8Array)
         .toString()
         .slice(0, 1);
-    const seen = [await next()];
+    const observed = [await next()];
     consumer.pause([at(0)]);
     const waiting = next();
-    await world.sleep(1_000);
-    partition!.cut(2);
+    await simulation.sleep(1_000);
+    partition!.truncate(2);
     partition!.leader = 2;
     partition!.epoch = 4;
     partition!.write('d');
     await client.refreshMetadata('the leader moved');
-    await world.sleep(2_000);
-    assert.ok(cluster.asked('OffsetForLeaderEpoch').length > 0);
+    await simulation.sleep(2_000);
+    assert.ok(cluster.requests('OffsetForLeaderEpoch').length > 0);
     consumer.resume([at(0)]);
-    seen.push(await waiting, await next());
-    assert.deepEqual(seen, ['a', 'b', 'd']);
+    observed.push(await waiting, await next());
+    assert.deepEqual(observed, ['a', 'b', 'd']);
     await consumer.close();
     await client.close();
   }));

@@ -4,22 +4,22 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
 import type { PartitionData } from '@moldau/protocol/generated/fetch.ts';
-import { inOnePiece } from '@moldau/protocol/records/record-pieces.ts';
+import { concatRecords } from '@moldau/protocol/records/record-pieces.ts';
 
-import { inEachWorld } from '../../testing/scripted-broker.ts';
-import { FETCH, hasNews, ScriptedCluster } from '../../testing/scripted-cluster.ts';
+import { forEachSeed } from '../../testing/scripted-broker.ts';
+import { FETCH, hasRecordsOrErrors, ScriptedCluster } from '../../testing/scripted-cluster.ts';
 import { createConsumer } from '../consumer.ts';
 
 /** Overwrites the length field of the first batch. */
 const withLength =
   (length: number) =>
   (data: PartitionData): PartitionData => {
-    const records = new Uint8Array(inOnePiece(data.records));
+    const records = new Uint8Array(concatRecords(data.records));
     new DataView(records.buffer).setInt32(8, length);
     return { ...data, records };
   };
 
-const senseless: Readonly<Record<string, (data: PartitionData) => PartitionData>> = {
+const corruptions: Readonly<Record<string, (data: PartitionData) => PartitionData>> = {
   'a length above the request limit': withLength(2 ** 31 - 1),
   'a length that exceeds the data': withLength(2 ** 30),
   'a negative length': withLength(-5),
@@ -27,25 +27,25 @@ const senseless: Readonly<Record<string, (data: PartitionData) => PartitionData>
 };
 
 void describe('a malformed partition response with', () => {
-  for (const [name, change] of Object.entries(senseless))
+  for (const [name, change] of Object.entries(corruptions))
     void it(`${name} does not block other partitions`, () =>
-      inEachWorld(async (world) => {
-        const cluster = new ScriptedCluster(world);
+      forEachSeed(async (simulation) => {
+        const cluster = new ScriptedCluster(simulation);
         const [bad, good] = cluster.topic('t', [
           { leader: 1, epoch: 3 },
           { leader: 1, epoch: 3 },
         ]);
         bad!.write('never');
         good!.write('a');
-        let asked = 0;
+        let fetchCount = 0;
         cluster.broker(1).on(FETCH, (request, _, reply) => {
-          const answer = cluster.fetch(1, request, (data) => {
+          const response = cluster.fetch(1, request, (data) => {
             const { records } = data;
             if (data.partitionIndex !== 0 || records === null || records.length === 0) return data;
-            asked++;
+            fetchCount++;
             return change(data);
           });
-          void world.sleep(hasNews(answer) ? 5 : request.maxWaitMs).then(() => reply(answer));
+          void simulation.sleep(hasRecordsOrErrors(response) ? 5 : request.maxWaitMs).then(() => reply(response));
           return undefined;
         });
         await cluster.listen();
@@ -63,11 +63,11 @@ void describe('a malformed partition response with', () => {
             })();
           }
         })();
-        await world.sleep(2_000);
+        await simulation.sleep(2_000);
         good!.write('b');
-        await world.sleep(2_000);
+        await simulation.sleep(2_000);
         assert.deepEqual(values, ['a', 'b']);
-        assert.ok(asked < 60, `fetched ${asked} times in 4 s`);
+        assert.ok(fetchCount < 60, `fetched ${fetchCount} times in 4 s`);
         await consumer.close();
         await streams;
         await client.close();

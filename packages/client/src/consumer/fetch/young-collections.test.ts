@@ -1,35 +1,35 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
-import { YoungCollections } from './young-collections.ts';
+import { MinorGcTrigger } from './young-collections.ts';
 
 const MIB = 1024 * 1024;
 
-describe('YoungCollections', () => {
+describe('MinorGcTrigger', () => {
   it('allocates a fraction of the received bytes for large records', () => {
-    let made = 0;
-    const collections = new YoungCollections((bytes) => (made += bytes));
-    for (let frame = 0; frame < 100; frame++) collections.arrived({ bytes: 4 * MIB, records: 400 });
-    assert.ok(made > 100 * MIB && made < 200 * MIB, `${made} bytes`);
+    let allocated = 0;
+    const trigger = new MinorGcTrigger((bytes) => (allocated += bytes));
+    for (let response = 0; response < 100; response++) trigger.onResponse({ bytes: 4 * MIB, records: 400 });
+    assert.ok(allocated > 100 * MIB && allocated < 200 * MIB, `${allocated} bytes`);
   });
 
   it('allocates nothing for small records and carries no credit forward', () => {
-    const made: number[] = [];
-    const collections = new YoungCollections((bytes) => made.push(bytes));
-    for (let frame = 0; frame < 100; frame++) collections.arrived({ bytes: 2 * MIB, records: 20_000 });
-    assert.deepEqual(made, []);
-    collections.arrived({ bytes: 4 * MIB, records: 1 });
-    assert.equal(made.length, 1);
+    const allocated: number[] = [];
+    const trigger = new MinorGcTrigger((bytes) => allocated.push(bytes));
+    for (let response = 0; response < 100; response++) trigger.onResponse({ bytes: 2 * MIB, records: 20_000 });
+    assert.deepEqual(allocated, []);
+    trigger.onResponse({ bytes: 4 * MIB, records: 1 });
+    assert.equal(allocated.length, 1);
   });
 
   it('batches the allocations for small responses', () => {
     let calls = 0;
-    const collections = new YoungCollections(() => calls++);
-    for (let answer = 0; answer < 1000; answer++) collections.arrived({ bytes: 10_000, records: 1 });
+    const trigger = new MinorGcTrigger(() => calls++);
+    for (let response = 0; response < 1000; response++) trigger.onResponse({ bytes: 10_000, records: 1 });
     assert.ok(calls > 1 && calls < 20, `${calls} calls`);
   });
 
   it('allocates real objects by default', () => {
-    new YoungCollections().arrived({ bytes: 4 * MIB, records: 1 });
+    new MinorGcTrigger().onResponse({ bytes: 4 * MIB, records: 1 });
   });
 });

@@ -11,43 +11,43 @@
 // Invariants: nothing is allocated when the records allocate enough. The garbage is a fraction of the bytes
 // received.
 
-import type { AnswerSize } from './answer-size.ts';
+import type { FetchResponseSize } from './answer-size.ts';
 
 /** Heap bytes per response byte at which minor collections keep up. */
 const OBJECTS_PER_BYTE = 3 / 8;
 /** Heap bytes that one record allocates: the record, its value view and the iterator result. */
 const BYTES_PER_RECORD = 300;
 /** Smaller deficits accumulate until they reach this size. */
-const LEAST = 256 * 1024;
+const MIN_ALLOCATION_BYTES = 256 * 1024;
 /** Size of one garbage array, far below V8's large-object threshold. */
-const PIECE_BYTES = 8 * 1024;
+const ARRAY_BYTES = 8 * 1024;
 const POINTER_BYTES = 8;
 
-export class YoungCollections {
-  readonly #make: (bytes: number) => void;
-  #missing = 0;
+export class MinorGcTrigger {
+  readonly #allocate: (bytes: number) => void;
+  #deficit = 0;
 
   /** @param allocate allocates the given number of bytes of garbage */
-  constructor(make: (bytes: number) => void = makeObjects) {
-    this.#make = make;
+  constructor(allocate: (bytes: number) => void = allocateGarbage) {
+    this.#allocate = allocate;
   }
 
   /** Accounts for a received response. */
-  arrived({ bytes, records }: AnswerSize): void {
-    this.#missing = Math.max(0, this.#missing + bytes * OBJECTS_PER_BYTE - records * BYTES_PER_RECORD);
-    if (this.#missing < LEAST) return;
-    this.#make(this.#missing);
-    this.#missing = 0;
+  onResponse({ bytes, records }: FetchResponseSize): void {
+    this.#deficit = Math.max(0, this.#deficit + bytes * OBJECTS_PER_BYTE - records * BYTES_PER_RECORD);
+    if (this.#deficit < MIN_ALLOCATION_BYTES) return;
+    this.#allocate(this.#deficit);
+    this.#deficit = 0;
   }
 }
 
 /** Makes the arrays escape, so that V8 cannot optimize the allocation away. */
-const seen: { piece: unknown } = { piece: undefined };
+const sink: { array: unknown } = { array: undefined };
 
-function makeObjects(bytes: number): void {
-  for (let made = 0; made < bytes; made += PIECE_BYTES) {
+function allocateGarbage(bytes: number): void {
+  for (let allocated = 0; allocated < bytes; allocated += ARRAY_BYTES) {
     // oxlint-disable-next-line unicorn/no-new-array -- never filled, and `Array.from` costs twenty times as much
-    seen.piece = new Array(PIECE_BYTES / POINTER_BYTES);
+    sink.array = new Array(ARRAY_BYTES / POINTER_BYTES);
   }
-  seen.piece = undefined;
+  sink.array = undefined;
 }

@@ -16,23 +16,23 @@ import {
 
 import type { Cluster } from '../../cluster/cluster.ts';
 import { CONSUMER_GROUP_HEARTBEAT } from './consumer-protocol/running-epoch-member.ts';
-import { coordinatorMoved, groupError, mayRetry } from './group-errors.ts';
+import { isCoordinatorMoved, groupError, isRetriableGroupError } from './group-errors.ts';
 
 /** @throws KafkaError, which may be retriable */
 export async function chooseProtocol(cluster: Cluster, groupId: string): Promise<'classic' | 'consumer'> {
   const coordinator = { coordinator: 'group', key: groupId } as const;
-  const version = await cluster.version(coordinator, CONSUMER_GROUP_HEARTBEAT, { lane: 'group' });
+  const version = await cluster.version(coordinator, CONSUMER_GROUP_HEARTBEAT, { connectionKey: 'group' });
   if (version === undefined || cluster.feature('group.version') < 1) return 'classic';
   const { message } = await cluster.request(
     coordinator,
     { request: describeGroupsRequest, response: describeGroupsResponse },
     newDescribeGroupsRequest({ groups: [groupId] }),
-    { lane: 'group' },
+    { connectionKey: 'group' },
   );
   const group = message.groups[0];
   if (group === undefined) return 'consumer';
-  if (coordinatorMoved(group.errorCode)) cluster.coordinatorMoved('group', groupId);
-  if (mayRetry(group.errorCode)) throw groupError(group.errorCode, groupId, { retriable: true });
+  if (isCoordinatorMoved(group.errorCode)) cluster.invalidateCoordinator('group', groupId);
+  if (isRetriableGroupError(group.errorCode)) throw groupError(group.errorCode, groupId, { retriable: true });
   // An unknown group is new or uses KIP-848. Any other error surfaces when joining.
   return group.errorCode === ErrorCode.NONE && group.members.length > 0 ? 'classic' : 'consumer';
 }

@@ -14,7 +14,7 @@ import { rebalanceChannel } from '../../diagnostics/channels.ts';
 import { clientError, type KafkaError } from '../../errors/kafka-error.ts';
 import type { TopicPartition } from '../../record.ts';
 import type {
-  CommittedAnswer,
+  CommittedOffsetsResult,
   GroupMetadata,
   GroupOptions,
   Membership,
@@ -22,10 +22,10 @@ import type {
   MembershipState,
   OffsetToCommit,
 } from '../membership.ts';
-import { assignorOf } from './assignor/assignors.ts';
+import { resolveAssignor } from './assignor/assignors.ts';
 import { chooseProtocol } from './choose-protocol.ts';
 import { RunningClassicMember } from './classic/running-classic-member.ts';
-import { RunningEpochMember } from './consumer-protocol/running-epoch-member.ts';
+import { RunningConsumerProtocolMember } from './consumer-protocol/running-epoch-member.ts';
 import { groupError } from './group-errors.ts';
 import { asKafkaError } from './group-requests.ts';
 import type { Member } from './member.ts';
@@ -33,7 +33,7 @@ import { GroupOffsets } from './offsets/offset-store.ts';
 
 export { createOffsetStore, type OffsetStore } from './offsets/offset-store.ts';
 
-const STALLED_AFTER = 3;
+const STALL_THRESHOLD = 3;
 
 /**
  * Creates a membership that is idle until `start()`.
@@ -43,8 +43,8 @@ const STALLED_AFTER = 3;
 export function createMembership(cluster: Cluster, options: GroupOptions): Membership {
   if (options.groupId === '') throw clientError('INVALID_ARGUMENT', 'a group id must not be empty');
   if (options.assignors.length === 0) throw clientError('INVALID_ARGUMENT', '`assignors` must not be empty');
-  options.assignors.forEach(assignorOf);
-  if (options.protocol === 'consumer' && hasOwnAssignor(options)) {
+  options.assignors.forEach(resolveAssignor);
+  if (options.protocol === 'consumer' && hasCustomAssignor(options)) {
     throw clientError('INVALID_ARGUMENT', 'a custom assignor requires the classic protocol', {
       hint: 'With KIP-848 the brokers assign partitions. Remove `protocol` or `assignors`.',
     });
@@ -59,7 +59,7 @@ export function createMembership(cluster: Cluster, options: GroupOptions): Membe
   return new GroupMembership(cluster, options);
 }
 
-const hasOwnAssignor = ({ assignors }: GroupOptions): boolean =>
+const hasCustomAssignor = ({ assignors }: GroupOptions): boolean =>
   assignors.some((assignor) => typeof assignor === 'object');
 
 class GroupMembership implements Membership {
@@ -76,17 +76,17 @@ class GroupMembership implements Membership {
   constructor(cluster: Cluster, options: GroupOptions) {
     this.#cluster = cluster;
     this.#options = options;
-    const nobody = { groupId: options.groupId, generationId: -1, memberId: '', groupInstanceId: null };
-    const metadata = (): GroupMetadata => this.#member?.metadata ?? nobody;
-    const checksReads = (): boolean => this.#member?.checksReads === true;
+    const nonMember = { groupId: options.groupId, generationId: -1, memberId: '', groupInstanceId: null };
+    const metadata = (): GroupMetadata => this.#member?.metadata ?? nonMember;
+    const validatesOffsetFetch = (): boolean => this.#member?.validatesOffsetFetch === true;
     this.#offsets = new GroupOffsets(cluster, options.groupId, {
       get metadata() {
         return metadata();
       },
-      get checksReads() {
-        return checksReads();
+      get validatesOffsetFetch() {
+        return validatesOffsetFetch();
       },
-      refused: (errorCode, member) => this.#refused(errorCode, member),
+      onRejected: (errorCode, member) => this.#onRejected(errorCode, member),
     });
   }
 
@@ -101,10 +101,10 @@ class GroupMembership implements Membership {
   start(handler: MembershipHandler): void {
     if (this.#handler !== undefined)
       throw clientError('INVALID_STATE', 'the member has already been started');
-    this.#handler = this.#told(handler);
-    if (hasOwnAssignor(this.#options)) this.#begin('classic');
-    else if (this.#options.protocol === 'auto') this.#choose(0);
-    else this.#begin(this.#options.protocol);
+    this.#handler = this.#wrapHandler(handler);
+    if (hasCustomAssignor(this.#options)) this.#startMember('classic');
+    else if (this.#options.protocol === 'auto') this.#selectProtocol(0);
+    else this.#startMember(this.#options.protocol);
   }
 
   subscribe(topics: readonly string[]): void {
@@ -116,93 +116,93 @@ class GroupMembership implements Membership {
     return this.#offsets.committed(partitions, signal);
   }
 
-  committedOnce(partitions: readonly TopicPartition[], signal?: AbortSignal): Promise<CommittedAnswer> {
-    return this.#offsets.committedOnce(partitions, signal);
+  tryFetchCommitted(partitions: readonly TopicPartition[], signal?: AbortSignal): Promise<CommittedOffsetsResult> {
+    return this.#offsets.tryFetchCommitted(partitions, signal);
   }
 
   commit(offsets: readonly OffsetToCommit[], signal?: AbortSignal): Promise<void> {
-    const numbers = offsets.map((offset) => this.#member?.ownership.numberOf(offset));
+    const assignmentIds = offsets.map((offset) => this.#member?.ownership.assignmentId(offset));
     return this.#offsets.commit(offsets, signal, () => {
-      for (const [at, offset] of offsets.entries()) {
-        const number = this.#member?.ownership.numberOf(offset);
-        const owned = this.#leaving === undefined && number !== undefined && number === numbers[at];
-        if (!owned) throw this.#notOwned(offset);
+      for (const [index, offset] of offsets.entries()) {
+        const assignmentId = this.#member?.ownership.assignmentId(offset);
+        const owned = this.#leaving === undefined && assignmentId !== undefined && assignmentId === assignmentIds[index];
+        if (!owned) throw this.#notOwnedError(offset);
       }
     });
   }
 
-  leave(tell = true): Promise<void> {
-    this.#leaving ??= this.#leave(tell);
+  leave(notify = true): Promise<void> {
+    this.#leaving ??= this.#leave(notify);
     return this.#leaving;
   }
 
-  async #leave(tell: boolean): Promise<void> {
+  async #leave(notify: boolean): Promise<void> {
     this.#retry?.cancel();
     this.#state = { state: 'left' };
-    await this.#member?.leave(tell);
+    await this.#member?.leave(notify);
   }
 
-  #choose(failures: number): void {
+  #selectProtocol(failures: number): void {
     chooseProtocol(this.#cluster, this.#options.groupId).then(
       (protocol) => {
-        if (this.#leaving === undefined) this.#begin(protocol);
+        if (this.#leaving === undefined) this.#startMember(protocol);
       },
       (reason: unknown) => {
-        if (this.#leaving === undefined) this.#chooseLater(failures + 1, asKafkaError(reason));
+        if (this.#leaving === undefined) this.#retrySelectProtocol(failures + 1, asKafkaError(reason));
       },
     );
   }
 
-  #chooseLater(failures: number, error: KafkaError): void {
+  #retrySelectProtocol(failures: number, error: KafkaError): void {
     const { clock, random, retryBackoff } = this.#cluster;
     if (!error.retriable) {
       this.#handler?.changed({ state: 'failed', error });
       return;
     }
     // Report a timeout immediately, because it has already taken long.
-    if (failures >= STALLED_AFTER || error.code === 'TIMED_OUT') {
+    if (failures >= STALL_THRESHOLD || error.code === 'TIMED_OUT') {
       this.#handler?.changed({
         state: 'stalled',
-        why: `the group coordinator cannot be reached: ${error.message}`,
+        reason: `the group coordinator cannot be reached: ${error.message}`,
         error,
       });
     }
-    this.#retry = clock.setTimer(backoff(retryBackoff, failures, random), () => this.#choose(failures));
+    this.#retry = clock.setTimer(backoff(retryBackoff, failures, random), () => this.#selectProtocol(failures));
   }
 
-  #begin(protocol: 'classic' | 'consumer'): void {
+  #startMember(protocol: 'classic' | 'consumer'): void {
     const handler = this.#handler!;
     this.#member =
       protocol === 'classic'
         ? new RunningClassicMember(this.#cluster, this.#options, handler, this.#topics)
-        : new RunningEpochMember(this.#cluster, this.#options, handler, this.#topics, (error) => {
+        : new RunningConsumerProtocolMember(this.#cluster, this.#options, handler, this.#topics, (error) => {
             if (this.#leaving !== undefined) return;
-            if (this.#options.protocol === 'auto') this.#begin('classic');
+            if (this.#options.protocol === 'auto') this.#startMember('classic');
             else handler.changed({ state: 'failed', error });
           });
   }
 
   /** Wraps the handler to publish diagnostics events and to mute it after `leave()`. */
-  #told(handler: MembershipHandler): MembershipHandler {
-    const ended = (): boolean => this.#leaving !== undefined;
+  #wrapHandler(handler: MembershipHandler): MembershipHandler {
+    const hasLeft = (): boolean => this.#leaving !== undefined;
     return {
       assigned: (partitions) => {
-        if (ended()) return;
+        if (hasLeft()) return;
         this.#publish({ assigned: partitions });
         handler.assigned(partitions);
       },
       revoke: async (partitions, deadline) => {
-        if (ended()) return;
+        if (hasLeft()) return;
         this.#publish({ revoked: partitions });
         await handler.revoke(partitions, deadline);
       },
       lost: (partitions) => {
-        if (ended()) return;
+        if (hasLeft()) return;
         this.#publish({ lost: partitions });
         handler.lost(partitions);
       },
       changed: (state) => {
-        if (ended()) return;
+        if (hasLeft()) return;
         this.#state = state;
         handler.changed(state);
       },
@@ -228,14 +228,14 @@ class GroupMembership implements Membership {
   }
 
   /** Handles an OffsetCommit or OffsetFetch that was rejected because of the member's id or generation. */
-  async #refused(errorCode: number, member: GroupMetadata): Promise<void> {
+  async #onRejected(errorCode: number, member: GroupMetadata): Promise<void> {
     const { groupId } = this.#options;
     if (this.#member === undefined || this.#leaving !== undefined) throw groupError(errorCode, groupId);
-    this.#member.commitRefused(errorCode, member);
+    this.#member.onCommitRejected(errorCode, member);
     if (this.#state.state === 'failed') throw this.#state.error;
   }
 
-  #notOwned({ topic, partition }: TopicPartition): KafkaError {
+  #notOwnedError({ topic, partition }: TopicPartition): KafkaError {
     return groupError(ErrorCode.ILLEGAL_GENERATION, this.#options.groupId, {
       message: `cannot commit ${topic}-${partition}: this member no longer owns the partition`,
     });

@@ -5,12 +5,12 @@ import { ErrorCode, isRetriable } from '@moldau/protocol';
 import { brokerError, type KafkaError } from '../../errors/kafka-error.ts';
 
 /** Whether the coordinator must be looked up again. */
-export const coordinatorMoved = (code: number): boolean =>
+export const isCoordinatorMoved = (code: number): boolean =>
   code === ErrorCode.NOT_COORDINATOR || code === ErrorCode.COORDINATOR_NOT_AVAILABLE;
 
 /** Whether the request can be retried. */
-export const mayRetry = (code: number): boolean =>
-  isRetriable(code) || coordinatorMoved(code) || code === ErrorCode.REBALANCE_IN_PROGRESS;
+export const isRetriableGroupError = (code: number): boolean =>
+  isRetriable(code) || isCoordinatorMoved(code) || code === ErrorCode.REBALANCE_IN_PROGRESS;
 
 const HINTS: ReadonlyMap<number, string> = new Map([
   [

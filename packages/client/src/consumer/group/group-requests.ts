@@ -1,32 +1,32 @@
 // Sends requests to a group's coordinator, for all group protocols.
 
 import type { ApiCodecs, Cluster, RequestOptions } from '../../cluster/cluster.ts';
-import { takeLane } from '../../cluster/numbered-lanes.ts';
+import { acquireConnectionKey } from '../../cluster/numbered-lanes.ts';
 import { backoff } from '../../connection/backoff.ts';
-import { pause } from '../../cluster/pause.ts';
+import { cancellableSleep } from '../../cluster/pause.ts';
 import { clientError, KafkaError } from '../../errors/kafka-error.ts';
 import type { GroupOptions } from '../membership.ts';
-import { coordinatorMoved } from './group-errors.ts';
+import { isCoordinatorMoved } from './group-errors.ts';
 
 /** Grace period added to the time for which the coordinator may delay a response. */
-const WAIT_MARGIN = 5_000;
+const WAIT_MARGIN_MS = 5_000;
 
 /** Total time for leaving the group. It is short because the session expires anyway. */
-const LAST_TIMEOUT = 5_000;
+const LEAVE_TIMEOUT_MS = 5_000;
 
 /** Timeout of one attempt to leave. */
-const LAST_TRY = 2_000;
+const LEAVE_ATTEMPT_TIMEOUT_MS = 2_000;
 
 /** Upper limit of the heartbeat timeout. */
-const LONGEST_HEARTBEAT = 10_000;
+const MAX_HEARTBEAT_TIMEOUT_MS = 10_000;
 
 /**
  * Request options for a heartbeat. A lost heartbeat must leave time for retries, and those must use a new
  * connection because the old one may be dead.
  */
-export const heartbeatPatience = ({ sessionTimeout }: GroupOptions): RequestOptions => ({
-  timeout: Math.min(sessionTimeout / 3, LONGEST_HEARTBEAT),
-  endsConnection: true,
+export const heartbeatRequestOptions = ({ sessionTimeout }: GroupOptions): RequestOptions => ({
+  timeout: Math.min(sessionTimeout / 3, MAX_HEARTBEAT_TIMEOUT_MS),
+  disconnectOnTimeout: true,
 });
 
 export class GroupRequests {
@@ -42,20 +42,20 @@ export class GroupRequests {
   send<Request, Response>(
     api: ApiCodecs<Request, Response>,
     message: Request | ((version: number) => Request),
-    options: RequestOptions & { readonly mayWait?: number },
-    answered: (message: Response, version: number) => void,
-    failed: (error: KafkaError) => void,
+    options: RequestOptions & { readonly maxWaitMs?: number },
+    onResponse: (message: Response, version: number) => void,
+    onError: (error: KafkaError) => void,
   ): Promise<void> {
-    const { mayWait, ...rest } = options;
+    const { maxWaitMs, ...rest } = options;
     return this.#cluster
       .request({ coordinator: 'group', key: this.#groupId }, api, message, {
-        lane: 'group',
+        connectionKey: 'group',
         ...rest,
-        ...(mayWait === undefined ? {} : { brokerWaits: mayWait + WAIT_MARGIN }),
+        ...(maxWaitMs === undefined ? {} : { brokerWaitMs: maxWaitMs + WAIT_MARGIN_MS }),
       })
       .then(
-        ({ message: answer, version }) => answered(answer, version),
-        (error: unknown) => failed(asKafkaError(error)),
+        ({ message: response, version }) => onResponse(response, version),
+        (error: unknown) => onError(asKafkaError(error)),
       );
   }
 
@@ -63,24 +63,24 @@ export class GroupRequests {
    * Sends the request that leaves the group. It retries on a new connection, because the group would
    * otherwise wait for the session timeout. Never throws.
    */
-  async sendLast<Request, Response extends { readonly errorCode: number }>(
+  async sendLeave<Request, Response extends { readonly errorCode: number }>(
     api: ApiCodecs<Request, Response>,
     message: Request | ((version: number) => Request),
   ): Promise<void> {
     const { clock, random, retryBackoff, requestTimeout } = this.#cluster;
-    const end = clock.monotonic() + Math.min(LAST_TIMEOUT, requestTimeout);
-    const own = takeLane(this.#cluster, 'group');
-    for (let tries = 0; clock.monotonic() < end; tries++) {
-      if (tries > 0) await pause({ clock }, backoff(retryBackoff, tries, random), undefined, 'leaving');
-      const timeout = Math.max(1, Math.min(LAST_TRY, end - clock.monotonic()));
-      const options = tries === 0 ? { timeout } : { timeout, lane: own.name, endsConnection: true };
-      if (await this.#toldLast(api, message, options)) break;
+    const deadline = clock.monotonic() + Math.min(LEAVE_TIMEOUT_MS, requestTimeout);
+    const lease = acquireConnectionKey(this.#cluster, 'group');
+    for (let attempts = 0; clock.monotonic() < deadline; attempts++) {
+      if (attempts > 0) await cancellableSleep({ clock }, backoff(retryBackoff, attempts, random), undefined, 'leaving');
+      const timeout = Math.max(1, Math.min(LEAVE_ATTEMPT_TIMEOUT_MS, deadline - clock.monotonic()));
+      const options = attempts === 0 ? { timeout } : { timeout, connectionKey: lease.name, disconnectOnTimeout: true };
+      if (await this.#tryLeave(api, message, options)) break;
     }
-    own.release();
+    lease.release();
   }
 
   /** Makes one attempt to leave. Returns false if it should be retried. */
-  #toldLast<Request, Response extends { readonly errorCode: number }>(
+  #tryLeave<Request, Response extends { readonly errorCode: number }>(
     api: ApiCodecs<Request, Response>,
     message: Request | ((version: number) => Request),
     options: RequestOptions,
@@ -91,8 +91,8 @@ export class GroupRequests {
         message,
         options,
         ({ errorCode }) => {
-          const moved = coordinatorMoved(errorCode);
-          if (moved) this.#cluster.coordinatorMoved('group', this.#groupId);
+          const moved = isCoordinatorMoved(errorCode);
+          if (moved) this.#cluster.invalidateCoordinator('group', this.#groupId);
           resolve(!moved);
         },
         ({ retriable }) => resolve(!retriable),

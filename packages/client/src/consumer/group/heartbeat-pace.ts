@@ -9,11 +9,11 @@
 // Invariants: without changes, at most one heartbeat is sent per interval.
 
 /** Delay of the first heartbeat after a change. */
-const SOON = 100;
+const INITIAL_DELAY_MS = 100;
 
-export class HeartbeatPace {
+export class HeartbeatSchedule {
   #interval: number;
-  #wait = SOON;
+  #wait = INITIAL_DELAY_MS;
 
   /** @param interval the interval in ms to use until the coordinator sends one */
   constructor(interval: number) {
@@ -21,8 +21,8 @@ export class HeartbeatPace {
   }
 
   /** Restarts the fast heartbeats after a change of epoch, assignment, subscription or owned partitions. */
-  news(): void {
-    this.#wait = SOON;
+  reset(): void {
+    this.#wait = INITIAL_DELAY_MS;
   }
 
   /** Returns the delay in ms until the next heartbeat, given the interval from the last response. */

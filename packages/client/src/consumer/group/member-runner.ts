@@ -18,7 +18,7 @@ export class MemberRunner<Input, Effect> {
   readonly #clock: Clock;
   readonly #machine: MemberMachine<Input, Effect>;
   readonly #perform: (effect: Effect) => void;
-  readonly #waiting: (Input | { readonly type: 'tick' })[] = [];
+  readonly #queue: (Input | { readonly type: 'tick' })[] = [];
   #busy = false;
   #timer: Timer | undefined;
   #timerAt = Infinity;
@@ -30,11 +30,11 @@ export class MemberRunner<Input, Effect> {
   }
 
   dispatch(input: Input | { readonly type: 'tick' }): void {
-    this.#waiting.push(input);
+    this.#queue.push(input);
     if (this.#busy) return;
     this.#busy = true;
     try {
-      for (let next = this.#waiting.shift(); next !== undefined; next = this.#waiting.shift()) {
+      for (let next = this.#queue.shift(); next !== undefined; next = this.#queue.shift()) {
         for (const effect of this.#machine.handle(next, this.#clock.monotonic())) this.#perform(effect);
       }
     } finally {

@@ -9,16 +9,16 @@ export interface Member {
   readonly metadata: GroupMetadata;
   readonly ownership: Ownership;
   /** Whether OffsetFetch must carry the member id and epoch (KIP-848). */
-  readonly checksReads: boolean;
+  readonly validatesOffsetFetch: boolean;
   subscribe(topics: readonly string[]): void;
   /** Handles a commit that was rejected with a membership error. */
-  commitRefused(errorCode: number, member: GroupMetadata): void;
+  onCommitRejected(errorCode: number, member: GroupMetadata): void;
   /** Stops the member. If `notify` is set, resolves after the attempt to notify the coordinator. */
-  leave(tell: boolean): Promise<void>;
+  leave(notify: boolean): Promise<void>;
 }
 
 /** Passes an ownership effect to the consumer, and calls `revoked` when a revocation completes. */
-export function tellOwnership(
+export function applyOwnershipEffect(
   effect: OwnershipEffect,
   handler: MembershipHandler,
   revoked: (revocation: number) => void,

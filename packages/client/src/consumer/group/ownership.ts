@@ -27,14 +27,14 @@ export type OwnershipEffect =
   | { readonly type: 'lost'; readonly partitions: readonly TopicPartition[] };
 
 interface Revocation {
-  readonly number: number;
+  readonly id: number;
   readonly partitions: readonly TopicPartition[];
   readonly deadline: number;
 }
 
 export class Ownership {
   readonly #owned = new PartitionSet();
-  readonly #numbers = new Map<string, number>();
+  readonly #assignmentIds = new Map<string, number>();
   #revocation: Revocation | undefined;
   #counter = 0;
 
@@ -53,29 +53,29 @@ export class Ownership {
   }
 
   /** Returns the id of the partition's current assignment, or undefined if it is not owned. */
-  numberOf(partition: TopicPartition): number | undefined {
-    return this.#numbers.get(partitionKey(partition));
+  assignmentId(partition: TopicPartition): number | undefined {
+    return this.#assignmentIds.get(partitionKey(partition));
   }
 
   assign(partitions: readonly TopicPartition[]): OwnershipEffect[] {
     if (partitions.length === 0) return [];
     for (const partition of partitions) {
       this.#owned.add(partition);
-      this.#numbers.set(partitionKey(partition), ++this.#counter);
+      this.#assignmentIds.set(partitionKey(partition), ++this.#counter);
     }
     return [{ type: 'assigned', partitions }];
   }
 
   revoke(partitions: readonly TopicPartition[], deadline: number): OwnershipEffect[] {
     if (partitions.length === 0) return [];
-    const number = ++this.#counter;
-    this.#revocation = { number, partitions, deadline };
-    return [{ type: 'revoke', revocation: number, partitions, deadline }];
+    const id = ++this.#counter;
+    this.#revocation = { id, partitions, deadline };
+    return [{ type: 'revoke', revocation: id, partitions, deadline }];
   }
 
   /** Completes a revocation. Returns false if it is no longer the current one. */
   revoked(revocation: number): boolean {
-    if (this.#revocation?.number !== revocation) return false;
+    if (this.#revocation?.id !== revocation) return false;
     this.#remove(this.#revocation.partitions);
     this.#revocation = undefined;
     return true;
@@ -105,7 +105,7 @@ export class Ownership {
   #remove(partitions: readonly TopicPartition[]): void {
     for (const partition of partitions) {
       this.#owned.delete(partition);
-      this.#numbers.delete(partitionKey(partition));
+      this.#assignmentIds.delete(partitionKey(partition));
     }
   }
 }

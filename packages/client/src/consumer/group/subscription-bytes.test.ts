@@ -5,7 +5,7 @@ import { test } from 'node:test';
 
 import fc from 'fast-check';
 
-import { assignmentBytes, assignmentOf, subscriptionBytes, subscriptionOf } from './subscription-bytes.ts';
+import { encodeAssignment, decodeAssignment, encodeSubscription, decodeSubscription } from './subscription-bytes.ts';
 
 const partition = fc.record({ topic: fc.string({ maxLength: 8 }), partition: fc.nat({ max: 1_000 }) });
 const partitions = fc.uniqueArray(partition, {
@@ -25,33 +25,33 @@ const sorted = (list: readonly { readonly topic: string; readonly partition: num
 
 test('round-trips subscriptions and assignments', () => {
   fc.assert(
-    fc.property(subscription, (wanted) => {
-      const read = subscriptionOf('m', 'i', subscriptionBytes(wanted));
+    fc.property(subscription, (original) => {
+      const read = decodeSubscription('m', 'i', encodeSubscription(original));
       assert.deepEqual(
         { ...read, owned: sorted(read.owned), userData: read.userData && [...read.userData] },
         {
-          ...wanted,
+          ...original,
           memberId: 'm',
           groupInstanceId: 'i',
-          owned: sorted(wanted.owned),
-          userData: wanted.userData && [...wanted.userData],
+          owned: sorted(original.owned),
+          userData: original.userData && [...original.userData],
         },
       );
     }),
   );
   fc.assert(
-    fc.property(partitions, (wanted) => {
-      assert.deepEqual(sorted(assignmentOf(assignmentBytes(wanted))!), sorted(wanted));
+    fc.property(partitions, (original) => {
+      assert.deepEqual(sorted(decodeAssignment(encodeAssignment(original))!), sorted(original));
     }),
   );
 });
 
 test('decodes a newer version as the highest known one and ignores trailing bytes', () => {
   fc.assert(
-    fc.property(subscription, fc.uint8Array({ maxLength: 9 }), (wanted, more) => {
-      const bytes = Uint8Array.from([...subscriptionBytes(wanted), ...more]);
+    fc.property(subscription, fc.uint8Array({ maxLength: 9 }), (original, more) => {
+      const bytes = Uint8Array.from([...encodeSubscription(original), ...more]);
       bytes.set([0, 77]);
-      assert.deepEqual(subscriptionOf('m', null, bytes).topics, wanted.topics);
+      assert.deepEqual(decodeSubscription('m', null, bytes).topics, original.topics);
     }),
   );
 });
@@ -59,25 +59,25 @@ test('decodes a newer version as the highest known one and ignores trailing byte
 test('never throws on random, truncated or mutated bytes', () => {
   const bytes = fc.oneof(
     fc.uint8Array({ maxLength: 64 }),
-    fc.tuple(subscription, fc.nat(), fc.nat({ max: 255 })).map(([wanted, at, byte]) => {
-      const written = subscriptionBytes(wanted).slice();
+    fc.tuple(subscription, fc.nat(), fc.nat({ max: 255 })).map(([original, at, byte]) => {
+      const written = encodeSubscription(original).slice();
       written[at % written.length] = byte;
       return written;
     }),
-    fc.tuple(partitions, fc.nat(), fc.nat({ max: 255 })).map(([wanted, at, byte]) => {
-      const written = assignmentBytes(wanted).slice();
+    fc.tuple(partitions, fc.nat(), fc.nat({ max: 255 })).map(([original, at, byte]) => {
+      const written = encodeAssignment(original).slice();
       written[at % written.length] = byte;
       return written;
     }),
-    fc.tuple(subscription, fc.nat()).map(([wanted, at]) => {
-      const written = subscriptionBytes(wanted);
+    fc.tuple(subscription, fc.nat()).map(([original, at]) => {
+      const written = encodeSubscription(original);
       return written.subarray(0, at % written.length);
     }),
   );
   fc.assert(
-    fc.property(bytes, (some) => {
-      assert.ok(Array.isArray(subscriptionOf('m', null, some).topics));
-      const read = assignmentOf(some);
+    fc.property(bytes, (input) => {
+      assert.ok(Array.isArray(decodeSubscription('m', null, input).topics));
+      const read = decodeAssignment(input);
       assert.ok(read === undefined || Array.isArray(read));
     }),
     { numRuns: 2_000 },

@@ -27,10 +27,10 @@ const SUBSCRIPTION_VERSION = 3;
 /** The version that the Java client writes. Versions 1 to 3 have the same layout. */
 const ASSIGNMENT_VERSION = 3;
 
-export function subscriptionBytes(
+export function encodeSubscription(
   subscription: Omit<MemberSubscription, 'memberId' | 'groupInstanceId'>,
 ): Uint8Array {
-  return versioned(
+  return writeVersioned(
     consumerProtocolSubscription,
     newConsumerProtocolSubscription({
       topics: [...subscription.topics],
@@ -44,7 +44,7 @@ export function subscriptionBytes(
 }
 
 /** Decodes a member's subscription. Malformed bytes yield an empty subscription. */
-export function subscriptionOf(
+export function decodeSubscription(
   memberId: string,
   groupInstanceId: string | null,
   bytes: Uint8Array,
@@ -54,15 +54,15 @@ export function subscriptionOf(
     memberId,
     groupInstanceId,
     topics: read === undefined ? [] : [...new Set(read.topics)],
-    owned: read === undefined ? [] : flat(read.ownedPartitions),
+    owned: read === undefined ? [] : flatten(read.ownedPartitions),
     generation: read?.generationId ?? -1,
     userData: read?.userData ?? null,
     rack: read?.rackId ?? null,
   };
 }
 
-export function assignmentBytes(partitions: readonly TopicPartition[]): Uint8Array {
-  return versioned(
+export function encodeAssignment(partitions: readonly TopicPartition[]): Uint8Array {
+  return writeVersioned(
     consumerProtocolAssignment,
     newConsumerProtocolAssignment({ assignedPartitions: partitionsByTopic(partitions) }),
     ASSIGNMENT_VERSION,
@@ -73,18 +73,18 @@ export function assignmentBytes(partitions: readonly TopicPartition[]): Uint8Arr
  * Decodes an assignment, or returns undefined if it is malformed. Empty bytes mean that the leader assigned
  * no partitions.
  */
-export function assignmentOf(bytes: Uint8Array): TopicPartition[] | undefined {
+export function decodeAssignment(bytes: Uint8Array): TopicPartition[] | undefined {
   if (bytes.length === 0) return [];
   const read = readVersioned(consumerProtocolAssignment, bytes);
-  return read === undefined ? undefined : flat(read.assignedPartitions);
+  return read === undefined ? undefined : flatten(read.assignedPartitions);
 }
 
-const flat = (
+const flatten = (
   topics: readonly { readonly topic: string; readonly partitions: readonly number[] }[],
 ): TopicPartition[] =>
   topics.flatMap(({ topic, partitions }) => partitions.map((partition) => ({ topic, partition })));
 
-function versioned<T>(codec: Codec<T>, message: T, version: number): Uint8Array {
+function writeVersioned<T>(codec: Codec<T>, message: T, version: number): Uint8Array {
   const writer = new Writer();
   writer.int16(version, 'version');
   codec.encode(writer, message, version);

@@ -2,7 +2,7 @@
 
 import type { MembershipState } from '../membership.ts';
 
-export class ToldState {
+export class ReportedState {
   #state: MembershipState = { state: 'joining' };
 
   get current(): MembershipState {
@@ -13,7 +13,7 @@ export class ToldState {
   change(state: MembershipState): boolean {
     const before = this.#state;
     const stalled = state.state === 'stalled' && before.state === 'stalled';
-    if (stalled ? state.why === before.why : state.state === before.state) return false;
+    if (stalled ? state.reason === before.reason : state.state === before.state) return false;
     this.#state = state;
     return true;
   }

@@ -27,8 +27,8 @@ export interface EpochEnd {
 }
 
 /** The first version that consumers may use. */
-const CONSUMERS_FROM = 3;
-const CONSUMER = -1;
+const MIN_CONSUMER_VERSION = 3;
+const CONSUMER_REPLICA_ID = -1;
 const API = { request: offsetForLeaderEpochRequest, response: offsetForLeaderEpochResponse };
 
 /**
@@ -37,7 +37,7 @@ const API = { request: offsetForLeaderEpochRequest, response: offsetForLeaderEpo
  *
  * @throws KafkaError if the request fails
  */
-export async function epochEnd(
+export async function fetchEpochEnd(
   cluster: Cluster,
   leader: number,
   query: EpochQuery,
@@ -49,21 +49,21 @@ export async function epochEnd(
     leaderEpoch: query.offsetEpoch,
   });
   const request = newOffsetForLeaderEpochRequest({
-    replicaId: CONSUMER,
+    replicaId: CONSUMER_REPLICA_ID,
     topics: [newOffsetForLeaderTopic({ topic: query.topic, partitions: [partition] })],
   });
   try {
-    const { message } = await cluster.request(leader, API, request, { signal, minVersion: CONSUMERS_FROM });
-    const answer = message.topics[0]?.partitions[0];
-    if (answer === undefined) return undefined;
-    if (answer.errorCode !== 0) {
-      return brokerError(answer.errorCode, {
+    const { message } = await cluster.request(leader, API, request, { signal, minVersion: MIN_CONSUMER_VERSION });
+    const response = message.topics[0]?.partitions[0];
+    if (response === undefined) return undefined;
+    if (response.errorCode !== 0) {
+      return brokerError(response.errorCode, {
         topic: query.topic,
         partition: query.partition,
         broker: String(leader),
       });
     }
-    return { leaderEpoch: answer.leaderEpoch, endOffset: answer.endOffset };
+    return { leaderEpoch: response.leaderEpoch, endOffset: response.endOffset };
   } catch (error) {
     if (error instanceof KafkaError && error.code === 'UNSUPPORTED_BY_BROKER') return undefined;
     throw error;

@@ -11,7 +11,7 @@ import {
 } from '@moldau/protocol/generated/list-offsets.ts';
 
 import type { Cluster } from '../../cluster/cluster.ts';
-import { pause } from '../../cluster/pause.ts';
+import { cancellableSleep } from '../../cluster/pause.ts';
 import { brokerError, clientError, KafkaError } from '../../errors/kafka-error.ts';
 import { partitionKey, type StartPoint } from '../assigned-partition.ts';
 
@@ -55,22 +55,22 @@ export async function listOffsets(
   options: ListOffsetsOptions,
 ): Promise<Map<string, FoundOffset>> {
   const found = new Map<string, FoundOffset>();
-  const take = (answers: ReadonlyMap<string, FoundOffset>): void => {
-    for (const [key, answer] of answers) found.set(key, answer);
+  const onFound = (results: ReadonlyMap<string, FoundOffset>): void => {
+    for (const [key, result] of results) found.set(key, result);
   };
   const deadline = cluster.clock.monotonic() + (options.timeout ?? cluster.requestTimeout);
-  let open: readonly OffsetQuery[] = queries;
+  let remaining: readonly OffsetQuery[] = queries;
   for (let attempt = 0; ; attempt++) {
     const timeout = Math.max(1, Math.ceil(deadline - cluster.clock.monotonic()));
-    const problems = await ask(cluster, open, { ...options, timeout, allowMissing: false }, take);
-    open = open.filter(({ topic, partition }) => !found.has(partitionKey(topic, partition)));
-    if (open.length === 0) return found;
-    const left = deadline - cluster.clock.monotonic();
-    const [problem] = problems.values();
-    if (left <= 0)
-      throw problem ?? clientError('TIMED_OUT', 'ListOffsets timed out', { retriable: true });
-    const wait = Math.min(cluster.retryBackoff.max, cluster.retryBackoff.initial * 2 ** attempt, left);
-    await pause(cluster, wait, options.signal, 'ListOffsets');
+    const errors = await sendToLeaders(cluster, remaining, { ...options, timeout, allowMissing: false }, onFound);
+    remaining = remaining.filter(({ topic, partition }) => !found.has(partitionKey(topic, partition)));
+    if (remaining.length === 0) return found;
+    const remainingMs = deadline - cluster.clock.monotonic();
+    const [firstError] = errors.values();
+    if (remainingMs <= 0)
+      throw firstError ?? clientError('TIMED_OUT', 'ListOffsets timed out', { retriable: true });
+    const wait = Math.min(cluster.retryBackoff.max, cluster.retryBackoff.initial * 2 ** attempt, remainingMs);
+    await cancellableSleep(cluster, wait, options.signal, 'ListOffsets');
   }
 }
 
@@ -84,33 +84,33 @@ export function listOffsetsOnce(
   cluster: Cluster,
   queries: readonly OffsetQuery[],
   options: ListOffsetsOptions,
-  take: (answers: ReadonlyMap<string, FoundOffset>) => void,
+  onFound: (results: ReadonlyMap<string, FoundOffset>) => void,
 ): Promise<ReadonlyMap<string, KafkaError>> {
-  return ask(cluster, queries, { timeout: cluster.requestTimeout, ...options, allowMissing: true }, take);
+  return sendToLeaders(cluster, queries, { timeout: cluster.requestTimeout, ...options, allowMissing: true }, onFound);
 }
 
-type AskOptions = ListOffsetsOptions & {
+type AttemptOptions = ListOffsetsOptions & {
   /** Report an unknown topic as a partition error instead of waiting for it. */
   readonly allowMissing: boolean;
 };
 
-async function ask(
+async function sendToLeaders(
   cluster: Cluster,
   queries: readonly OffsetQuery[],
-  options: AskOptions,
-  take: (answers: ReadonlyMap<string, FoundOffset>) => void,
+  options: AttemptOptions,
+  onFound: (results: ReadonlyMap<string, FoundOffset>) => void,
 ): Promise<ReadonlyMap<string, KafkaError>> {
   const { signal, timeout = cluster.requestTimeout, allowMissing } = options;
   const names = [...new Set(queries.map(({ topic }) => topic))];
   const topics = await cluster.topics(names, { signal, timeout, allowMissing });
   const byLeader = new Map<number, EpochQuery[]>();
-  const problems = new Map<string, KafkaError>();
+  const errors = new Map<string, KafkaError>();
   for (const query of queries) {
     const info = topics.get(query.topic)?.partitions[query.partition];
     if (info === undefined || info.leader < 0) {
       const code = info === undefined ? ErrorCode.UNKNOWN_TOPIC_OR_PARTITION : ErrorCode.LEADER_NOT_AVAILABLE;
       const { topic, partition } = query;
-      problems.set(partitionKey(topic, partition), brokerError(code, { topic, partition }));
+      errors.set(partitionKey(topic, partition), brokerError(code, { topic, partition }));
       continue;
     }
     const list = byLeader.get(info.leader);
@@ -120,13 +120,13 @@ async function ask(
   }
   await Promise.all(
     [...byLeader].map(async ([leader, list]) => {
-      const answers = await askLeader(cluster, leader, list, options, timeout, problems);
-      if (answers.size > 0) take(answers);
+      const results = await sendToLeader(cluster, leader, list, options, timeout, errors);
+      if (results.size > 0) onFound(results);
     }),
   );
-  const [problem] = problems.values();
-  if (problem !== undefined) void cluster.refreshMetadata(`ListOffsets: ${problem.code}`).catch(() => {});
-  return problems;
+  const [firstError] = errors.values();
+  if (firstError !== undefined) void cluster.refreshMetadata(`ListOffsets: ${firstError.code}`).catch(() => {});
+  return errors;
 }
 
 interface EpochQuery extends OffsetQuery {
@@ -135,24 +135,24 @@ interface EpochQuery extends OffsetQuery {
 }
 
 // oxlint-disable-next-line eslint/max-params -- one step of `sendToLeaders`
-async function askLeader(
+async function sendToLeader(
   cluster: Cluster,
   leader: number,
   queries: readonly EpochQuery[],
   options: ListOffsetsOptions,
   timeout: number,
-  problems: Map<string, KafkaError>,
+  errors: Map<string, KafkaError>,
 ): Promise<ReadonlyMap<string, FoundOffset>> {
   const { isolation, signal } = options;
   const request = {
     replicaId: -1,
-    topics: topicsOf(queries),
+    topics: toRequestTopics(queries),
     timeoutMs: Math.min(timeout, cluster.requestTimeout),
   };
-  const answers = new Map<string, FoundOffset>();
+  const results = new Map<string, FoundOffset>();
   const broker = String(leader);
-  const silent = 'the response omits the partition';
-  let problem = clientError('PROTOCOL_ERROR', silent, { broker, retriable: true });
+  const omitted = 'the response omits the partition';
+  let firstError = clientError('PROTOCOL_ERROR', omitted, { broker, retriable: true });
   try {
     const { message } = await cluster.request(
       leader,
@@ -166,26 +166,26 @@ async function askLeader(
     for (const { name: topic, partitions } of message.topics) {
       for (const { partitionIndex: partition, errorCode, offset, timestamp, leaderEpoch } of partitions) {
         const key = partitionKey(topic, partition);
-        if (errorCode === 0) answers.set(key, { topic, partition, offset, timestamp, leaderEpoch });
+        if (errorCode === 0) results.set(key, { topic, partition, offset, timestamp, leaderEpoch });
         else {
           const error = brokerError(errorCode, { topic, partition, broker });
           if (!isRetriable(errorCode) && !refreshesMetadata(errorCode)) throw error;
-          problems.set(key, error);
+          errors.set(key, error);
         }
       }
     }
   } catch (error) {
     if (!(error instanceof KafkaError && error.retriable) || signal?.aborted === true) throw error;
-    problem = error;
+    firstError = error;
   }
   for (const { topic, partition } of queries) {
     const key = partitionKey(topic, partition);
-    if (!answers.has(key) && !problems.has(key)) problems.set(key, problem);
+    if (!results.has(key) && !errors.has(key)) errors.set(key, firstError);
   }
-  return answers;
+  return results;
 }
 
-function topicsOf(queries: readonly EpochQuery[]): ListOffsetsTopic[] {
+function toRequestTopics(queries: readonly EpochQuery[]): ListOffsetsTopic[] {
   const topics = new Map<string, ListOffsetsTopic>();
   for (const { topic: name, partition: partitionIndex, at, leaderEpoch: currentLeaderEpoch } of queries) {
     let topic = topics.get(name);

@@ -10,6 +10,6 @@ import type { StartPoint } from '../assigned-partition.ts';
  *
  * A position above the log end means that the broker lost data. `earliest` then rereads everything.
  */
-export function outOfRange(position: number, logStart: number, from: StartPoint): 'earliest' | 'latest' {
+export function chooseOutOfRangeReset(position: number, logStart: number, from: StartPoint): 'earliest' | 'latest' {
   return from === 'earliest' || position < logStart ? 'earliest' : 'latest';
 }

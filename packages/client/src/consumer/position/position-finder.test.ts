@@ -21,18 +21,18 @@ import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-schedule
 
 import type { Cluster } from '../../cluster/cluster.ts';
 import type { OffsetToCommit } from '../../group-position.ts';
-import { inEachWorld, type World } from '../../testing/scripted-broker.ts';
+import { forEachSeed, type Simulation } from '../../testing/scripted-broker.ts';
 import { LIST_OFFSETS, ScriptedCluster } from '../../testing/scripted-cluster.ts';
 import { AssignedPartition } from '../assigned-partition.ts';
 import { createConsumer } from '../consumer.ts';
 import { ByteBudget } from '../fetch/byte-budget.ts';
-import { PositionFinder } from './position-finder.ts';
+import { OffsetFetcher } from './position-finder.ts';
 
 const OFFSET_FETCH = { request: offsetFetchRequest, response: offsetFetchResponse };
 
 /** Consumes the given partitions for `ms`, and returns the values read and the final status. */
-async function readOf(
-  world: World,
+async function consumeFor(
+  simulation: Simulation,
   cluster: ScriptedCluster,
   names: readonly (readonly [topic: string, partition: number])[],
   ms = 20_000,
@@ -47,7 +47,7 @@ async function readOf(
   void (async (): Promise<void> => {
     for await (const { value } of consumer) values.push(Buffer.from(value as Uint8Array).toString());
   })();
-  await world.sleep(ms);
+  await simulation.sleep(ms);
   const { state } = consumer.status;
   await consumer.close();
   await client.close();
@@ -56,8 +56,8 @@ async function readOf(
 
 void describe('positions', () => {
   void it('are found while a transaction blocks another partition\'s committed offset, which the status reports', () =>
-    inEachWorld(async (world) => {
-      const cluster = new ScriptedCluster(world);
+    forEachSeed(async (simulation) => {
+      const cluster = new ScriptedCluster(simulation);
       const partitions = cluster.topic('t', [
         { leader: 1, epoch: 3 },
         { leader: 1, epoch: 3 },
@@ -95,9 +95,9 @@ void describe('positions', () => {
         Buffer.from((await records.next()).value!.value as Uint8Array).toString();
       assert.equal(await next(), '0b');
       const rest = next();
-      await world.sleep(10_000);
+      await simulation.sleep(10_000);
       const { status } = consumer;
-      assert.ok(status.state === 'stalled' && status.why.includes('t-1'), JSON.stringify(status));
+      assert.ok(status.state === 'stalled' && status.reason.includes('t-1'), JSON.stringify(status));
       pending = false;
       assert.equal(await rest, '1b');
       assert.equal(consumer.status.state, 'running');
@@ -106,15 +106,15 @@ void describe('positions', () => {
     }));
 
   void it('are found while another partition has no leader', () =>
-    inEachWorld(async (world) => {
-      const cluster = new ScriptedCluster(world, { brokers: 2 });
+    forEachSeed(async (simulation) => {
+      const cluster = new ScriptedCluster(simulation, { brokers: 2 });
       const [led] = cluster.topic('t', [
         { leader: 1, epoch: 3 },
         { leader: -1, epoch: 4 },
       ]);
       led!.write('a', 'b');
       assert.equal(
-        await readOf(world, cluster, [
+        await consumeFor(simulation, cluster, [
           ['t', 0],
           ['t', 1],
         ]),
@@ -123,12 +123,12 @@ void describe('positions', () => {
     }));
 
   void it('are found while another topic is missing', () =>
-    inEachWorld(async (world) => {
-      const cluster = new ScriptedCluster(world);
-      const [there] = cluster.topic('t', [{ leader: 1, epoch: 3 }]);
-      there!.write('a');
+    forEachSeed(async (simulation) => {
+      const cluster = new ScriptedCluster(simulation);
+      const [existing] = cluster.topic('t', [{ leader: 1, epoch: 3 }]);
+      existing!.write('a');
       assert.equal(
-        await readOf(world, cluster, [
+        await consumeFor(simulation, cluster, [
           ['gone', 0],
           ['t', 0],
         ]),
@@ -137,25 +137,25 @@ void describe('positions', () => {
     }));
 
   void it('are found while another partition\'s leader is unresponsive', () =>
-    inEachWorld(async (world) => {
-      const cluster = new ScriptedCluster(world, { brokers: 2 });
-      const [of1, of2] = cluster.topic('t', [
+    forEachSeed(async (simulation) => {
+      const cluster = new ScriptedCluster(simulation, { brokers: 2 });
+      const [onBroker1, onBroker2] = cluster.topic('t', [
         { leader: 1, epoch: 3 },
         { leader: 2, epoch: 3 },
       ]);
-      of1!.write('a');
-      of2!.write('never');
+      onBroker1!.write('a');
+      onBroker2!.write('never');
       cluster.broker(2).on(LIST_OFFSETS, () => undefined);
       const both = [
         ['t', 0],
         ['t', 1],
       ] as const;
-      assert.equal(await readOf(world, cluster, both, 2_000), 'a, running');
+      assert.equal(await consumeFor(simulation, cluster, both, 2_000), 'a, running');
     }));
 
   void it('by timestamp do not skip a record written just after an empty lookup', () =>
-    inEachWorld(async (world) => {
-      const cluster = new ScriptedCluster(world);
+    forEachSeed(async (simulation) => {
+      const cluster = new ScriptedCluster(simulation);
       const [partition] = cluster.topic('t', [{ leader: 1, epoch: 3 }]);
       partition!.write('old');
       cluster.broker(1).on(LIST_OFFSETS, ({ topics }) => {
@@ -175,8 +175,8 @@ void describe('positions', () => {
     }));
 
   void it('are retried with backoff when ListOffsets returns offset -1', () =>
-    inEachWorld(async (world) => {
-      const cluster = new ScriptedCluster(world);
+    forEachSeed(async (simulation) => {
+      const cluster = new ScriptedCluster(simulation);
       cluster.topic('t', [{ leader: 1, epoch: 3 }]);
       cluster.broker(1).on(LIST_OFFSETS, ({ topics }) =>
         newListOffsetsResponse({
@@ -188,18 +188,18 @@ void describe('positions', () => {
           ),
         }),
       );
-      assert.equal(await readOf(world, cluster, [['t', 0]], 10_000), ', stalled');
-      const asked = cluster.asked('ListOffsets').length;
-      assert.ok(asked > 5 && asked < 20, `${asked} times`);
+      assert.equal(await consumeFor(simulation, cluster, [['t', 0]], 10_000), ', stalled');
+      const requestCount = cluster.requests('ListOffsets').length;
+      assert.ok(requestCount > 5 && requestCount < 20, `${requestCount} times`);
     }));
 
   void it('of many partitions are found in linear time', () => {
     const scheduler = SimulatedScheduler.fromSeed(1);
     const count = 3_000;
-    let looks = 0;
+    let accesses = 0;
     const committed = Array.from({ length: count }, (_, partition): OffsetToCommit => ({
       get topic() {
-        looks++;
+        accesses++;
         return 't';
       },
       partition,
@@ -210,34 +210,34 @@ void describe('positions', () => {
     const budget = new ByteBudget(1);
     const serde = { name: 'none', serialize: () => null, deserialize: () => null };
     for (let partition = 0; partition < count; partition++) {
-      const one = new AssignedPartition({
+      const state = new AssignedPartition({
         topic: 't',
         partition,
         serdes: { key: serde, value: serde },
         budget,
         checkCrcs: true,
         maxDecompressedSize: 1,
-        ready: () => {},
+        onReadable: () => {},
       });
-      partitions.set(one.key, one);
+      partitions.set(state.key, state);
     }
-    const parts: Partial<Cluster> = { clock: scheduler.clock, retryBackoff: { initial: 1, max: 1 } };
+    const fakeCluster: Partial<Cluster> = { clock: scheduler.clock, retryBackoff: { initial: 1, max: 1 } };
     return scheduler.run(
       new Promise<void>((resolve) => {
-        const finder = new PositionFinder(
-          parts as Cluster,
+        const finder = new OffsetFetcher(
+          fakeCluster as Cluster,
           {
             from: () => 'earliest',
             isolation: 'read_committed',
-            committed: () => Promise.resolve({ found: committed, open: [] }),
+            committed: () => Promise.resolve({ found: committed, pending: [] }),
           },
           partitions,
-          { found: resolve, failed: assert.ifError },
+          { onPositionsFound: resolve, onFatalError: assert.ifError },
         );
         finder.wake();
       }).then(() => {
         assert.ok([...partitions.values()].every(({ position }) => position === 7));
-        assert.ok(looks <= 5 * count, `${looks} accesses for ${count} offsets`);
+        assert.ok(accesses <= 5 * count, `${accesses} accesses for ${count} offsets`);
       }),
     );
   });

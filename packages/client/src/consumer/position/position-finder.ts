@@ -13,51 +13,51 @@ import type { Cluster } from '../../cluster/cluster.ts';
 import { clientError, KafkaError } from '../../errors/kafka-error.ts';
 import type { TopicPartition } from '../../record.ts';
 import { partitionKey, type AssignedPartition, type StartPoint } from '../assigned-partition.ts';
-import type { CommittedAnswer } from '../membership.ts';
-import { epochEnd } from './leader-epochs.ts';
+import type { CommittedOffsetsResult } from '../membership.ts';
+import { fetchEpochEnd } from './leader-epochs.ts';
 import { listOffsetsOnce, type FoundOffset, type OffsetQuery } from './list-offsets.ts';
-import { outOfRange } from './out-of-range.ts';
-import { truncation } from './truncation.ts';
+import { chooseOutOfRangeReset } from './out-of-range.ts';
+import { detectTruncation } from './truncation.ts';
 
-export interface PositionFinderOptions {
+export interface OffsetFetcherOptions {
   /** Returns a topic's reset policy. It may change while a lookup is in flight. */
   readonly from: (topic: string) => StartPoint | 'error';
   readonly isolation: 'read_committed' | 'read_uncommitted';
   /** Fetches committed offsets. Undefined if the consumer has no group. */
   readonly committed:
-    | ((partitions: readonly TopicPartition[], signal: AbortSignal) => Promise<CommittedAnswer>)
+    | ((partitions: readonly TopicPartition[], signal: AbortSignal) => Promise<CommittedOffsetsResult>)
     | undefined;
 }
 
 export interface PositionEvents {
   /** Called when new positions may be known. */
-  found(): void;
+  onPositionsFound(): void;
   /** Called on a fatal error. */
-  failed(error: KafkaError): void;
+  onFatalError(error: KafkaError): void;
 }
 
 interface ResetQuery extends OffsetQuery {
-  readonly of: AssignedPartition;
+  readonly assigned: AssignedPartition;
   /** The final target. `at` may be a preliminary lookup. */
   readonly from: StartPoint;
   /** The partition's `positionVersion` when the request was sent. */
-  readonly life: number;
+  readonly positionVersion: number;
 }
 
-export class PositionFinder {
+export class OffsetFetcher {
   readonly #cluster: Cluster;
-  readonly #options: PositionFinderOptions;
+  readonly #options: OffsetFetcherOptions;
   readonly #partitions: ReadonlyMap<string, AssignedPartition>;
   readonly #events: PositionEvents;
   readonly #closing = new AbortController();
   /** Partitions with a request in flight. */
-  readonly #asking = new Set<AssignedPartition>();
-  #woken = false;
+  readonly #inFlight = new Set<AssignedPartition>();
+  #wakeScheduled = false;
   #timer: Timer | undefined;
 
   constructor(
     cluster: Cluster,
-    options: PositionFinderOptions,
+    options: OffsetFetcherOptions,
     partitions: ReadonlyMap<string, AssignedPartition>,
     events: PositionEvents,
   ) {
@@ -69,11 +69,11 @@ export class PositionFinder {
 
   /** Schedules a check for partitions that need a position. Calls in the same tick are coalesced. */
   wake(): void {
-    if (this.#woken || this.#closing.signal.aborted) return;
-    this.#woken = true;
+    if (this.#wakeScheduled || this.#closing.signal.aborted) return;
+    this.#wakeScheduled = true;
     queueMicrotask(() => {
-      this.#woken = false;
-      this.#look();
+      this.#wakeScheduled = false;
+      this.#updatePositions();
     });
   }
 
@@ -82,7 +82,7 @@ export class PositionFinder {
     this.#timer?.cancel();
   }
 
-  #look(): void {
+  #updatePositions(): void {
     if (this.#closing.signal.aborted) return;
     const now = this.#cluster.clock.monotonic();
     const finding: AssignedPartition[] = [];
@@ -90,13 +90,13 @@ export class PositionFinder {
     let next = Infinity;
     for (const partition of this.#partitions.values()) {
       const { phase } = partition.state;
-      if (phase === 'ready' || partition.closed || this.#asking.has(partition)) continue;
+      if (phase === 'ready' || partition.closed || this.#inFlight.has(partition)) continue;
       if (partition.retryAt > now) next = Math.min(next, partition.retryAt);
       else if (phase === 'finding') finding.push(partition);
       else if (phase === 'resetting') resetting.push(partition);
       else void this.#run([partition], () => this.#validate(partition));
     }
-    if (finding.length > 0) void this.#run(finding, () => this.#find(finding));
+    if (finding.length > 0) void this.#run(finding, () => this.#fetchCommitted(finding));
     if (resetting.length > 0) void this.#run(resetting, () => this.#reset(resetting));
     this.#timer?.cancel();
     if (next !== Infinity) {
@@ -105,19 +105,19 @@ export class PositionFinder {
   }
 
   async #run(partitions: readonly AssignedPartition[], work: () => Promise<void>): Promise<void> {
-    for (const partition of partitions) this.#asking.add(partition);
+    for (const partition of partitions) this.#inFlight.add(partition);
     try {
       await work();
     } catch (error) {
-      if (!this.#closing.signal.aborted) this.#tryAgain(partitions, error);
+      if (!this.#closing.signal.aborted) this.#handleFailure(partitions, error);
     } finally {
-      for (const partition of partitions) this.#asking.delete(partition);
-      this.#events.found();
+      for (const partition of partitions) this.#inFlight.delete(partition);
+      this.#events.onPositionsFound();
       this.wake();
     }
   }
 
-  #tryAgain(partitions: readonly AssignedPartition[], failure: unknown): void {
+  #handleFailure(partitions: readonly AssignedPartition[], failure: unknown): void {
     const error =
       failure instanceof KafkaError
         ? failure
@@ -125,8 +125,8 @@ export class PositionFinder {
             cause: failure,
           });
     if (error.code === 'CLOSED') return;
-    if (error.fatal || error.code === 'INVALID_ARGUMENT' || isRefusal(error)) {
-      this.#events.failed(error);
+    if (error.fatal || error.code === 'INVALID_ARGUMENT' || isAccessError(error)) {
+      this.#events.onFatalError(error);
       return;
     }
     const { initial, max } = this.#cluster.retryBackoff;
@@ -137,18 +137,18 @@ export class PositionFinder {
     }
   }
 
-  async #find(partitions: readonly AssignedPartition[]): Promise<void> {
+  async #fetchCommitted(partitions: readonly AssignedPartition[]): Promise<void> {
     const { committed } = this.#options;
-    const lives = partitions.map(({ life }) => life);
-    const answer = await committed?.(partitions, this.#closing.signal);
+    const positionVersions = partitions.map(({ positionVersion }) => positionVersion);
+    const response = await committed?.(partitions, this.#closing.signal);
     const byKey = new Map(
-      answer?.found.map((offset) => [partitionKey(offset.topic, offset.partition), offset]),
+      response?.found.map((offset) => [partitionKey(offset.topic, offset.partition), offset]),
     );
-    const open = new Set(answer?.open.map(({ topic, partition }) => partitionKey(topic, partition)));
+    const pendingKeys = new Set(response?.pending.map(({ topic, partition }) => partitionKey(topic, partition)));
     for (const [index, partition] of partitions.entries()) {
-      if (partition.life !== lives[index] || partition.state.phase !== 'finding') continue;
+      if (partition.positionVersion !== positionVersions[index] || partition.state.phase !== 'finding') continue;
       const found = byKey.get(partition.key);
-      if (open.has(partition.key)) this.#tryAgain([partition], answer?.why);
+      if (pendingKeys.has(partition.key)) this.#handleFailure([partition], response?.error);
       else if (found === undefined) partition.resetTo(undefined);
       else {
         partition.startAt(found.offset, found.leaderEpoch, true);
@@ -164,45 +164,45 @@ export class PositionFinder {
       const { to, lost, end } = partition.state;
       const from = to ?? this.#options.from(partition.topic);
       if (from === 'error') {
-        this.#events.failed(noOffset(partition, lost));
+        this.#events.onFatalError(noOffsetError(partition, lost));
         return;
       }
-      const { topic, partition: number, life } = partition;
+      const { topic, partition: number, positionVersion } = partition;
       // For an out-of-range position, look up the log start first to learn on which side it falls. For a
       // timestamp, look up the log end first. It is the fallback if no record matches, and looking it up
       // afterwards could skip new records.
       const first =
         lost !== undefined ? 'earliest' : typeof from === 'object' && end === undefined ? 'latest' : from;
-      queries.push({ topic, partition: number, at: first, of: partition, life, from });
+      queries.push({ topic, partition: number, at: first, assigned: partition, positionVersion, from });
     }
     const options = { isolation: this.#options.isolation, signal: this.#closing.signal };
-    const problems = await listOffsetsOnce(this.#cluster, queries, options, (found) => {
+    const errors = await listOffsetsOnce(this.#cluster, queries, options, (found) => {
       for (const query of queries) {
-        const answer = found.get(query.of.key);
-        if (answer === undefined) continue;
-        this.#start(query, answer);
-        this.#asking.delete(query.of);
+        const response = found.get(query.assigned.key);
+        if (response === undefined) continue;
+        this.#applyReset(query, response);
+        this.#inFlight.delete(query.assigned);
       }
-      this.#events.found();
+      this.#events.onPositionsFound();
       this.wake();
     });
-    for (const { of: partition, life } of queries) {
-      const problem = problems.get(partition.key);
-      if (problem !== undefined && partition.life === life) this.#tryAgain([partition], problem);
+    for (const { assigned: partition, positionVersion } of queries) {
+      const error = errors.get(partition.key);
+      if (error !== undefined && partition.positionVersion === positionVersion) this.#handleFailure([partition], error);
     }
   }
 
-  #start({ of: partition, life, at, from }: ResetQuery, { offset, leaderEpoch }: FoundOffset): void {
-    if (partition.life !== life || partition.state.phase !== 'resetting') return;
+  #applyReset({ assigned: partition, positionVersion, at, from }: ResetQuery, { offset, leaderEpoch }: FoundOffset): void {
+    if (partition.positionVersion !== positionVersion || partition.state.phase !== 'resetting') return;
     const { to, lost, end } = partition.state;
     // The reset policy changed because the topic was recreated. Repeat the lookup.
     if (from !== (to ?? this.#options.from(partition.topic))) return;
     if (offset < 0 && typeof at !== 'object') {
       const { topic, partition: number } = partition;
-      const why = `ListOffsets returned the invalid offset ${offset}`;
-      const where = { topic, partition: number, retriable: true };
-      this.#tryAgain([partition], clientError('PROTOCOL_ERROR', why, where));
-    } else if (lost !== undefined && outOfRange(lost, offset, from) === 'latest') {
+      const reason = `ListOffsets returned the invalid offset ${offset}`;
+      const details = { topic, partition: number, retriable: true };
+      this.#handleFailure([partition], clientError('PROTOCOL_ERROR', reason, details));
+    } else if (lost !== undefined && chooseOutOfRangeReset(lost, offset, from) === 'latest') {
       partition.resetTo('latest');
     } else if (at !== from && lost === undefined) {
       partition.state = { phase: 'resetting', to, end: offset };
@@ -217,7 +217,7 @@ export class PositionFinder {
   }
 
   async #validate(partition: AssignedPartition): Promise<void> {
-    const { life, fetchOffset, offsetEpoch } = partition;
+    const { positionVersion, fetchOffset, offsetEpoch } = partition;
     const info = this.#cluster.image.topics.get(partition.topic)?.partitions[partition.partition];
     if (info === undefined || info.leader < 0) {
       await this.#cluster.topics([partition.topic], { signal: this.#closing.signal });
@@ -239,17 +239,17 @@ export class PositionFinder {
       offsetEpoch,
     };
     const unknown = offsetEpoch < 0 || info.leaderEpoch < 0;
-    const end = unknown ? undefined : await epochEnd(this.#cluster, info.leader, query, this.#closing.signal);
-    if (partition.life !== life || partition.state.phase !== 'validating') return;
+    const end = unknown ? undefined : await fetchEpochEnd(this.#cluster, info.leader, query, this.#closing.signal);
+    if (partition.positionVersion !== positionVersion || partition.state.phase !== 'validating') return;
     if (end instanceof KafkaError) {
       void this.#cluster.refreshMetadata(`OffsetForLeaderEpoch: ${end.code}`).catch(() => {});
       throw end;
     }
-    const verdict = end === undefined ? undefined : truncation(fetchOffset, offsetEpoch, end);
-    if (verdict?.verdict === 'truncated') this.#truncated(partition, verdict.offset, verdict.epoch);
+    const result = end === undefined ? undefined : detectTruncation(fetchOffset, offsetEpoch, end);
+    if (result?.kind === 'truncated') this.#handleTruncation(partition, result.offset, result.epoch);
     else {
       partition.leaderEpoch = info.leaderEpoch;
-      partition.recovered();
+      partition.clearError();
       // If the leader changed again, validate against the new one too.
       if (this.#leaderEpoch(partition) <= info.leaderEpoch) partition.state = { phase: 'ready' };
     }
@@ -259,14 +259,14 @@ export class PositionFinder {
     return this.#cluster.image.topics.get(topic)?.partitions[partition]?.leaderEpoch ?? -1;
   }
 
-  #truncated(partition: AssignedPartition, offset: number, epoch: number): void {
+  #handleTruncation(partition: AssignedPartition, offset: number, epoch: number): void {
     if (this.#options.from(partition.topic) !== 'error') {
       // Discard the truncated records and continue with the new log.
-      partition.cutTo(offset, epoch);
+      partition.truncateTo(offset, epoch);
       partition.state = { phase: 'ready' };
       return;
     }
-    this.#events.failed(
+    this.#events.onFatalError(
       clientError(
         'LOG_TRUNCATED',
         `the log was truncated to offset ${offset}, which removed records that were already read`,
@@ -283,28 +283,28 @@ export class PositionFinder {
 }
 
 /** Whether this is an authorization, authentication or TLS error that a retry cannot fix. */
-function isRefusal({ code, errorCode, retriable }: KafkaError): boolean {
+function isAccessError({ code, errorCode, retriable }: KafkaError): boolean {
   if (retriable) return false;
-  return NOT_LET_IN.has(code) || (errorCode !== undefined && code.endsWith('AUTHORIZATION_FAILED'));
+  return ACCESS_ERRORS.has(code) || (errorCode !== undefined && code.endsWith('AUTHORIZATION_FAILED'));
 }
 
-const NOT_LET_IN: ReadonlySet<string> = new Set([
+const ACCESS_ERRORS: ReadonlySet<string> = new Set([
   'SASL_AUTHENTICATION_FAILED',
   'UNSUPPORTED_SASL_MECHANISM',
   'ILLEGAL_SASL_STATE',
   'CONNECTION_FAILED',
 ]);
 
-function noOffset(partition: AssignedPartition, lost: number | undefined): KafkaError {
-  const where = { topic: partition.topic, partition: partition.partition, fatal: true };
+function noOffsetError(partition: AssignedPartition, lost: number | undefined): KafkaError {
+  const details = { topic: partition.topic, partition: partition.partition, fatal: true };
   if (lost === undefined) {
     return clientError('NO_COMMITTED_OFFSET', 'the group has no committed offset and `from` is `error`', {
-      ...where,
+      ...details,
       hint: 'Commit an offset for the group first, or set `from` to `\'earliest\'` or `\'latest\'`.',
     });
   }
   return new KafkaError('OFFSET_OUT_OF_RANGE', {
-    ...where,
+    ...details,
     message: 'the offset is out of range and `from` is `error`',
     offset: lost,
     hint: 'Records were deleted before they were read, or the log was truncated. Commit the offset to resume from.',

@@ -9,15 +9,15 @@ import type { EpochEnd } from './leader-epochs.ts';
  * `keep`: the position is valid. `truncated`: records from `offset` onward were removed. `unknown`: the
  * leader does not know the epoch.
  */
-export type TruncationVerdict =
-  | { readonly verdict: 'keep' }
-  | { readonly verdict: 'truncated'; readonly offset: number; readonly epoch: number }
-  | { readonly verdict: 'unknown' };
+export type TruncationResult =
+  | { readonly kind: 'keep' }
+  | { readonly kind: 'truncated'; readonly offset: number; readonly epoch: number }
+  | { readonly kind: 'unknown' };
 
-export function truncation(position: number, offsetEpoch: number, end: EpochEnd): TruncationVerdict {
-  if (end.endOffset < 0 || end.leaderEpoch < 0) return { verdict: 'unknown' };
+export function detectTruncation(position: number, offsetEpoch: number, end: EpochEnd): TruncationResult {
+  if (end.endOffset < 0 || end.leaderEpoch < 0) return { kind: 'unknown' };
   if (end.endOffset < position || end.leaderEpoch < offsetEpoch) {
-    return { verdict: 'truncated', offset: Math.min(end.endOffset, position), epoch: end.leaderEpoch };
+    return { kind: 'truncated', offset: Math.min(end.endOffset, position), epoch: end.leaderEpoch };
   }
-  return { verdict: 'keep' };
+  return { kind: 'keep' };
 }

@@ -53,7 +53,7 @@ export class CompletedPrefix<E extends PendingOffset> {
    * Marks an entry as finished and calls `onPassed` for each entry that joins the prefix. Returns whether
    * `next` advanced.
    */
-  finish(entry: E, passed: (entry: E) => void): boolean {
+  finish(entry: E, onPassed: (entry: E) => void): boolean {
     entry.finished = true;
     const before = this.#head;
     for (;;) {
@@ -61,7 +61,7 @@ export class CompletedPrefix<E extends PendingOffset> {
       if (first === undefined || !first.finished) break;
       this.#next = first.next;
       this.#entries[this.#head++] = undefined;
-      passed(first);
+      onPassed(first);
     }
     if (this.#head === before) return false;
     this.#compact();

@@ -17,7 +17,7 @@ const record: RawRecord = {
   headers: Object.assign([['trace', new Uint8Array([9])]], { size: 1 }) as unknown as Headers,
 };
 
-function named(headers: unknown): Record<string, unknown> {
+function headersByName(headers: unknown): Record<string, unknown> {
   return Object.fromEntries(headers as [string, unknown][]);
 }
 
@@ -29,7 +29,7 @@ test('copies the record byte for byte and adds origin and failure headers', () =
   });
   assert.equal(sent.key, record.key);
   assert.equal(sent.value, null);
-  const { 'moldau.dlt.error.stack': stack, ...headers } = named(sent.headers);
+  const { 'moldau.dlt.error.stack': stack, ...headers } = headersByName(sent.headers);
   assert.match(String(stack), /dead-letter\.test/);
   assert.deepEqual(headers, {
     trace: new Uint8Array([9]),
@@ -46,13 +46,13 @@ test('copies the record byte for byte and adds origin and failure headers', () =
 });
 
 test('truncates long messages and converts non-Error values to text', () => {
-  const letter = deadLetter({ name: 'dlt' }, { headers: () => ({ team: 'a', tags: ['x', 'y'] }) });
-  const long = deadLetterRecord(letter, record, {
+  const policy = deadLetter({ name: 'dlt' }, { headers: () => ({ team: 'a', tags: ['x', 'y'] }) });
+  const long = deadLetterRecord(policy, record, {
     error: new Error('x'.repeat(5_000)),
     attempts: 1,
     group: undefined,
   });
-  const headers = named(long.headers);
+  const headers = headersByName(long.headers);
   assert.equal(String(headers['moldau.dlt.error.message']).length, 1_001);
   assert(String(headers['moldau.dlt.error.stack']).length <= 4_001);
   assert.deepEqual((long.headers as [string, unknown][]).slice(-3), [
@@ -60,8 +60,8 @@ test('truncates long messages and converts non-Error values to text', () => {
     ['tags', 'x'],
     ['tags', 'y'],
   ]);
-  const odd = deadLetterRecord(letter, record, { error: Object.create(null), attempts: 1, group: undefined });
-  assert.match(String(named(odd.headers)['moldau.dlt.error.message']), /cannot be converted to a string/);
+  const odd = deadLetterRecord(policy, record, { error: Object.create(null), attempts: 1, group: undefined });
+  assert.match(String(headersByName(odd.headers)['moldau.dlt.error.message']), /cannot be converted to a string/);
 });
 
 test('plain adds no failure headers', () => {
@@ -74,8 +74,8 @@ test('plain adds no failure headers', () => {
 });
 
 test('replaces an oversized header list with a count', () => {
-  const crowded = { ...record, headers: { size: 70_000 } as Headers };
+  const oversized = { ...record, headers: { size: 70_000 } as Headers };
   const failure = { error: new Error('x'), attempts: 1, group: undefined };
-  const sent = deadLetterRecord(deadLetter('dlt', { plain: true }), crowded, failure);
+  const sent = deadLetterRecord(deadLetter('dlt', { plain: true }), oversized, failure);
   assert.deepEqual(sent.headers, [['moldau.dlt.dropped.headers', '70000']]);
 });

@@ -73,7 +73,7 @@ const MAX_COPIED_HEADERS = MAX_RECORD_HEADERS - 1024;
 
 /** Builds the dead letter for `record`. */
 export function deadLetterRecord(
-  letter: DeadLetter,
+  policy: DeadLetter,
   record: RawRecord,
   failure: ProcessingFailure,
 ): RecordToSend<Uint8Array | null, Uint8Array | null> {
@@ -81,13 +81,13 @@ export function deadLetterRecord(
     record.headers.size <= MAX_COPIED_HEADERS
       ? [...record.headers]
       : [['moldau.dlt.dropped.headers', String(record.headers.size)]];
-  if (letter.plain !== true) headers.push(...failureHeaders(record, failure));
-  if (letter.headers !== undefined) headers.push(...pairs(letter.headers(record, failure)));
+  if (policy.plain !== true) headers.push(...failureHeaders(record, failure));
+  if (policy.headers !== undefined) headers.push(...toHeaderPairs(policy.headers(record, failure)));
   return { key: record.key, value: record.value, headers };
 }
 
 function failureHeaders(record: RawRecord, failure: ProcessingFailure): (readonly [string, HeaderValue])[] {
-  const { name, code, message, stack } = described(failure.error);
+  const { name, code, message, stack } = describeError(failure.error);
   const all: (readonly [string, string | undefined])[] = [
     ['topic', record.topic],
     ['partition', String(record.partition)],
@@ -96,16 +96,16 @@ function failureHeaders(record: RawRecord, failure: ProcessingFailure): (readonl
     ['group', failure.group],
     ['error.code', code],
     ['error.name', name],
-    ['error.message', cut(message, MAX_MESSAGE)],
-    ['error.stack', cut(stack, MAX_STACK)],
+    ['error.message', truncate(message, MAX_MESSAGE)],
+    ['error.stack', truncate(stack, MAX_STACK)],
     ['attempts', String(failure.attempts)],
   ];
   return all.flatMap(([key, value]) => (value === undefined ? [] : [[`moldau.dlt.${key}`, value] as const]));
 }
 
 /** Extracts the header fields from any thrown value. */
-function described(error: unknown): { name?: string; code?: string; message: string; stack?: string } {
-  if (!(error instanceof Error)) return { message: textOf(error) };
+function describeError(error: unknown): { name?: string; code?: string; message: string; stack?: string } {
+  if (!(error instanceof Error)) return { message: safeString(error) };
   const code: unknown = 'code' in error ? error.code : undefined;
   return {
     name: error.name,
@@ -116,7 +116,7 @@ function described(error: unknown): { name?: string; code?: string; message: str
 }
 
 /** Like `String()`, but never throws. */
-function textOf(value: unknown): string {
+function safeString(value: unknown): string {
   try {
     return String(value);
   } catch {
@@ -124,17 +124,17 @@ function textOf(value: unknown): string {
   }
 }
 
-function cut(text: string | undefined, max: number): string | undefined {
+function truncate(text: string | undefined, max: number): string | undefined {
   return text === undefined || text.length <= max ? text : `${text.slice(0, max)}…`;
 }
 
-function pairs(headers: HeadersToSend): (readonly [string, HeaderValue])[] {
+function toHeaderPairs(headers: HeadersToSend): (readonly [string, HeaderValue])[] {
   if (Array.isArray(headers)) return [...(headers as readonly (readonly [string, HeaderValue])[])];
   const all: (readonly [string, HeaderValue])[] = [];
   for (const [name, value] of Object.entries(
     headers as Readonly<Record<string, HeaderValue | readonly HeaderValue[]>>,
   )) {
-    if (Array.isArray(value)) for (const one of value as readonly HeaderValue[]) all.push([name, one]);
+    if (Array.isArray(value)) for (const item of value as readonly HeaderValue[]) all.push([name, item]);
     else all.push([name, value as HeaderValue]);
   }
   return all;

@@ -8,24 +8,24 @@ import type { RawRecord, RecordSource } from '../record-source.ts';
 import { deadLetterRecord, type DeadLetter, type DeadLetterProducer } from './dead-letter.ts';
 import type { RetryPolicy } from './retry-policy.ts';
 import type { RunContext } from './run-options.ts';
-import { recordOf, UndecodableRecord, type RunRecord } from './run-record.ts';
-import type { Work } from './work.ts';
+import { diagnosticFields, UndecodableRecord, type RunRecord } from './run-record.ts';
+import type { Task } from './work.ts';
 
-export class FailedRecords<R extends ConsumerRecord> {
+export class FailureHandler<R extends ConsumerRecord> {
   readonly #source: RecordSource<R>;
-  readonly #otherwise: DeadLetter | 'skip' | 'stop';
+  readonly #onFailure: DeadLetter | 'skip' | 'stop';
   readonly #policy: RetryPolicy;
   readonly #context: RunContext;
   #producer: DeadLetterProducer | undefined;
 
   constructor(
     source: RecordSource<R>,
-    otherwise: DeadLetter | 'skip' | 'stop',
+    onFailure: DeadLetter | 'skip' | 'stop',
     policy: RetryPolicy,
     context: RunContext,
   ) {
     this.#source = source;
-    this.#otherwise = otherwise;
+    this.#onFailure = onFailure;
     this.#policy = policy;
     this.#context = context;
   }
@@ -36,33 +36,33 @@ export class FailedRecords<R extends ConsumerRecord> {
    *
    * @throws KafkaError if the dead letter fails with a non-retriable error
    */
-  async settle(
-    work: Work<RunRecord<R>>,
+  async recover(
+    task: Task<RunRecord<R>>,
     record: RunRecord<R>,
     error: unknown,
     attempts: number,
   ): Promise<boolean> {
-    if (this.#otherwise === 'stop') {
-      this.tell('stopped', record, attempts, { error });
+    if (this.#onFailure === 'stop') {
+      this.publish('stopped', record, attempts, { error });
       return false;
     }
-    if (this.#otherwise !== 'skip' && !(await this.#send(this.#otherwise, work, record, error, attempts)))
+    if (this.#onFailure !== 'skip' && !(await this.#send(this.#onFailure, task, record, error, attempts)))
       return false;
-    this.tell(this.#otherwise === 'skip' ? 'skipped' : 'dead-lettered', record, attempts, { error });
+    this.publish(this.#onFailure === 'skip' ? 'skipped' : 'dead-lettered', record, attempts, { error });
     return true;
   }
 
   /** Publishes an event on the `moldau.processing` channel. */
-  tell(
+  publish(
     event: ProcessingMessage['event'],
     record: RunRecord<R>,
     attempts: number,
-    more: { readonly delay?: number; readonly error?: unknown },
+    details: { readonly delay?: number; readonly error?: unknown },
   ): void {
     if (!processingChannel.hasSubscribers) return;
-    const { topic, partition, offset, key } = recordOf(record);
+    const { topic, partition, offset, key } = diagnosticFields(record);
     const { clientId, group } = this.#context;
-    processingChannel.publish({ clientId, group, event, topic, partition, offset, key, attempts, ...more });
+    processingChannel.publish({ clientId, group, event, topic, partition, offset, key, attempts, ...details });
   }
 
   /**
@@ -70,36 +70,36 @@ export class FailedRecords<R extends ConsumerRecord> {
    * obsolete.
    */
   async #send(
-    letter: DeadLetter,
-    work: Work<RunRecord<R>>,
+    policy: DeadLetter,
+    task: Task<RunRecord<R>>,
     record: RunRecord<R>,
     error: unknown,
     attempts: number,
   ): Promise<boolean> {
     const raw = record instanceof UndecodableRecord ? record.raw : this.#source.raw(record);
-    const topic = typeof letter.topic === 'string' ? letter.topic : letter.topic(raw);
-    const message = deadLetterRecord(letter, raw, { error, attempts, group: this.#context.group });
+    const topic = typeof policy.topic === 'string' ? policy.topic : policy.topic(raw);
+    const message = deadLetterRecord(policy, raw, { error, attempts, group: this.#context.group });
     for (let failures = 1; ; failures++) {
       try {
-        await this.#sender(letter).send(topic, message);
-        this.#context.stalled.goesOn(work);
+        await this.#getProducer(policy).send(topic, message);
+        this.#context.stalled.clear(task);
         return true;
       } catch (cause) {
-        if (isOver(work)) return false;
+        if (isObsolete(task)) return false;
         if (!(cause instanceof KafkaError && cause.retriable && !cause.fatal))
-          throw undeliverable(topic, raw, cause);
-        this.#context.stalled.stalls(
-          work,
-          `a dead letter for ${place(raw)} cannot be sent to ${topic}: ${cause.message}`,
+          throw deadLetterError(topic, raw, cause);
+        this.#context.stalled.report(
+          task,
+          `a dead letter for ${describeRecord(raw)} cannot be sent to ${topic}: ${cause.message}`,
         );
-        await this.#pause(this.#policy.wait(failures));
-        if (isOver(work)) return false;
+        await this.#sleep(this.#policy.backoffMs(failures));
+        if (isObsolete(task)) return false;
       }
     }
   }
 
-  #sender(letter: DeadLetter): DeadLetterProducer {
-    this.#producer ??= letter.producer ?? this.#context.deadLetters?.();
+  #getProducer(policy: DeadLetter): DeadLetterProducer {
+    this.#producer ??= policy.producer ?? this.#context.deadLetters?.();
     if (this.#producer === undefined)
       throw clientError(
         'INVALID_ARGUMENT',
@@ -108,7 +108,7 @@ export class FailedRecords<R extends ConsumerRecord> {
     return this.#producer;
   }
 
-  #pause(delay: number): Promise<void> {
+  #sleep(delay: number): Promise<void> {
     return new Promise((resolve) => {
       this.#context.clock.setTimer(delay, resolve);
     });
@@ -116,19 +116,19 @@ export class FailedRecords<R extends ConsumerRecord> {
 }
 
 /** Whether the task has ended or its partition's position has changed. */
-function isOver({ state, lane }: Work<unknown>): boolean {
-  return state === 'over' || lane.partition.moved;
+function isObsolete({ state, queue }: Task<unknown>): boolean {
+  return state === 'ended' || queue.partition.moved;
 }
 
-function place(raw: RawRecord): string {
+function describeRecord(raw: RawRecord): string {
   return `${raw.topic}-${raw.partition} offset ${raw.offset}`;
 }
 
-function undeliverable(topic: string, raw: RawRecord, cause: unknown): KafkaError {
+function deadLetterError(topic: string, raw: RawRecord, cause: unknown): KafkaError {
   const code = cause instanceof KafkaError ? cause.code : 'INVALID_STATE';
-  const why = cause instanceof Error ? cause.message : String(cause);
+  const reason = cause instanceof Error ? cause.message : String(cause);
   return new KafkaError(code, {
-    message: `the run stopped at this record because its dead letter cannot be sent to ${topic}: ${why}`,
+    message: `the run stopped at this record because its dead letter cannot be sent to ${topic}: ${reason}`,
     topic: raw.topic,
     partition: raw.partition,
     offset: raw.offset,

@@ -5,7 +5,7 @@ import type { ProcessingContext } from './run-options.ts';
 export class HandlerCall implements ProcessingContext {
   readonly attempt: number;
   readonly #signal = new LazySignal();
-  readonly #ending = new LazySignal();
+  readonly #stopSignal = new LazySignal();
 
   constructor(attempt: number) {
     this.attempt = attempt;
@@ -15,24 +15,24 @@ export class HandlerCall implements ProcessingContext {
     return this.#signal.signal;
   }
 
-  get ending(): AbortSignal {
-    return this.#ending.signal;
+  get stopSignal(): AbortSignal {
+    return this.#stopSignal.signal;
   }
 
   /**
    * Whether the handler accessed a signal that has been aborted. An error that it throws then is not a record
    * failure.
    */
-  get ended(): boolean {
-    return this.#signal.seen || this.#ending.seen;
+  get interrupted(): boolean {
+    return this.#signal.observed || this.#stopSignal.observed;
   }
 
-  end(reason: unknown): void {
-    this.#ending.abort(reason);
+  requestStop(reason: unknown): void {
+    this.#stopSignal.abort(reason);
   }
 
   abort(reason: unknown): void {
-    this.#ending.abort(reason);
+    this.#stopSignal.abort(reason);
     this.#signal.abort(reason);
   }
 }
@@ -47,7 +47,7 @@ class LazySignal {
     return this.#controller.signal;
   }
 
-  get seen(): boolean {
+  get observed(): boolean {
     return this.#reason !== undefined && this.#controller !== undefined;
   }
 

@@ -2,18 +2,18 @@
 
 import type { OwnedPartition } from '../record-source.ts';
 import { CompletedPrefix } from './completed-prefix.ts';
-import { WorkLane } from './work-lane.ts';
-import type { Work, WorkEntry } from './work.ts';
+import { OrderedQueue } from './work-lane.ts';
+import type { Task, TaskEntry } from './work.ts';
 
-export class PartitionWork<R> {
+export class PartitionTasks<R> {
   readonly partition: OwnedPartition;
-  readonly prefix = new CompletedPrefix<WorkEntry<R>>();
+  readonly prefix = new CompletedPrefix<TaskEntry<R>>();
   /** The queues by record key. Without key ordering there is one, under ''. */
-  readonly lanes = new Map<string, WorkLane<R>>();
+  readonly queues = new Map<string, OrderedQueue<R>>();
   /** Tasks that have started and not ended. */
-  readonly works = new Set<Work<R>>();
+  readonly tasks = new Set<Task<R>>();
   /** Whether the partition is being revoked. No new task starts. */
-  givenUp = false;
+  revoking = false;
   /**
    * Whether the position has changed. Running tasks keep their slot and queue, but their results are ignored.
    */
@@ -27,11 +27,11 @@ export class PartitionWork<R> {
   }
 
   /** Returns the queue with this id, creating it if necessary. */
-  lane(id: string): WorkLane<R> {
-    const known = this.lanes.get(id);
-    if (known !== undefined) return known;
-    const lane = new WorkLane<R>(this, id);
-    this.lanes.set(id, lane);
-    return lane;
+  queue(id: string): OrderedQueue<R> {
+    const existing = this.queues.get(id);
+    if (existing !== undefined) return existing;
+    const queue = new OrderedQueue<R>(this, id);
+    this.queues.set(id, queue);
+    return queue;
   }
 }

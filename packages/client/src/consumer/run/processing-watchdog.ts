@@ -5,52 +5,52 @@ import type { Clock, Timer } from '@moldau/runtime';
 export class ProcessingWatchdog<W> {
   readonly #clock: Clock;
   readonly #after: number;
-  readonly #late: (work: W, elapsed: number) => void;
+  readonly #onOverdue: (task: W, elapsed: number) => void;
   /** Monotonic start time of each call, oldest first. */
-  readonly #since = new Map<W, number>();
+  readonly #startedAt = new Map<W, number>();
   readonly #reported = new Set<W>();
   #timer: Timer | undefined;
 
   /** @param onOverdue called once for each call that runs longer than `after` ms */
-  constructor(clock: Clock, after: number, late: (work: W, elapsed: number) => void) {
+  constructor(clock: Clock, after: number, onOverdue: (task: W, elapsed: number) => void) {
     this.#clock = clock;
     this.#after = after;
-    this.#late = late;
+    this.#onOverdue = onOverdue;
   }
 
-  begin(work: W): void {
+  begin(task: W): void {
     if (!Number.isFinite(this.#after)) return;
-    this.#since.set(work, this.#clock.monotonic());
-    this.#timer ??= this.#clock.setTimer(this.#after, () => this.#look());
+    this.#startedAt.set(task, this.#clock.monotonic());
+    this.#timer ??= this.#clock.setTimer(this.#after, () => this.#check());
   }
 
-  end(work: W): void {
-    this.#since.delete(work);
-    this.#reported.delete(work);
+  end(task: W): void {
+    this.#startedAt.delete(task);
+    this.#reported.delete(task);
   }
 
   close(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
-    this.#since.clear();
+    this.#startedAt.clear();
     this.#reported.clear();
   }
 
-  #look(): void {
+  #check(): void {
     this.#timer = undefined;
     const now = this.#clock.monotonic();
     let next: number | undefined;
-    const late: [W, number][] = [];
-    for (const [work, since] of this.#since) {
-      if (this.#reported.has(work)) continue;
-      if (now - since < this.#after) {
-        next = since + this.#after - now;
+    const overdue: [W, number][] = [];
+    for (const [task, startedAt] of this.#startedAt) {
+      if (this.#reported.has(task)) continue;
+      if (now - startedAt < this.#after) {
+        next = startedAt + this.#after - now;
         break;
       }
-      this.#reported.add(work);
-      late.push([work, now - since]);
+      this.#reported.add(task);
+      overdue.push([task, now - startedAt]);
     }
-    if (next !== undefined) this.#timer = this.#clock.setTimer(next, () => this.#look());
-    for (const [work, elapsed] of late) this.#late(work, elapsed);
+    if (next !== undefined) this.#timer = this.#clock.setTimer(next, () => this.#check());
+    for (const [task, elapsed] of overdue) this.#onOverdue(task, elapsed);
   }
 }

@@ -8,7 +8,7 @@ const middle = { integer: (bound: number) => bound / 2, bytes: (count: number) =
 test('grows the delay by the factor up to the maximum, until the attempts are exhausted', () => {
   const policy = new RetryPolicy({ attempts: 5, backoff: { initial: 100, max: 350, factor: 2 } }, middle);
   assert.deepEqual(
-    [1, 2, 3, 4, 5].map((attempt) => policy.delay(new Error('no'), attempt)),
+    [1, 2, 3, 4, 5].map((attempt) => policy.nextDelay(new Error('no'), attempt)),
     [100, 200, 350, 350, undefined],
   );
 });
@@ -19,14 +19,14 @@ test('applies jitter in both directions', () => {
     { backoff: { initial: 100, jitter: 0.5 } },
     { ...middle, integer: (bound) => bound - 1 },
   );
-  assert.equal(lowest.delay(undefined, 1), 50);
-  assert.equal(Math.round(highest.delay(undefined, 1)!), 150);
+  assert.equal(lowest.nextDelay(undefined, 1), 50);
+  assert.equal(Math.round(highest.nextDelay(undefined, 1)!), 150);
 });
 
 test('does not retry an error that retryIf rejects', () => {
   const policy = new RetryPolicy({ attempts: 2, retryIf: (error) => error !== 'poison' }, middle);
-  assert.equal(policy.delay('poison', 1), undefined);
-  assert.equal(policy.delay('passing', 1), 200);
+  assert.equal(policy.nextDelay('poison', 1), undefined);
+  assert.equal(policy.nextDelay('passing', 1), 200);
 });
 
 test('rejects an invalid option and names it', () => {

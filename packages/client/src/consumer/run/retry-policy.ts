@@ -40,30 +40,30 @@ export class RetryPolicy {
 
   /** @throws KafkaError INVALID_ARGUMENT if an option is out of range */
   constructor(options: RetryOptions, random: Random) {
-    this.#attempts = atLeast(options.attempts ?? 3, 1, 'retry.attempts');
-    this.#initial = atLeast(options.backoff?.initial ?? 200, 0, 'retry.backoff.initial');
-    this.#max = atLeast(options.backoff?.max ?? 30_000, 0, 'retry.backoff.max');
-    this.#factor = atLeast(options.backoff?.factor ?? 2, 1, 'retry.backoff.factor');
-    this.#jitter = atLeast(options.backoff?.jitter ?? 0.2, 0, 'retry.backoff.jitter');
+    this.#attempts = checkMinimum(options.attempts ?? 3, 1, 'retry.attempts');
+    this.#initial = checkMinimum(options.backoff?.initial ?? 200, 0, 'retry.backoff.initial');
+    this.#max = checkMinimum(options.backoff?.max ?? 30_000, 0, 'retry.backoff.max');
+    this.#factor = checkMinimum(options.backoff?.factor ?? 2, 1, 'retry.backoff.factor');
+    this.#jitter = checkMinimum(options.backoff?.jitter ?? 0.2, 0, 'retry.backoff.jitter');
     this.#retryIf = options.retryIf ?? (() => true);
     this.#random = random;
   }
 
   /** Returns the delay in ms before the next attempt, or undefined if there should be none. */
-  delay(error: unknown, attempt: number): number | undefined {
+  nextDelay(error: unknown, attempt: number): number | undefined {
     if (attempt >= this.#attempts || !this.#retryIf(error, attempt)) return undefined;
-    return this.wait(attempt);
+    return this.backoffMs(attempt);
   }
 
   /** Returns the backoff in ms after `failures` failures, ignoring the attempt limit. */
-  wait(failures: number): number {
+  backoffMs(failures: number): number {
     const full = Math.min(this.#max, this.#initial * this.#factor ** (failures - 1));
     const spread = (this.#random.integer(RANDOM_STEPS) / RANDOM_STEPS) * 2 - 1;
     return Math.max(0, full * (1 + this.#jitter * spread));
   }
 }
 
-function atLeast(value: number, min: number, name: string): number {
+function checkMinimum(value: number, min: number, name: string): number {
   if (typeof value === 'number' && value >= min) return value;
   throw clientError(
     'INVALID_ARGUMENT',

@@ -12,11 +12,11 @@ import type {
   RawRecord,
   RecordSource,
   SkippedRecord,
-  TakenRecords,
+  FetchedRecords,
 } from '../record-source.ts';
 import { deadLetter } from './dead-letter.ts';
 import { runConsumer } from './run-consumer.ts';
-import { StalledWork } from './stalled-work.ts';
+import { StallTracker } from './stalled-work.ts';
 import type { ProcessingContext, RunContext, RunOptions } from './run-options.ts';
 
 type Rec = ConsumerRecord<string, string | null, string>;
@@ -25,23 +25,23 @@ type Rec = ConsumerRecord<string, string | null, string>;
 class FakePartition implements OwnedPartition {
   readonly topic = 't';
   readonly partition: number;
-  readonly #away = new AbortController();
-  readonly signal = this.#away.signal;
+  readonly #lostController = new AbortController();
+  readonly signal = this.#lostController.signal;
 
   constructor(partition: number) {
     this.partition = partition;
   }
 
   lose(): void {
-    this.#away.abort(new Error('lost'));
+    this.#lostController.abort(new Error('lost'));
   }
 }
 
 /** A RecordSource that returns the records a test pushes and logs the calls it receives. */
 class FakeSource implements RecordSource<Rec> {
-  readonly said: string[] = [];
-  readonly givenBack: number[] = [];
-  readonly #queue: (TakenRecords<Rec> | KafkaError)[] = [];
+  readonly calls: string[] = [];
+  readonly redelivered: number[] = [];
+  readonly #queue: (FetchedRecords<Rec> | KafkaError)[] = [];
   #wake: (() => void) | undefined;
   revoke: ((partitions: readonly OwnedPartition[], deadline: AbortSignal) => Promise<void>) | undefined;
   readonly undecodable = new Map<KafkaError, SkippedRecord>();
@@ -64,12 +64,12 @@ class FakeSource implements RecordSource<Rec> {
     this.#put(error);
   }
 
-  #put(one: TakenRecords<Rec> | KafkaError): void {
-    this.#queue.push(one);
+  #put(item: FetchedRecords<Rec> | KafkaError): void {
+    this.#queue.push(item);
     this.#wake?.();
   }
 
-  async take(_max: number, signal?: AbortSignal): Promise<TakenRecords<Rec> | undefined> {
+  async poll(_max: number, signal?: AbortSignal): Promise<FetchedRecords<Rec> | undefined> {
     while (this.#queue.length === 0) {
       signal?.throwIfAborted();
       await new Promise<void>((resolve) => {
@@ -82,32 +82,32 @@ class FakeSource implements RecordSource<Rec> {
     return next;
   }
 
-  takeNow(): undefined {
+  tryPoll(): undefined {
     return undefined;
   }
   skip(error: KafkaError): SkippedRecord | undefined {
     return this.undecodable.get(error);
   }
-  raw(of: Rec): RawRecord {
+  raw(polled: Rec): RawRecord {
     const bytes = (text: string | null): Uint8Array | null => (text === null ? null : Buffer.from(text));
-    return { ...of, key: bytes(of.key), value: bytes(of.value) };
+    return { ...polled, key: bytes(polled.key), value: bytes(polled.value) };
   }
   done(partition: OwnedPartition, nextOffset: number): void {
-    this.said.push(`done ${partition.partition} ${nextOffset}`);
+    this.calls.push(`done ${partition.partition} ${nextOffset}`);
   }
   hold(partition: OwnedPartition): void {
-    this.said.push(`hold ${partition.partition}`);
+    this.calls.push(`hold ${partition.partition}`);
   }
   release(partition: OwnedPartition): void {
-    this.said.push(`release ${partition.partition}`);
+    this.calls.push(`release ${partition.partition}`);
   }
   rewind(): void {
     assert.fail('run() must not rewind');
   }
-  giveBack(partition: OwnedPartition): void {
-    this.givenBack.push(partition.partition);
+  redeliver(partition: OwnedPartition): void {
+    this.redelivered.push(partition.partition);
   }
-  takeOverCommits(): Promise<() => void> {
+  suspendAutoCommit(): Promise<() => void> {
     assert.fail('run() must not suspend auto-commit');
   }
   committed(): void {
@@ -117,10 +117,10 @@ class FakeSource implements RecordSource<Rec> {
     listener: (partitions: readonly OwnedPartition[], deadline: AbortSignal) => Promise<void>,
   ): () => void {
     this.revoke = listener;
-    return () => this.said.push('unsubscribed');
+    return () => this.calls.push('unsubscribed');
   }
   async commit(): Promise<void> {
-    this.said.push('commit');
+    this.calls.push('commit');
   }
 }
 
@@ -130,18 +130,18 @@ function record(partition: number, offset: number, key: string | null): Rec {
 }
 
 /** Runs over a fake source. Each handler call stays pending until the test completes it. */
-class Bench {
+class RunFixture {
   readonly source = new FakeSource();
   readonly clock = new SimulatedClock();
   readonly stop = new AbortController();
   readonly calls: string[] = [];
-  readonly open = new Map<
+  readonly pending = new Map<
     string,
     { resolve(): void; reject(error: unknown): void; context: ProcessingContext }
   >();
   readonly sent: { topic: string; headers: unknown }[] = [];
-  readonly stalled = new StalledWork();
-  sendFails: KafkaError[] = [];
+  readonly stalled = new StallTracker();
+  sendErrors: KafkaError[] = [];
   left = false;
   result: Promise<unknown>;
 
@@ -157,7 +157,7 @@ class Bench {
       random: { integer: (bound) => bound / 2, bytes: (count) => new Uint8Array(count) },
       deadLetters: () => ({
         send: async (topic, letter) => {
-          const failure = this.sendFails.shift();
+          const failure = this.sendErrors.shift();
           if (failure !== undefined) throw failure;
           this.sent.push({ topic, headers: letter.headers });
           return { topic, partition: 0, offset: 1, timestamp: 1 };
@@ -168,11 +168,11 @@ class Bench {
         this.left = true;
       },
     };
-    const handler = (given: Rec | readonly Rec[], call: ProcessingContext): Promise<void> => {
-      const records = Array.isArray(given) ? (given as readonly Rec[]) : [given as Rec];
-      const name = `${records[0]!.partition}:${records.map((one) => one.offset).join('+')}`;
+    const handler = (input: Rec | readonly Rec[], call: ProcessingContext): Promise<void> => {
+      const records = Array.isArray(input) ? (input as readonly Rec[]) : [input as Rec];
+      const name = `${records[0]!.partition}:${records.map((item) => item.offset).join('+')}`;
       this.calls.push(`${name}#${call.attempt}`);
-      return new Promise<void>((resolve, reject) => this.open.set(name, { resolve, reject, context: call }));
+      return new Promise<void>((resolve, reject) => this.pending.set(name, { resolve, reject, context: call }));
     };
     const all = { signal: this.stop.signal, ...options, handler } as RunOptions<Rec>;
     this.result = runConsumer(this.source, all, context).then(
@@ -182,9 +182,9 @@ class Bench {
   }
 
   async end(name: string, error?: unknown): Promise<void> {
-    const call = this.open.get(name);
+    const call = this.pending.get(name);
     assert(call !== undefined, `no handler call is pending for ${name}`);
-    this.open.delete(name);
+    this.pending.delete(name);
     if (error === undefined) call.resolve();
     else call.reject(error);
     await settled();
@@ -198,187 +198,187 @@ class Bench {
 
 describe('run', () => {
   test('runs handlers concurrently, marks only the completed prefix as done, and drains and commits on stop', async () => {
-    const b = new Bench({ concurrency: 2, order: 'none' });
-    b.source.push(new FakePartition(0), [1, 'a'], [2, 'a'], [3, 'b']);
+    const run = new RunFixture({ concurrency: 2, order: 'none' });
+    run.source.push(new FakePartition(0), [1, 'a'], [2, 'a'], [3, 'b']);
     await settled();
-    assert.deepEqual(b.calls, ['0:1#1', '0:2#1']);
-    await b.end('0:2');
-    assert.deepEqual(b.source.said, []);
-    b.stop.abort();
+    assert.deepEqual(run.calls, ['0:1#1', '0:2#1']);
+    await run.end('0:2');
+    assert.deepEqual(run.source.calls, []);
+    run.stop.abort();
     await settled();
-    assert.equal(b.open.get('0:1')!.context.ending.aborted, true);
-    assert.equal(b.open.get('0:1')!.context.signal.aborted, false);
-    await b.end('0:1');
-    await b.end('0:3');
-    assert.equal(await b.result, 'ended');
-    assert.deepEqual(b.source.said, ['done 0 3', 'done 0 4', 'commit', 'unsubscribed']);
+    assert.equal(run.pending.get('0:1')!.context.stopSignal.aborted, true);
+    assert.equal(run.pending.get('0:1')!.context.signal.aborted, false);
+    await run.end('0:1');
+    await run.end('0:3');
+    assert.equal(await run.result, 'ended');
+    assert.deepEqual(run.source.calls, ['done 0 3', 'done 0 4', 'commit', 'unsubscribed']);
   });
 
   test('retries a failed record in place after the backoff while other partitions continue', async () => {
-    const b = new Bench({ retry: { attempts: 3, backoff: { initial: 100 } }, otherwise: 'skip' });
+    const run = new RunFixture({ retry: { attempts: 3, backoff: { initial: 100 } }, onFailure: 'skip' });
     const [p, q] = [new FakePartition(0), new FakePartition(1)];
-    b.source.push(p, [1, null], [2, null]);
-    b.source.push(q, [7, null]);
+    run.source.push(p, [1, null], [2, null]);
+    run.source.push(q, [7, null]);
     await settled();
-    await b.end('0:1', new Error('first'));
-    assert.deepEqual(b.calls, ['0:1#1', '1:7#1']);
-    await b.end('1:7');
-    await b.advance(99);
-    assert.equal(b.calls.length, 2);
-    await b.advance(1);
-    await b.end('0:1', new Error('second'));
-    await b.advance(200);
-    await b.end('0:1', new Error('third'));
-    assert.deepEqual(b.calls.slice(2), ['0:1#2', '0:1#3', '0:2#1']);
-    assert.deepEqual(b.source.said, ['done 1 8', 'done 0 2'], 'a skipped record counts as processed');
+    await run.end('0:1', new Error('first'));
+    assert.deepEqual(run.calls, ['0:1#1', '1:7#1']);
+    await run.end('1:7');
+    await run.advance(99);
+    assert.equal(run.calls.length, 2);
+    await run.advance(1);
+    await run.end('0:1', new Error('second'));
+    await run.advance(200);
+    await run.end('0:1', new Error('third'));
+    assert.deepEqual(run.calls.slice(2), ['0:1#2', '0:1#3', '0:2#1']);
+    assert.deepEqual(run.source.calls, ['done 1 8', 'done 0 2'], 'a skipped record counts as processed');
   });
 
   test('with onFailure stop, throws the handler\'s error and does not commit the record', async () => {
-    const b = new Bench({ retry: { attempts: 1 }, concurrency: 3, order: 'none' });
-    b.source.push(new FakePartition(0), [1, null], [2, null], [3, null]);
+    const run = new RunFixture({ retry: { attempts: 1 }, concurrency: 3, order: 'none' });
+    run.source.push(new FakePartition(0), [1, null], [2, null], [3, null]);
     await settled();
-    await b.end('0:1');
+    await run.end('0:1');
     const poison = new Error('poison');
-    await b.end('0:2', poison);
-    await b.end('0:3');
-    assert.equal(await b.result, poison);
-    assert.deepEqual(b.source.said, ['done 0 2', 'commit', 'unsubscribed']);
+    await run.end('0:2', poison);
+    await run.end('0:3');
+    assert.equal(await run.result, poison);
+    assert.deepEqual(run.source.calls, ['done 0 2', 'commit', 'unsubscribed']);
   });
 
   test('retries a dead letter and marks the record as done only after it is sent', async () => {
-    const b = new Bench({ retry: { attempts: 1, backoff: { initial: 100 } }, otherwise: deadLetter('dlt') });
-    b.sendFails = [new KafkaError('NOT_ENOUGH_REPLICAS', { retriable: true })];
-    b.source.push(new FakePartition(0), [1, null], [2, null]);
+    const run = new RunFixture({ retry: { attempts: 1, backoff: { initial: 100 } }, onFailure: deadLetter('dlt') });
+    run.sendErrors = [new KafkaError('NOT_ENOUGH_REPLICAS', { retriable: true })];
+    run.source.push(new FakePartition(0), [1, null], [2, null]);
     await settled();
-    await b.end('0:1', new Error('poison'));
-    assert.deepEqual([b.sent.length, b.source.said.length], [0, 0]);
-    assert.match(b.stalled.why!, /dead letter for t-0 offset 1 cannot be sent to dlt/);
-    await b.advance(100);
-    assert.equal(b.sent[0]!.topic, 'dlt');
-    assert.equal(b.stalled.why, undefined);
-    assert.deepEqual(b.source.said, ['done 0 2']);
-    assert.deepEqual(b.calls, ['0:1#1', '0:2#1']);
+    await run.end('0:1', new Error('poison'));
+    assert.deepEqual([run.sent.length, run.source.calls.length], [0, 0]);
+    assert.match(run.stalled.reason!, /dead letter for t-0 offset 1 cannot be sent to dlt/);
+    await run.advance(100);
+    assert.equal(run.sent[0]!.topic, 'dlt');
+    assert.equal(run.stalled.reason, undefined);
+    assert.deepEqual(run.source.calls, ['done 0 2']);
+    assert.deepEqual(run.calls, ['0:1#1', '0:2#1']);
   });
 
   test('stops before the record if its dead letter fails permanently', async () => {
-    const b = new Bench({ retry: { attempts: 1 }, otherwise: deadLetter('dlt') });
-    b.sendFails = [new KafkaError('MESSAGE_TOO_LARGE', {})];
-    b.source.push(new FakePartition(0), [1, null]);
+    const run = new RunFixture({ retry: { attempts: 1 }, onFailure: deadLetter('dlt') });
+    run.sendErrors = [new KafkaError('MESSAGE_TOO_LARGE', {})];
+    run.source.push(new FakePartition(0), [1, null]);
     await settled();
-    await b.end('0:1', new Error('poison'));
-    const error = (await b.result) as KafkaError;
+    await run.end('0:1', new Error('poison'));
+    const error = (await run.result) as KafkaError;
     assert.equal(error.code, 'MESSAGE_TOO_LARGE');
     assert.match(error.message, /t-0 at offset 1/);
-    assert.deepEqual(b.source.said, ['commit', 'unsubscribed']);
+    assert.deepEqual(run.source.calls, ['commit', 'unsubscribed']);
   });
 
   test('applies onFailure to an undecodable record in order, without calling the handler', async () => {
-    const b = new Bench({ otherwise: deadLetter('dlt') });
+    const run = new RunFixture({ onFailure: deadLetter('dlt') });
     const p = new FakePartition(0);
-    b.source.push(p, [1, null]);
-    b.source.pushUndecodable(p, 2);
-    b.source.push(p, [3, null]);
+    run.source.push(p, [1, null]);
+    run.source.pushUndecodable(p, 2);
+    run.source.push(p, [3, null]);
     await settled();
-    assert.equal(b.sent.length, 0);
-    await b.end('0:1');
-    assert.equal(b.sent.length, 1);
-    assert.deepEqual(b.calls, ['0:1#1', '0:3#1']);
-    assert.deepEqual(b.source.said, ['done 0 2', 'done 0 3']);
+    assert.equal(run.sent.length, 0);
+    await run.end('0:1');
+    assert.equal(run.sent.length, 1);
+    assert.deepEqual(run.calls, ['0:1#1', '0:3#1']);
+    assert.deepEqual(run.source.calls, ['done 0 2', 'done 0 3']);
   });
 
   test('retries a failed batch record by record', async () => {
-    const b = new Bench({ batch: { records: 3 }, retry: { attempts: 1 }, otherwise: deadLetter('dlt') });
-    b.source.push(new FakePartition(0), [1, null], [2, null], [3, null]);
+    const run = new RunFixture({ batch: { records: 3 }, retry: { attempts: 1 }, onFailure: deadLetter('dlt') });
+    run.source.push(new FakePartition(0), [1, null], [2, null], [3, null]);
     await settled();
-    await b.end('0:1+2+3', new Error('one of them'));
-    await b.end('0:1');
-    await b.end('0:2', new Error('it was 2'));
-    await b.end('0:3');
-    assert.deepEqual(b.calls, ['0:1+2+3#1', '0:1#1', '0:2#1', '0:3#1']);
-    assert.equal(b.sent.length, 1);
-    assert.deepEqual(b.source.said, ['done 0 2', 'done 0 3', 'done 0 4']);
+    await run.end('0:1+2+3', new Error('one of them'));
+    await run.end('0:1');
+    await run.end('0:2', new Error('it was 2'));
+    await run.end('0:3');
+    assert.deepEqual(run.calls, ['0:1+2+3#1', '0:1#1', '0:2#1', '0:3#1']);
+    assert.equal(run.sent.length, 1);
+    assert.deepEqual(run.source.calls, ['done 0 2', 'done 0 3', 'done 0 4']);
   });
 
   test('on revocation, waits for handlers until the deadline and then aborts them, while other partitions continue', async () => {
-    const b = new Bench({ concurrency: 2 });
+    const run = new RunFixture({ concurrency: 2 });
     const [p, q] = [new FakePartition(0), new FakePartition(1)];
-    b.source.push(p, [1, null], [2, null]);
-    b.source.push(q, [7, null]);
+    run.source.push(p, [1, null], [2, null]);
+    run.source.push(q, [7, null]);
     await settled();
     const deadline = new AbortController();
-    let given = false;
-    const revoked = b.source.revoke!([p], deadline.signal).then(() => (given = true));
-    const { context } = b.open.get('0:1')!;
-    assert.equal(context.ending.aborted, true);
+    let input = false;
+    const revoked = run.source.revoke!([p], deadline.signal).then(() => (input = true));
+    const { context } = run.pending.get('0:1')!;
+    assert.equal(context.stopSignal.aborted, true);
     await settled();
-    assert.equal(given, false);
+    assert.equal(input, false);
     deadline.abort();
     await revoked;
     assert.equal(context.signal.aborted, true);
-    await b.end('0:1');
-    await b.end('1:7');
-    assert.deepEqual(b.source.said, ['done 1 8'], '0:1 finished after the deadline');
-    assert.deepEqual(b.calls, ['0:1#1', '1:7#1']);
+    await run.end('0:1');
+    await run.end('1:7');
+    assert.deepEqual(run.source.calls, ['done 1 8'], '0:1 finished after the deadline');
+    assert.deepEqual(run.calls, ['0:1#1', '1:7#1']);
   });
 
   test('aborts the handler of a lost partition immediately and ignores its error', async () => {
-    const b = new Bench({ retry: { attempts: 1 } });
+    const run = new RunFixture({ retry: { attempts: 1 } });
     const [p, q] = [new FakePartition(0), new FakePartition(1)];
-    b.source.push(p, [1, null]);
-    b.source.push(q, [7, null]);
+    run.source.push(p, [1, null]);
+    run.source.push(q, [7, null]);
     await settled();
     p.lose();
-    await b.end('0:1', new Error('cancelled'));
-    await b.end('1:7');
-    assert.deepEqual(b.source.said, ['done 1 8']);
+    await run.end('0:1', new Error('cancelled'));
+    await run.end('1:7');
+    assert.deepEqual(run.source.calls, ['done 1 8']);
   });
 
   test('leaves a record unprocessed if its handler throws after stopSignal', async () => {
-    const b = new Bench({ retry: { attempts: 1 }, otherwise: 'skip' });
-    b.source.push(new FakePartition(0), [1, null]);
+    const run = new RunFixture({ retry: { attempts: 1 }, onFailure: 'skip' });
+    run.source.push(new FakePartition(0), [1, null]);
     await settled();
-    b.open.get('0:1')!.context.ending.addEventListener('abort', () => void b.end('0:1', new Error('early')));
-    b.stop.abort();
-    assert.equal(await b.result, 'ended');
-    assert.deepEqual(b.source.said, ['commit', 'unsubscribed']);
+    run.pending.get('0:1')!.context.stopSignal.addEventListener('abort', () => void run.end('0:1', new Error('early')));
+    run.stop.abort();
+    assert.equal(await run.result, 'ended');
+    assert.deepEqual(run.source.calls, ['commit', 'unsubscribed']);
   });
 
   test('waits at most drainTimeout for handlers when stopping', async () => {
-    const b = new Bench({ drainTimeout: 500 });
-    b.source.push(new FakePartition(0), [1, null]);
+    const run = new RunFixture({ drainTimeout: 500 });
+    run.source.push(new FakePartition(0), [1, null]);
     await settled();
-    b.stop.abort();
+    run.stop.abort();
     await settled();
-    const { context } = b.open.get('0:1')!;
-    await b.advance(500);
-    assert.equal(await b.result, 'ended');
+    const { context } = run.pending.get('0:1')!;
+    await run.advance(500);
+    assert.equal(await run.result, 'ended');
     assert.equal(context.signal.aborted, true);
   });
 
   test('reports a repeatedly failing record until its partition is lost', async () => {
-    const b = new Bench({ retry: { attempts: Infinity, backoff: { initial: 1, max: 1 } } });
+    const run = new RunFixture({ retry: { attempts: Infinity, backoff: { initial: 1, max: 1 } } });
     const partition = new FakePartition(0);
-    b.source.push(partition, [1, null]);
+    run.source.push(partition, [1, null]);
     await settled();
     for (const times of [1, 2, 3]) {
-      assert.equal(b.stalled.why, undefined);
-      await b.end('0:1', new Error(`failure ${times}`));
-      if (times < 3) await b.advance(2);
+      assert.equal(run.stalled.reason, undefined);
+      await run.end('0:1', new Error(`failure ${times}`));
+      if (times < 3) await run.advance(2);
     }
-    assert.match(b.stalled.why!, /3 times for the record at t-0 offset 1, .*: failure 3$/);
+    assert.match(run.stalled.reason!, /3 times for the record at t-0 offset 1, .*: failure 3$/);
     partition.lose();
     await settled();
-    assert.equal(b.stalled.why, undefined);
+    assert.equal(run.stalled.reason, undefined);
   });
 
   test('the watchdog reports a slow handler without interrupting it', async () => {
     const messages: ProcessingMessage[] = [];
     const listen = (message: unknown): unknown => messages.push(message as ProcessingMessage);
     processingChannel.subscribe(listen);
-    const b = new Bench({ watchdog: { after: 1_000 } });
-    b.source.push(new FakePartition(0), [1, 'k']);
+    const run = new RunFixture({ watchdog: { after: 1_000 } });
+    run.source.push(new FakePartition(0), [1, 'k']);
     await settled();
-    await b.advance(1_000);
+    await run.advance(1_000);
     processingChannel.unsubscribe(listen);
     assert.deepEqual(
       messages.map(({ event, topic, partition, offset, key, delay }) => [
@@ -391,22 +391,22 @@ describe('run', () => {
       ]),
       [['stalled', 't', 0, 1, 'k', 1_000]],
     );
-    assert.match(b.stalled.why!, /t-0 offset 1/);
-    await b.end('0:1');
-    assert.equal(b.stalled.why, undefined);
-    assert.deepEqual(b.source.said, ['done 0 2']);
-    assert.equal(b.left, false);
+    assert.match(run.stalled.reason!, /t-0 offset 1/);
+    await run.end('0:1');
+    assert.equal(run.stalled.reason, undefined);
+    assert.deepEqual(run.source.calls, ['done 0 2']);
+    assert.equal(run.left, false);
   });
 
   test('with watchdog action leave, fails the run, commits the prefix and leaves the group', async () => {
-    const b = new Bench({ watchdog: { after: 1_000, action: 'leave' } });
-    b.source.push(new FakePartition(0), [1, null]);
+    const run = new RunFixture({ watchdog: { after: 1_000, action: 'leave' } });
+    run.source.push(new FakePartition(0), [1, null]);
     await settled();
-    await b.advance(1_000);
-    const error = (await b.result) as KafkaError;
+    await run.advance(1_000);
+    const error = (await run.result) as KafkaError;
     assert.match(error.message, /^TIMED_OUT: .*t-0 at offset 1, group g/);
-    assert.equal(b.left, true);
-    assert.deepEqual(b.source.said, ['commit', 'unsubscribed']);
+    assert.equal(run.left, true);
+    assert.deepEqual(run.source.calls, ['commit', 'unsubscribed']);
   });
 
   test('rejects an invalid option and names it', () => {

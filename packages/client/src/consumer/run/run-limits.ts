@@ -1,6 +1,6 @@
 import { clientError } from '../../errors/kafka-error.ts';
 import type { RunOptions } from './run-options.ts';
-import type { ProcessingOrder, ScheduleLimits } from './work-schedule.ts';
+import type { ProcessingOrder, SchedulerLimits } from './work-schedule.ts';
 
 const ORDERS: readonly ProcessingOrder[] = ['partition', 'key', 'none'];
 
@@ -9,7 +9,7 @@ const ORDERS: readonly ProcessingOrder[] = ['partition', 'key', 'none'];
  *
  * @throws KafkaError INVALID_ARGUMENT if an option is invalid
  */
-export function checkedLimits(options: RunOptions<never>): ScheduleLimits {
+export function resolveLimits(options: RunOptions<never>): SchedulerLimits {
   if (typeof options.handler !== 'function')
     throw clientError('INVALID_ARGUMENT', 'run() requires a `handler` function');
   const order = options.order ?? 'partition';
@@ -17,15 +17,15 @@ export function checkedLimits(options: RunOptions<never>): ScheduleLimits {
     throw clientError('INVALID_ARGUMENT', `order must be 'partition', 'key' or 'none', got ${order as string}`);
   return {
     order,
-    concurrency: whole(options.concurrency ?? 1, 'concurrency'),
-    batch: whole(options.batch?.records ?? 1, 'batch.records'),
-    maxRecords: whole(options.maxRecords ?? 2_000, 'maxRecords'),
-    maxBytes: whole(options.maxBytes ?? 32 * 1024 * 1024, 'maxBytes'),
-    maxRecordsOfPartition: whole(options.maxRecordsOfPartition ?? 250, 'maxRecordsOfPartition'),
+    concurrency: positiveInteger(options.concurrency ?? 1, 'concurrency'),
+    batch: positiveInteger(options.batch?.records ?? 1, 'batch.records'),
+    maxRecords: positiveInteger(options.maxRecords ?? 2_000, 'maxRecords'),
+    maxBytes: positiveInteger(options.maxBytes ?? 32 * 1024 * 1024, 'maxBytes'),
+    maxRecordsPerPartition: positiveInteger(options.maxRecordsPerPartition ?? 250, 'maxRecordsPerPartition'),
   };
 }
 
-function whole(value: number, name: string): number {
+function positiveInteger(value: number, name: string): number {
   if (Number.isSafeInteger(value) && value >= 1) return value;
   throw clientError(
     'INVALID_ARGUMENT',

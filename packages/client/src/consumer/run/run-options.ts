@@ -4,7 +4,7 @@ import type { Clock, Random } from '@moldau/runtime';
 
 import type { DeadLetter, DeadLetterProducer } from './dead-letter.ts';
 import type { RetryOptions } from './retry-policy.ts';
-import type { StalledWork } from './stalled-work.ts';
+import type { StallTracker } from './stalled-work.ts';
 import type { ProcessingOrder } from './work-schedule.ts';
 
 /** The context of one handler call. */
@@ -19,7 +19,7 @@ export interface ProcessingContext {
    * record then counts as processed. If it throws instead, the record is redelivered to the partition's next
    * owner.
    */
-  readonly ending: AbortSignal;
+  readonly stopSignal: AbortSignal;
   /** The attempt number, starting at 1. */
   readonly attempt: number;
 }
@@ -55,7 +55,7 @@ interface CommonRunOptions {
    * What to do with a record that fails all attempts or cannot be deserialized: send a `deadLetter()`, `skip`
    * it or `stop`. Default: `stop`, which makes `run()` throw the error.
    */
-  readonly otherwise?: DeadLetter | 'skip' | 'stop';
+  readonly onFailure?: DeadLetter | 'skip' | 'stop';
   readonly watchdog?: WatchdogOptions;
   /** Stops the run gracefully: no new call starts, running calls finish and their offsets are committed. */
   readonly signal?: AbortSignal;
@@ -69,15 +69,15 @@ interface CommonRunOptions {
    * Maximum number of records of one partition that are polled beyond its first unfinished record. Default:
    * 250.
    */
-  readonly maxRecordsOfPartition?: number;
+  readonly maxRecordsPerPartition?: number;
 }
 
-export interface RunEach<R> extends CommonRunOptions {
+export interface RecordRunOptions<R> extends CommonRunOptions {
   readonly handler: (record: R, context: ProcessingContext) => unknown;
   readonly batch?: undefined;
 }
 
-export interface RunBatches<R> extends CommonRunOptions {
+export interface BatchRunOptions<R> extends CommonRunOptions {
   /**
    * Processes consecutive records of one partition or key. A batch that fails all attempts is retried record
    * by record, and records that still fail go to `onFailure`.
@@ -89,7 +89,7 @@ export interface RunBatches<R> extends CommonRunOptions {
   };
 }
 
-export type RunOptions<R> = RunEach<R> | RunBatches<R>;
+export type RunOptions<R> = RecordRunOptions<R> | BatchRunOptions<R>;
 
 /** What a run needs from its consumer. */
 export interface RunContext {
@@ -102,7 +102,7 @@ export interface RunContext {
   /** Provides the default dead-letter producer. Called for the first dead letter. */
   readonly deadLetters?: () => DeadLetterProducer;
   /** Collects stall reasons for `consumer.status`. */
-  readonly stalled: StalledWork;
+  readonly stalled: StallTracker;
   /** Leaves the group, for the watchdog's `leave` action. */
   readonly leave?: () => Promise<void>;
 }

@@ -37,7 +37,7 @@ export function runRecordTraits<R extends ConsumerRecord>(
 ): RecordTraits<RunRecord<R>> {
   return {
     offset: (record) => record.offset,
-    lane: (record) => {
+    queueId: (record) => {
       const { key } = record instanceof UndecodableRecord ? record.raw : source.raw(record);
       if (key === null) return '';
       return `:${Buffer.from(key.buffer, key.byteOffset, key.byteLength).toString('latin1')}`;
@@ -56,7 +56,7 @@ function estimate(part: unknown): number {
 }
 
 /** Returns the record fields for diagnostics events. */
-export function recordOf(
+export function diagnosticFields(
   record: ConsumerRecord | UndecodableRecord,
 ): Pick<ConsumerRecord, 'topic' | 'partition' | 'offset' | 'key' | 'headers'> {
   const { topic, partition, offset, key, headers } =

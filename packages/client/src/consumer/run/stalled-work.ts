@@ -2,25 +2,25 @@
 //
 // Invariants: a task that has ended or whose position has changed is never reported.
 
-import type { Work } from './work.ts';
+import type { Task } from './work.ts';
 
-export class StalledWork {
-  readonly #whys = new Map<Work<unknown>, string>();
+export class StallTracker {
+  readonly #reasons = new Map<Task<unknown>, string>();
 
   /** The oldest current stall reason, or undefined if there is none. */
-  get why(): string | undefined {
-    for (const [work, why] of this.#whys) {
-      if (work.state !== 'over' && !work.lane.partition.moved) return why;
-      this.#whys.delete(work);
+  get reason(): string | undefined {
+    for (const [task, reason] of this.#reasons) {
+      if (task.state !== 'ended' && !task.queue.partition.moved) return reason;
+      this.#reasons.delete(task);
     }
     return undefined;
   }
 
-  stalls(work: Work<unknown>, why: string): void {
-    this.#whys.set(work, why);
+  report(task: Task<unknown>, reason: string): void {
+    this.#reasons.set(task, reason);
   }
 
-  goesOn(work: Work<unknown>): void {
-    this.#whys.delete(work);
+  clear(task: Task<unknown>): void {
+    this.#reasons.delete(task);
   }
 }

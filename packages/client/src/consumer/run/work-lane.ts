@@ -1,37 +1,37 @@
 // A queue of records that must be processed in order: those of one partition or one key. With order `none`, a
 // partition's queue does not wait for its running records.
 
-import type { PartitionWork } from './partition-work.ts';
-import type { WorkEntry } from './work.ts';
+import type { PartitionTasks } from './partition-work.ts';
+import type { TaskEntry } from './work.ts';
 
-export class WorkLane<R> {
-  readonly partition: PartitionWork<R>;
+export class OrderedQueue<R> {
+  readonly partition: PartitionTasks<R>;
   /** The record key, or empty if the partition has a single queue. */
   readonly id: string;
   /** Whether a task from this queue is running or awaiting a retry, which blocks the next one. */
   busy = false;
   /** Whether the queue is in the scheduler's ready set. */
-  queued = false;
-  #entries: WorkEntry<R>[] = [];
+  ready = false;
+  #entries: TaskEntry<R>[] = [];
   #head = 0;
 
-  constructor(partition: PartitionWork<R>, id: string) {
+  constructor(partition: PartitionTasks<R>, id: string) {
     this.partition = partition;
     this.id = id;
   }
 
-  get waiting(): number {
+  get size(): number {
     return this.#entries.length - this.#head;
   }
 
-  push(entry: WorkEntry<R>): void {
+  push(entry: TaskEntry<R>): void {
     this.#entries.push(entry);
   }
 
   /** Removes and returns up to `max` records. */
-  shift(max: number): WorkEntry<R>[] {
-    const taken = this.#entries.slice(this.#head, this.#head + max);
-    this.#head += taken.length;
+  shift(max: number): TaskEntry<R>[] {
+    const removed = this.#entries.slice(this.#head, this.#head + max);
+    this.#head += removed.length;
     if (this.#head === this.#entries.length) {
       this.#entries = [];
       this.#head = 0;
@@ -39,7 +39,7 @@ export class WorkLane<R> {
       this.#entries = this.#entries.slice(this.#head);
       this.#head = 0;
     }
-    return taken;
+    return removed;
   }
 
   clear(): void {

@@ -7,8 +7,8 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 
 import type { OwnedPartition } from '../record-source.ts';
-import { WorkSchedule, type ProcessingOrder, type ScheduleLimits } from './work-schedule.ts';
-import type { Work } from './work.ts';
+import { TaskScheduler, type ProcessingOrder, type SchedulerLimits } from './work-schedule.ts';
+import type { Task } from './work.ts';
 
 interface Fake {
   readonly offset: number;
@@ -26,8 +26,8 @@ type Step =
       readonly keys: readonly number[];
       readonly gap: number;
     }
-  | { readonly kind: 'finish' | 'wait' | 'settle' | 'retry'; readonly pick: number }
-  | { readonly kind: 'giveUp' | 'forget' | 'moved'; readonly partition: number };
+  | { readonly kind: 'finish' | 'wait' | 'recover' | 'retry'; readonly pick: number }
+  | { readonly kind: 'revoke' | 'remove' | 'moved'; readonly partition: number };
 
 const PARTITIONS = 3;
 const index = fc.nat(PARTITIONS - 1);
@@ -45,14 +45,14 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   {
     weight: 4,
     arbitrary: fc.record({
-      kind: fc.constantFrom('wait' as const, 'settle' as const, 'retry' as const),
+      kind: fc.constantFrom('wait' as const, 'recover' as const, 'retry' as const),
       pick: fc.nat(1000),
     }),
   },
   {
     weight: 2,
     arbitrary: fc.record({
-      kind: fc.constantFrom('giveUp' as const, 'forget' as const, 'moved' as const),
+      kind: fc.constantFrom('revoke' as const, 'remove' as const, 'moved' as const),
       partition: index,
     }),
   },
@@ -60,17 +60,17 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 
 /** Applies steps to the scheduler and checks each effect against an independent model. */
 class Model {
-  readonly limits: ScheduleLimits;
-  readonly schedule: WorkSchedule<Fake>;
+  readonly limits: SchedulerLimits;
+  readonly scheduler: TaskScheduler<Fake>;
   readonly partitions: OwnedPartition[] = [];
   /** For each partition handle, the polled records and the finished offsets. */
-  readonly taken = new Map<OwnedPartition, Fake[]>();
+  readonly polled = new Map<OwnedPartition, Fake[]>();
   readonly finished = new Map<OwnedPartition, Set<number>>();
   readonly started = new Map<OwnedPartition, Set<number>>();
   readonly done = new Map<OwnedPartition, number>();
   readonly closed = new Set<OwnedPartition>();
   readonly moved = new Set<OwnedPartition>();
-  readonly live = new Set<Work<Fake>>();
+  readonly live = new Set<Task<Fake>>();
   readonly held = new Set<OwnedPartition>();
   readonly position: number[] = [];
 
@@ -81,11 +81,11 @@ class Model {
       batch,
       maxRecords: 20,
       maxBytes: 1_000_000,
-      maxRecordsOfPartition: 8,
+      maxRecordsPerPartition: 8,
     };
-    this.schedule = new WorkSchedule<Fake>(this.limits, {
+    this.scheduler = new TaskScheduler<Fake>(this.limits, {
       offset: (record) => record.offset,
-      lane: (record) => record.key,
+      queueId: (record) => record.key,
       bytes: () => 10,
     });
     for (let i = 0; i < PARTITIONS; i++) this.renew(i);
@@ -94,93 +94,93 @@ class Model {
   renew(i: number): void {
     const partition = owned(i);
     this.partitions[i] = partition;
-    this.taken.set(partition, []);
+    this.polled.set(partition, []);
     this.finished.set(partition, new Set());
     this.started.set(partition, new Set());
     this.position[i] = 0;
   }
 
-  play(one: Step): void {
-    if (one.kind === 'take') this.take(one);
-    else if (one.kind === 'giveUp' || one.kind === 'forget' || one.kind === 'moved') {
-      const partition = this.partitions[one.partition]!;
-      this.schedule[one.kind](partition);
+  play(next: Step): void {
+    if (next.kind === 'take') this.take(next);
+    else if (next.kind === 'revoke' || next.kind === 'remove' || next.kind === 'moved') {
+      const partition = this.partitions[next.partition]!;
+      this.scheduler[next.kind](partition);
       this.closed.add(partition);
-      if (one.kind === 'moved') this.moved.add(partition);
-      if (one.kind === 'forget') {
-        for (const work of this.live)
-          if (work.lane.partition.partition.partition === one.partition) this.live.delete(work);
+      if (next.kind === 'moved') this.moved.add(partition);
+      if (next.kind === 'remove') {
+        for (const task of this.live)
+          if (task.queue.partition.partition.partition === next.partition) this.live.delete(task);
       }
-      if (one.kind !== 'giveUp') this.renew(one.partition);
-    } else this.act(one.kind, (one as { pick: number }).pick);
+      if (next.kind !== 'revoke') this.renew(next.partition);
+    } else this.act(next.kind, (next as { pick: number }).pick);
     this.check();
   }
 
-  take(one: Step & { kind: 'take' }): void {
-    const partition = this.partitions[one.partition]!;
+  take(next: Step & { kind: 'take' }): void {
+    const partition = this.partitions[next.partition]!;
     if (this.held.has(partition)) return;
-    const records = one.keys.slice(0, this.schedule.takeSize).map((key) => {
-      const record = { offset: this.position[one.partition]!, key: `k${key}` };
-      this.position[one.partition]! += 1 + one.gap;
+    const records = next.keys.slice(0, this.scheduler.pollSize).map((key) => {
+      const record = { offset: this.position[next.partition]!, key: `k${key}` };
+      this.position[next.partition]! += 1 + next.gap;
       return record;
     });
-    if (!this.closed.has(partition)) this.taken.get(partition)!.push(...records);
-    this.schedule.taken({ partition, records, nextOffset: this.position[one.partition]!, highWatermark: 0 });
+    if (!this.closed.has(partition)) this.polled.get(partition)!.push(...records);
+    this.scheduler.add({ partition, records, nextOffset: this.position[next.partition]!, highWatermark: 0 });
   }
 
-  act(kind: 'finish' | 'wait' | 'settle' | 'retry', pick: number): void {
-    const wanted = kind === 'retry' ? ['waiting'] : kind === 'finish' ? ['running', 'settling'] : ['running'];
-    const able = [...this.live].filter((work) => wanted.includes(work.state));
-    const work = able[pick % able.length];
-    if (work === undefined) return;
-    if (kind === 'wait') this.schedule.waits(work);
-    else if (kind === 'settle') this.schedule.settles(work);
-    else if (kind === 'retry') this.schedule.retry(work);
+  act(kind: 'finish' | 'wait' | 'recover' | 'retry', pick: number): void {
+    const states = kind === 'retry' ? ['waiting'] : kind === 'finish' ? ['running', 'recovering'] : ['running'];
+    const eligible = [...this.live].filter((task) => states.includes(task.state));
+    const task = eligible[pick % eligible.length];
+    if (task === undefined) return;
+    if (kind === 'wait') this.scheduler.backOff(task);
+    else if (kind === 'recover') this.scheduler.startRecovery(task);
+    else if (kind === 'retry') this.scheduler.retry(task);
     else {
-      const finished = this.finished.get(work.lane.partition.partition)!;
-      for (const entry of work.entries) finished.add(entry.offset);
-      this.schedule.finished(work);
-      this.live.delete(work);
+      const finished = this.finished.get(task.queue.partition.partition)!;
+      for (const entry of task.entries) finished.add(entry.offset);
+      this.scheduler.finish(task);
+      this.live.delete(task);
     }
   }
 
   check(): void {
-    for (const effect of this.schedule.drain()) {
-      if (effect.kind === 'start') this.onStart(effect.work);
-      else if (effect.kind === 'cancel') this.live.delete(effect.work);
+    for (const effect of this.scheduler.drain()) {
+      if (effect.kind === 'start') this.onStart(effect.task);
+      else if (effect.kind === 'cancel') this.live.delete(effect.task);
       else if (effect.kind === 'done') this.onDone(effect.partition, effect.nextOffset);
       else if (effect.kind === 'hold') this.held.add(effect.partition);
       else this.held.delete(effect.partition);
     }
-    for (const work of this.live) if (work.state === 'over') this.live.delete(work);
-    const running = [...this.live].filter((work) => work.state === 'running').length;
-    assert.equal(this.schedule.running, running);
+    for (const task of this.live) if (task.state === 'ended') this.live.delete(task);
+    const running = [...this.live].filter((task) => task.state === 'running').length;
+    assert.equal(this.scheduler.running, running);
     assert(running <= this.limits.concurrency);
-    assert(this.schedule.records <= this.limits.maxRecords + PARTITIONS * this.limits.maxRecordsOfPartition);
+    assert(this.scheduler.records <= this.limits.maxRecords + PARTITIONS * this.limits.maxRecordsPerPartition);
   }
 
-  onStart(work: Work<Fake>): void {
-    const { partition } = work.lane.partition;
+  onStart(task: Task<Fake>): void {
+    const { partition } = task.queue.partition;
     const started = this.started.get(partition);
-    if (work.attempt === 1) {
+    if (task.attempt === 1) {
       assert(!this.closed.has(partition), 'no task starts on a revoked partition');
-      for (const entry of work.entries) assert(!started!.has(entry.offset), 'no record starts twice');
+      for (const entry of task.entries) assert(!started!.has(entry.offset), 'no record starts twice');
     }
-    for (const entry of work.entries) started!.add(entry.offset);
-    this.live.add(work);
+    for (const entry of task.entries) started!.add(entry.offset);
+    this.live.add(task);
     for (const other of this.live) {
-      if (other === work || other.state === 'over') continue;
+      if (other === task || other.state === 'ended') continue;
       // Compare by partition number, including earlier positions.
-      if (other.lane.partition.partition.partition !== partition.partition) continue;
+      if (other.queue.partition.partition.partition !== partition.partition) continue;
       if (this.limits.order === 'partition') assert.fail('two records of one partition ran concurrently');
       if (this.limits.order === 'key')
-        assert.notEqual(other.entries[0]!.record.key, work.entries[0]!.record.key);
+        assert.notEqual(other.entries[0]!.record.key, task.entries[0]!.record.key);
     }
-    if (this.limits.order === 'none' || work.attempt > 1) return;
+    if (this.limits.order === 'none' || task.attempt > 1) return;
     // Within a queue, all earlier records must have finished.
-    for (const record of this.taken.get(partition)!) {
-      if (record.offset >= work.entries[0]!.offset) break;
-      if (this.limits.order === 'partition' || record.key === work.entries[0]!.record.key)
+    for (const record of this.polled.get(partition)!) {
+      if (record.offset >= task.entries[0]!.offset) break;
+      if (this.limits.order === 'partition' || record.key === task.entries[0]!.record.key)
         assert(
           this.finished.get(partition)!.has(record.offset),
           'a record started before its predecessor finished',
@@ -193,17 +193,17 @@ class Model {
     assert(nextOffset >= (this.done.get(partition) ?? 0), 'the done offset never decreases');
     this.done.set(partition, nextOffset);
     const finished = this.finished.get(partition)!;
-    for (const record of this.taken.get(partition)!)
+    for (const record of this.polled.get(partition)!)
       if (record.offset < nextOffset)
         assert(finished.has(record.offset), 'the done offset passed an unfinished record');
   }
 
   /** Finishes all tasks and checks that nothing is left. */
-  settle(): void {
+  finishAll(): void {
     for (;;) {
-      const work = [...this.live].find((one) => one.state !== 'over' && one.state !== 'ready');
-      if (work === undefined) break;
-      if (work.state === 'waiting') this.act('retry', 0);
+      const task = [...this.live].find((next) => next.state !== 'ended' && next.state !== 'ready');
+      if (task === undefined) break;
+      if (task.state === 'waiting') this.act('retry', 0);
       else this.act('finish', 0);
       this.check();
     }
@@ -211,14 +211,14 @@ class Model {
       if (this.closed.has(partition)) continue;
       assert.equal(
         this.finished.get(partition)!.size,
-        this.taken.get(partition)!.length,
+        this.polled.get(partition)!.length,
         'every polled record is finished',
       );
       assert(!this.held.has(partition));
     }
-    assert.equal(this.schedule.records, 0);
-    assert.equal(this.schedule.bytes, 0);
-    assert.equal(this.schedule.allInWork, 0);
+    assert.equal(this.scheduler.records, 0);
+    assert.equal(this.scheduler.bytes, 0);
+    assert.equal(this.scheduler.totalActiveTasks, 0);
   }
 }
 
@@ -231,8 +231,8 @@ for (const order of ['partition', 'key', 'none'] as const) {
         fc.integer({ min: 1, max: 3 }),
         (steps, concurrency, batch) => {
           const model = new Model(order, concurrency, batch);
-          for (const one of steps) model.play(one);
-          model.settle();
+          for (const next of steps) model.play(next);
+          model.finishAll();
         },
       ),
       { numRuns: 300 },

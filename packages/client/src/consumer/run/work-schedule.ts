@@ -21,14 +21,14 @@
 
 import assert from 'node:assert/strict';
 
-import type { OwnedPartition, TakenRecords } from '../record-source.ts';
-import { PartitionWork } from './partition-work.ts';
-import type { WorkLane } from './work-lane.ts';
-import type { Work, WorkEntry } from './work.ts';
+import type { OwnedPartition, FetchedRecords } from '../record-source.ts';
+import { PartitionTasks } from './partition-work.ts';
+import type { OrderedQueue } from './work-lane.ts';
+import type { Task, TaskEntry } from './work.ts';
 
 export type ProcessingOrder = 'partition' | 'key' | 'none';
 
-export interface ScheduleLimits {
+export interface SchedulerLimits {
   /** Maximum number of running tasks. */
   readonly concurrency: number;
   readonly order: ProcessingOrder;
@@ -38,40 +38,40 @@ export interface ScheduleLimits {
   readonly maxRecords: number;
   readonly maxBytes: number;
   /** Maximum number of records beyond one partition's completed prefix. */
-  readonly maxRecordsOfPartition: number;
+  readonly maxRecordsPerPartition: number;
 }
 
 /** Accessors for the record properties that the scheduler needs. */
 export interface RecordTraits<R> {
   offset(record: R): number;
   /** Returns an id that is equal for records with the same key. Used only with order `key`. */
-  lane(record: R): string;
+  queueId(record: R): string;
   /** Returns the record's estimated memory size. */
   bytes(record: R): number;
 }
 
-export type ScheduleEffect<R> =
-  | { readonly kind: 'start'; readonly work: Work<R> }
+export type SchedulerEffect<R> =
+  | { readonly kind: 'start'; readonly task: Task<R> }
   | { readonly kind: 'done'; readonly partition: OwnedPartition; readonly nextOffset: number }
   | { readonly kind: 'hold'; readonly partition: OwnedPartition }
   | { readonly kind: 'release'; readonly partition: OwnedPartition }
   /** Cancels the pending retry of a task. */
-  | { readonly kind: 'cancel'; readonly work: Work<R> };
+  | { readonly kind: 'cancel'; readonly task: Task<R> };
 
-export class WorkSchedule<R> {
-  readonly #limits: ScheduleLimits;
+export class TaskScheduler<R> {
+  readonly #limits: SchedulerLimits;
   readonly #traits: RecordTraits<R>;
-  readonly #partitions = new Map<OwnedPartition, PartitionWork<R>>();
+  readonly #partitions = new Map<OwnedPartition, PartitionTasks<R>>();
   /** Revoked or lost partitions. A poll in progress may still return their records. */
   readonly #closed = new WeakSet<OwnedPartition>();
   /** Queues with a task to start, in round-robin order. */
-  readonly #readyLanes = new Set<WorkLane<R>>();
+  readonly #readyQueues = new Set<OrderedQueue<R>>();
   /** Tasks whose backoff has ended. They start before new tasks. */
-  readonly #readyWorks = new Set<Work<R>>();
-  readonly #dirty = new Set<PartitionWork<R>>();
+  readonly #readyTasks = new Set<Task<R>>();
+  readonly #dirty = new Set<PartitionTasks<R>>();
   /** Running tasks from before a position change. */
-  readonly #outdated = new Set<Work<R>>();
-  #effects: ScheduleEffect<R>[] = [];
+  readonly #outdated = new Set<Task<R>>();
+  #effects: SchedulerEffect<R>[] = [];
   #running = 0;
   #records = 0;
   #bytes = 0;
@@ -79,7 +79,7 @@ export class WorkSchedule<R> {
   #full = false;
   #stopped = false;
 
-  constructor(limits: ScheduleLimits, traits: RecordTraits<R>) {
+  constructor(limits: SchedulerLimits, traits: RecordTraits<R>) {
     assert(limits.concurrency >= 1 && limits.batch >= 1 && limits.maxRecords >= 1);
     this.#limits = limits;
     this.#traits = traits;
@@ -100,25 +100,25 @@ export class WorkSchedule<R> {
   }
 
   /** Number of records to request in the next poll. */
-  get takeSize(): number {
+  get pollSize(): number {
     if (this.#full) return 1;
-    return Math.max(1, Math.min(this.#limits.maxRecordsOfPartition, this.#limits.maxRecords - this.#records));
+    return Math.max(1, Math.min(this.#limits.maxRecordsPerPartition, this.#limits.maxRecords - this.#records));
   }
 
   /** Returns the number of active tasks of a partition, including those of earlier positions. */
-  inWork(partition: OwnedPartition): number {
-    return (this.#partitions.get(partition)?.works.size ?? 0) + this.#outdatedOf(partition).length;
+  activeTasks(partition: OwnedPartition): number {
+    return (this.#partitions.get(partition)?.tasks.size ?? 0) + this.#outdatedTasks(partition).length;
   }
 
   /** Number of active tasks across all partitions. */
-  get allInWork(): number {
+  get totalActiveTasks(): number {
     let sum = this.#outdated.size;
-    for (const partition of this.#partitions.values()) sum += partition.works.size;
+    for (const partition of this.#partitions.values()) sum += partition.tasks.size;
     return sum;
   }
 
   /** Returns the effects since the last call, in order. */
-  drain(): readonly ScheduleEffect<R>[] {
+  drain(): readonly SchedulerEffect<R>[] {
     for (const partition of this.#dirty) {
       const { next } = partition.prefix;
       if (next !== undefined)
@@ -131,24 +131,24 @@ export class WorkSchedule<R> {
   }
 
   /** Adds polled records. Records of a revoked partition are ignored. */
-  taken(polled: TakenRecords<R>): void { const owned = polled.partition;
+  add(polled: FetchedRecords<R>): void { const owned = polled.partition;
     if (this.#stopped || this.#closed.has(owned) || owned.signal.aborted) return;
     let partition = this.#partitions.get(owned);
     if (partition === undefined) {
-      partition = new PartitionWork<R>(owned);
+      partition = new PartitionTasks<R>(owned);
       this.#partitions.set(owned, partition);
     }
-    for (const record of polled.records) this.#enter(partition, record);
+    for (const record of polled.records) this.#addRecord(partition, record);
     if (partition.prefix.skipTo(polled.nextOffset)) this.#dirty.add(partition);
     this.#setFull();
     this.#setHeld(partition);
-    this.#startWhatMay();
+    this.#startReadyTasks();
   }
 
   /** Marks one record of a running task as finished. */
-  finishedEntry(work: Work<R>, entry: WorkEntry<R>): void {
-    if (work.state === 'over' || entry.finished) return;
-    const { partition } = work.lane;
+  finishEntry(task: Task<R>, entry: TaskEntry<R>): void {
+    if (task.state === 'ended' || entry.finished) return;
+    const { partition } = task.queue;
     this.#records--;
     this.#bytes -= entry.bytes;
     if (partition.prefix.finish(entry, ignore) && !partition.moved) this.#dirty.add(partition);
@@ -157,85 +157,85 @@ export class WorkSchedule<R> {
   }
 
   /** Ends a task and marks its records as processed. */
-  finished(work: Work<R>): void {
-    if (work.state === 'over') return;
-    for (const entry of work.entries) this.finishedEntry(work, entry);
-    this.#end(work);
-    this.#startWhatMay();
+  finish(task: Task<R>): void {
+    if (task.state === 'ended') return;
+    for (const entry of task.entries) this.finishEntry(task, entry);
+    this.#end(task);
+    this.#startReadyTasks();
   }
 
   /** Parks a failed task until its retry. This frees its slot but keeps its queue blocked. */
-  waits(work: Work<R>): void {
-    if (work.state === 'over') return;
-    assert(work.state === 'running');
-    if (work.lane.partition.givenUp) {
-      this.#end(work);
+  backOff(task: Task<R>): void {
+    if (task.state === 'ended') return;
+    assert(task.state === 'running');
+    if (task.queue.partition.revoking) {
+      this.#end(task);
     } else {
       this.#running--;
-      work.state = 'waiting';
+      task.state = 'waiting';
     }
-    this.#startWhatMay();
+    this.#startReadyTasks();
   }
 
   /** Makes a parked task ready after its backoff. */
-  retry(work: Work<R>): void {
-    if (work.state !== 'waiting') return;
-    work.state = 'ready';
-    work.attempt++;
-    this.#readyWorks.add(work);
-    this.#startWhatMay();
+  retry(task: Task<R>): void {
+    if (task.state !== 'waiting') return;
+    task.state = 'ready';
+    task.attempt++;
+    this.#readyTasks.add(task);
+    this.#startReadyTasks();
   }
 
   /** Marks a task as being handled by `onFailure`. This frees its slot but keeps its queue blocked. */
-  settles(work: Work<R>): void {
-    if (work.state === 'over') return;
-    assert(work.state === 'running');
+  startRecovery(task: Task<R>): void {
+    if (task.state === 'ended') return;
+    assert(task.state === 'running');
     this.#running--;
-    work.state = 'settling';
-    this.#startWhatMay();
+    task.state = 'recovering';
+    this.#startReadyTasks();
   }
 
   /** Ends a task with unprocessed records, and stops its partition so that no later offset is committed. */
-  abandoned(work: Work<R>): void {
-    if (work.state === 'over') return;
-    const { partition } = work.lane;
-    this.#end(work);
-    this.giveUp(partition.partition);
-    this.#startWhatMay();
+  abandon(task: Task<R>): void {
+    if (task.state === 'ended') return;
+    const { partition } = task.queue;
+    this.#end(task);
+    this.revoke(partition.partition);
+    this.#startReadyTasks();
   }
 
   /** Starts no more tasks for the partition. Running tasks may still finish and count. */
-  giveUp(owned: OwnedPartition): void {
+  revoke(owned: OwnedPartition): void {
     this.#closed.add(owned);
     const partition = this.#partitions.get(owned);
-    if (partition === undefined || partition.givenUp) return;
-    partition.givenUp = true;
-    for (const lane of partition.lanes.values()) {
-      for (const entry of lane.shift(lane.waiting)) this.#drop(entry);
-      this.#readyLanes.delete(lane);
-      lane.queued = false;
+    if (partition === undefined || partition.revoking) return;
+    partition.revoking = true;
+    for (const queue of partition.queues.values()) {
+      for (const entry of queue.shift(queue.size)) this.#drop(entry);
+      this.#readyQueues.delete(queue);
+      queue.ready = false;
     }
-    for (const work of partition.works) {
-      if (work.state !== 'waiting' && work.state !== 'ready') continue;
-      this.#effects.push({ kind: 'cancel', work });
-      this.#end(work);
+    for (const task of partition.tasks) {
+      if (task.state !== 'waiting' && task.state !== 'ready') continue;
+      this.#effects.push({ kind: 'cancel', task });
+      this.#end(task);
     }
     this.#setFull();
   }
 
   /** Removes a partition and ignores the results of its running tasks. */
-  forget(owned: OwnedPartition): void {
+  remove(owned: OwnedPartition): void {
     this.#closed.add(owned);
-    for (const work of this.#outdatedOf(owned)) this.#end(work);
+    for (const task of this.#outdatedTasks(owned)) this.#end(task);
     const partition = this.#partitions.get(owned);
     if (partition !== undefined) {
-      this.giveUp(owned);
-      for (const work of partition.works) this.#end(work);
+      this.revoke(owned);
+      for (const task of partition.tasks) this.#end(task);
       this.#partitions.delete(owned);
       this.#dirty.delete(partition);
     }
     this.#setFull();
-    this.#startWhatMay();
+    this.#startReadyTasks();
   }
 
   /**
@@ -243,30 +243,30 @@ export class WorkSchedule<R> {
    * running.
    */
   moved(owned: OwnedPartition): void {
-    this.giveUp(owned);
+    this.revoke(owned);
     const partition = this.#partitions.get(owned);
     if (partition === undefined) return;
     partition.moved = true;
-    for (const work of partition.works) this.#outdated.add(work);
+    for (const task of partition.tasks) this.#outdated.add(task);
     this.#partitions.delete(owned);
     this.#dirty.delete(partition);
-    this.#startWhatMay();
+    this.#startReadyTasks();
   }
 
   /** Stops waiting for tasks from earlier positions. */
-  forgetMoved(): void {
-    for (const work of this.#outdated) this.#end(work);
+  dropOutdated(): void {
+    for (const task of this.#outdated) this.#end(task);
   }
 
   /** Starts no more tasks for any partition. */
   stop(): void {
     this.#stopped = true;
-    for (const owned of this.#partitions.keys()) this.giveUp(owned);
+    for (const owned of this.#partitions.keys()) this.revoke(owned);
   }
 
-  #enter(partition: PartitionWork<R>, record: R): void {
+  #addRecord(partition: PartitionTasks<R>, record: R): void {
     const offset = this.#traits.offset(record);
-    const entry: WorkEntry<R> = {
+    const entry: TaskEntry<R> = {
       record,
       offset,
       next: offset + 1,
@@ -276,78 +276,78 @@ export class WorkSchedule<R> {
     partition.prefix.add(entry);
     this.#records++;
     this.#bytes += entry.bytes;
-    const lane = partition.lane(this.#limits.order === 'key' ? this.#traits.lane(record) : '');
-    lane.push(entry);
-    this.#queue(lane);
+    const queue = partition.queue(this.#limits.order === 'key' ? this.#traits.queueId(record) : '');
+    queue.push(entry);
+    this.#markReady(queue);
   }
 
-  #queue(lane: WorkLane<R>): void {
-    if (lane.queued || lane.busy || lane.waiting === 0 || this.#waitsForOutdated(lane)) return;
-    lane.queued = true;
-    this.#readyLanes.add(lane);
+  #markReady(queue: OrderedQueue<R>): void {
+    if (queue.ready || queue.busy || queue.size === 0 || this.#waitsForOutdated(queue)) return;
+    queue.ready = true;
+    this.#readyQueues.add(queue);
   }
 
-  #startWhatMay(): void {
+  #startReadyTasks(): void {
     while (this.#running < this.#limits.concurrency) {
-      const again = first(this.#readyWorks);
-      if (again !== undefined) {
-        this.#readyWorks.delete(again);
-        this.#start(again);
+      const retryTask = first(this.#readyTasks);
+      if (retryTask !== undefined) {
+        this.#readyTasks.delete(retryTask);
+        this.#start(retryTask);
         continue;
       }
-      const lane = first(this.#readyLanes);
-      if (lane === undefined) return;
-      this.#readyLanes.delete(lane);
-      lane.queued = false;
-      const work: Work<R> = { lane, entries: lane.shift(this.#limits.batch), state: 'ready', attempt: 1 };
-      lane.busy = this.#limits.order !== 'none';
-      lane.partition.works.add(work);
-      this.#start(work);
-      this.#queue(lane);
+      const queue = first(this.#readyQueues);
+      if (queue === undefined) return;
+      this.#readyQueues.delete(queue);
+      queue.ready = false;
+      const task: Task<R> = { queue, entries: queue.shift(this.#limits.batch), state: 'ready', attempt: 1 };
+      queue.busy = this.#limits.order !== 'none';
+      queue.partition.tasks.add(task);
+      this.#start(task);
+      this.#markReady(queue);
     }
   }
 
-  #start(work: Work<R>): void {
-    work.state = 'running';
+  #start(task: Task<R>): void {
+    task.state = 'running';
     this.#running++;
-    this.#effects.push({ kind: 'start', work });
+    this.#effects.push({ kind: 'start', task });
   }
 
   /** Frees a task's slot and queue, and drops its unfinished records. */
-  #end(work: Work<R>): void {
-    const { lane } = work;
-    if (work.state === 'running') this.#running--;
-    this.#readyWorks.delete(work);
-    work.state = 'over';
-    lane.partition.works.delete(work);
-    for (const entry of work.entries) if (!entry.finished) this.#drop(entry);
-    lane.busy = false;
-    this.#queue(lane);
-    if (this.#outdated.delete(work)) this.#freeSuccessors(lane);
-    if (lane.waiting === 0 && this.#limits.order === 'key') lane.partition.lanes.delete(lane.id);
+  #end(task: Task<R>): void {
+    const { queue } = task;
+    if (task.state === 'running') this.#running--;
+    this.#readyTasks.delete(task);
+    task.state = 'ended';
+    queue.partition.tasks.delete(task);
+    for (const entry of task.entries) if (!entry.finished) this.#drop(entry);
+    queue.busy = false;
+    this.#markReady(queue);
+    if (this.#outdated.delete(task)) this.#unblockSuccessor(queue);
+    if (queue.size === 0 && this.#limits.order === 'key') queue.partition.queues.delete(queue.id);
   }
 
-  #outdatedOf(owned: OwnedPartition): readonly Work<R>[] {
+  #outdatedTasks(owned: OwnedPartition): readonly Task<R>[] {
     if (this.#outdated.size === 0) return [];
-    return [...this.#outdated].filter(({ lane }) => isSamePlace(lane.partition.partition, owned));
+    return [...this.#outdated].filter(({ queue }) => isSamePartition(queue.partition.partition, owned));
   }
 
-  #waitsForOutdated({ id, partition }: WorkLane<R>): boolean {
+  #waitsForOutdated({ id, partition }: OrderedQueue<R>): boolean {
     if (this.#outdated.size === 0 || this.#limits.order === 'none') return false;
-    return this.#outdatedOf(partition.partition).some(({ lane }) => lane.id === id);
+    return this.#outdatedTasks(partition.partition).some(({ queue }) => queue.id === id);
   }
 
   /** Unblocks the queue that replaced the queue of an outdated task. */
-  #freeSuccessors(before: WorkLane<R>): void {
+  #unblockSuccessor(before: OrderedQueue<R>): void {
     for (const [owned, partition] of this.#partitions) {
-      const lane = isSamePlace(owned, before.partition.partition)
-        ? partition.lanes.get(before.id)
+      const queue = isSamePartition(owned, before.partition.partition)
+        ? partition.queues.get(before.id)
         : undefined;
-      if (lane !== undefined) this.#queue(lane);
+      if (queue !== undefined) this.#markReady(queue);
     }
   }
 
-  #drop(entry: WorkEntry<R>): void {
+  #drop(entry: TaskEntry<R>): void {
     this.#records--;
     this.#bytes -= entry.bytes;
   }
@@ -363,11 +363,11 @@ export class WorkSchedule<R> {
   }
 
   /** Holds a partition at its limit, and releases it once half of its records are finished. */
-  #setHeld(partition: PartitionWork<R>): void {
-    if (partition.givenUp) return;
-    const share = this.#full ? 1 : this.#limits.maxRecordsOfPartition;
+  #setHeld(partition: PartitionTasks<R>): void {
+    if (partition.revoking) return;
+    const limit = this.#full ? 1 : this.#limits.maxRecordsPerPartition;
     const { size } = partition.prefix;
-    const held = partition.held && !this.#full ? size > share / 2 : size >= share;
+    const held = partition.held && !this.#full ? size > limit / 2 : size >= limit;
     if (held === partition.held) return;
     partition.held = held;
     this.#effects.push(
@@ -379,11 +379,11 @@ export class WorkSchedule<R> {
 }
 
 function first<T>(set: ReadonlySet<T>): T | undefined {
-  for (const one of set) return one;
+  for (const item of set) return item;
   return undefined;
 }
 
-function isSamePlace(a: OwnedPartition, b: OwnedPartition): boolean {
+function isSamePartition(a: OwnedPartition, b: OwnedPartition): boolean {
   return a.topic === b.topic && a.partition === b.partition;
 }
 

@@ -13,21 +13,21 @@
 // Only `running` occupies a `concurrency` slot. A waiting or recovering task blocks only its own queue.
 
 import type { PendingOffset } from './completed-prefix.ts';
-import type { WorkLane } from './work-lane.ts';
+import type { OrderedQueue } from './work-lane.ts';
 
-export interface WorkEntry<R> extends PendingOffset {
+export interface TaskEntry<R> extends PendingOffset {
   readonly record: R;
   /** Estimated memory size of the record. */
   readonly bytes: number;
 }
 
-export type WorkState = 'ready' | 'running' | 'waiting' | 'settling' | 'over';
+export type TaskState = 'ready' | 'running' | 'waiting' | 'recovering' | 'ended';
 
-export interface Work<R> {
-  readonly lane: WorkLane<R>;
+export interface Task<R> {
+  readonly queue: OrderedQueue<R>;
   /** At least one record. */
-  readonly entries: readonly WorkEntry<R>[];
-  state: WorkState;
+  readonly entries: readonly TaskEntry<R>[];
+  state: TaskState;
   /** The attempt number, starting at 1. */
   attempt: number;
 }

@@ -7,20 +7,20 @@
 // Invariants: a buffer is released as `reusable` only after a response, or if it was never sent. Otherwise a
 // dying connection could still send the bytes of the next batch.
 
-const SMALLEST = 2048;
-const GROWTH = 4;
+const MIN_BUFFER_BYTES = 2048;
+const GROWTH_FACTOR = 4;
 
-export class BatchMemory {
+export class BufferPool {
   /** The limit, in bytes. */
   readonly limit: number;
   readonly #sizes: number[] = [];
   readonly #free: Uint8Array[][] = [];
   #used = 0;
-  #kept = 0;
+  #pooled = 0;
 
   constructor(limit: number, batchSize: number) {
     this.limit = limit;
-    for (let size = SMALLEST; size < batchSize; size *= GROWTH) this.#sizes.push(size);
+    for (let size = MIN_BUFFER_BYTES; size < batchSize; size *= GROWTH_FACTOR) this.#sizes.push(size);
     this.#sizes.push(batchSize);
     for (let index = 0; index < this.#sizes.length; index++) this.#free.push([]);
   }
@@ -31,15 +31,15 @@ export class BatchMemory {
   }
 
   /** Returns a buffer of at least `size` bytes, or undefined if the pool is exhausted. */
-  take(size: number): Uint8Array | undefined {
-    const index = this.#sizes.findIndex((one) => one >= size);
-    const whole = index < 0 ? size : this.#sizes[index]!;
-    if (this.#used + whole > this.limit) return this.#used + size > this.limit ? undefined : this.#make(size);
-    const kept = index < 0 ? undefined : this.#free[index]!.pop();
-    if (kept === undefined) return this.#make(whole);
-    this.#kept -= kept.length;
-    this.#used += kept.length;
-    return kept;
+  tryAllocate(size: number): Uint8Array | undefined {
+    const index = this.#sizes.findIndex((bucket) => bucket >= size);
+    const roundedSize = index < 0 ? size : this.#sizes[index]!;
+    if (this.#used + roundedSize > this.limit) return this.#used + size > this.limit ? undefined : this.#allocate(size);
+    const pooled = index < 0 ? undefined : this.#free[index]!.pop();
+    if (pooled === undefined) return this.#allocate(roundedSize);
+    this.#pooled -= pooled.length;
+    this.#used += pooled.length;
+    return pooled;
   }
 
   release(buffer: Uint8Array, reusable: boolean): void {
@@ -48,25 +48,25 @@ export class BatchMemory {
     const index = reusable ? this.#sizes.indexOf(size) : -1;
     if (index < 0) return;
     this.#free[index]!.push(buffer);
-    this.#kept += size;
+    this.#pooled += size;
   }
 
   /**
    * Accounts for memory allocated elsewhere, such as compressor output. It may exceed the limit because it
    * replaces a larger buffer.
    */
-  adopt(bytes: number): void {
+  charge(bytes: number): void {
     this.#used += bytes;
   }
 
-  disown(bytes: number): void {
+  uncharge(bytes: number): void {
     this.#used -= bytes;
   }
 
-  #make(size: number): Uint8Array {
+  #allocate(size: number): Uint8Array {
     // Drop pooled buffers of other sizes to stay within the limit.
     for (const list of this.#free) {
-      while (this.#used + this.#kept + size > this.limit && list.length > 0) this.#kept -= list.pop()!.length;
+      while (this.#used + this.#pooled + size > this.limit && list.length > 0) this.#pooled -= list.pop()!.length;
     }
     this.#used += size;
     return new Uint8Array(size);

@@ -8,7 +8,7 @@ import { splitBatch } from './split-batch.ts';
 
 const PRODUCER = { producerId: 7, producerEpoch: 0 };
 
-function filled(
+function filledBatch(
   records: number,
   timestamp = (index: number) => 100 + index,
 ): { batch: ProducerBatch; sent: Promise<unknown>[] } {
@@ -16,18 +16,18 @@ function filled(
   const sent: Promise<unknown>[] = [];
   for (let index = 0; index < records; index++) {
     batch.append(timestamp(index), null, new Uint8Array(50), undefined);
-    sent.push(batch.chainSender(timestamp(index)));
+    sent.push(batch.recordPromise(timestamp(index)));
   }
   batch.closed = true;
   batch.payload = batch.records.bytes.subarray(0, batch.records.end);
-  batch.number(PRODUCER, 0, false);
+  batch.setSequence(PRODUCER, 0, false);
   return { batch, sent };
 }
 
 test('resolves each record in order, and flush after them', async () => {
-  const { batch, sent } = filled(3);
+  const { batch, sent } = filledBatch(3);
   const order: string[] = [];
-  for (const [index, one] of sent.entries()) void one.then(() => order.push(`record ${index}`));
+  for (const [index, promise] of sent.entries()) void promise.then(() => order.push(`record ${index}`));
   const flushed = new Promise<void>((resolve) => batch.whenSettled(() => resolve())).then(() =>
     order.push('flush'),
   );
@@ -42,10 +42,10 @@ test('resolves each record in order, and flush after them', async () => {
 });
 
 test('gives correct offsets to records with equal timestamps or gaps between them', async () => {
-  const { batch, sent } = filled(5, (index) => 100 + (index >> 1));
+  const { batch, sent } = filledBatch(5, (index) => 100 + (index >> 1));
   batch.append(102, null, null, undefined);
   batch.append(102, null, null, undefined);
-  sent.push(batch.chainSender(102));
+  sent.push(batch.recordPromise(102));
   batch.acknowledge(40, -1);
   const stored = (await Promise.all(sent)) as { offset: number; timestamp: number }[];
   assert.deepEqual(
@@ -55,7 +55,7 @@ test('gives correct offsets to records with equal timestamps or gaps between the
 });
 
 test('can reject records with individual errors', async () => {
-  const { batch, sent } = filled(2);
+  const { batch, sent } = filledBatch(2);
   batch.fail(clientError('INVALID_STATE', 'the batch'), (index) =>
     clientError('INVALID_STATE', `record ${index}`),
   );
@@ -65,7 +65,7 @@ test('can reject records with individual errors', async () => {
 });
 
 test('settles each record from its own part after a split', async () => {
-  const { batch, sent } = filled(4);
+  const { batch, sent } = filledBatch(4);
   const parts = splitBatch(batch);
   batch.replacedBy(parts);
   const [front, ...rest] = parts;

@@ -16,29 +16,29 @@ import type { StoredRecord } from '../../record.ts';
 export type RecordOutcome = (index: number, timestamp: number) => StoredRecord | Promise<StoredRecord>;
 
 /** Consecutive records with the same timestamp. */
-interface Run {
+interface PromiseRun {
   /** Index of the first record in the batch. */
   readonly index: number;
   readonly timestamp: number;
   count: number;
 }
 
-export class ChainedSenders {
-  readonly #runs: Run[] = [];
+export class RecordPromises {
+  readonly #runs: PromiseRun[] = [];
   #settle: () => void = () => {};
   readonly #settled = new Promise<void>((resolve) => (this.#settle = resolve));
   /** The run being resolved. `#resolvedInRun` counts its resolved records. */
   #run = 0;
-  #told = 0;
+  #resolvedInRun = 0;
   #outcome: RecordOutcome | undefined;
 
-  readonly #tell = (): StoredRecord | Promise<StoredRecord> => {
+  readonly #nextResult = (): StoredRecord | Promise<StoredRecord> => {
     let run = this.#runs[this.#run]!;
-    if (this.#told === run.count) {
+    if (this.#resolvedInRun === run.count) {
       run = this.#runs[++this.#run]!;
-      this.#told = 0;
+      this.#resolvedInRun = 0;
     }
-    return this.#outcome!(run.index + this.#told++, run.timestamp);
+    return this.#outcome!(run.index + this.#resolvedInRun++, run.timestamp);
   };
 
   /** Returns the promise for the record at `index`. */
@@ -47,7 +47,7 @@ export class ChainedSenders {
     const last = runs.length === 0 ? undefined : runs[runs.length - 1]!;
     if (last !== undefined && last.timestamp === timestamp && last.index + last.count === index) last.count++;
     else runs.push({ index, timestamp, count: 1 });
-    return this.#settled.then(this.#tell);
+    return this.#settled.then(this.#nextResult);
   }
 
   /** Settles all promises asynchronously. */
@@ -57,12 +57,12 @@ export class ChainedSenders {
   }
 
   /** Calls `callback` after all promises have settled. */
-  whenTold(then: () => void): void {
-    void this.#settled.then(then);
+  afterSettled(callback: () => void): void {
+    void this.#settled.then(callback);
   }
 
   /** Calls `callback` for each promise of the records `[first, first + count)`. */
-  each(first: number, count: number, callback: (index: number, timestamp: number) => void): void {
+  forEachInRange(first: number, count: number, callback: (index: number, timestamp: number) => void): void {
     for (const run of this.#runs) {
       const from = Math.max(run.index, first);
       const until = Math.min(run.index + run.count, first + count);

@@ -24,7 +24,7 @@ import {
 import type { KafkaError } from '../../errors/kafka-error.ts';
 import type { StoredRecord } from '../../record.ts';
 import type { IdAndEpoch } from '../producer-identity.ts';
-import { ChainedSenders } from './chained-senders.ts';
+import { RecordPromises } from './chained-senders.ts';
 import type { RecordGroup } from './record-group.ts';
 import { RecordBatchBuffer } from './record-batch-buffer.ts';
 
@@ -52,10 +52,10 @@ export class ProducerBatch {
   producer: IdAndEpoch | undefined;
   sequence = -1;
   /** The batch's position among the sequenced batches of its partition. */
-  place = -1;
+  ordinal = -1;
   inFlight = false;
   /** Whether the current request has been handed to a connection. */
-  left = false;
+  written = false;
   /** Number of requests with this batch that were sent or may still be. */
   attempts = 0;
   /** Whether an attempt ended with an unknown outcome. */
@@ -63,16 +63,16 @@ export class ProducerBatch {
   /** Whether the callers have been notified. */
   settled = false;
   /** Whether a connection may still reference the buffer, which then must not be reused. */
-  bytesLent = false;
+  bufferPinned = false;
   lastError: KafkaError | undefined;
   #resolves: Resolve[] = [];
   #rejects: Reject[] = [];
   #indexes: number[] = [];
   #timestamps: number[] = [];
   #runs: Run[] = [];
-  #chained: ChainedSenders | undefined;
+  #promises: RecordPromises | undefined;
   /** After a split, the promises from the parts, by record index. */
-  #handedOn: Map<number, Promise<StoredRecord>> | undefined;
+  #partPromises: Map<number, Promise<StoredRecord>> | undefined;
   #watchers: ((error: KafkaError | undefined) => void)[] | undefined;
 
   constructor(topic: string, partition: number, bytes: Uint8Array, createdAt: number, deadline: number) {
@@ -93,11 +93,11 @@ export class ProducerBatch {
   }
 
   /** Whether a broker may have stored the batch. If false, it is certainly not stored. */
-  get perhapsStored(): boolean {
-    return this.uncertain || (this.inFlight && this.left);
+  get possiblyStored(): boolean {
+    return this.uncertain || (this.inFlight && this.written);
   }
 
-  get numbered(): boolean {
+  get hasSequence(): boolean {
     return this.producer !== undefined;
   }
 
@@ -111,7 +111,7 @@ export class ProducerBatch {
   }
 
   /** Registers callbacks for a record, by default the last one appended. */
-  addSender(timestamp: number, resolve: Resolve, reject: Reject, index = this.records.count - 1): void {
+  addCallbacks(timestamp: number, resolve: Resolve, reject: Reject, index = this.records.count - 1): void {
     this.#indexes.push(index);
     this.#timestamps.push(timestamp);
     this.#resolves.push(resolve);
@@ -119,9 +119,9 @@ export class ProducerBatch {
   }
 
   /** Returns the promise for a record, by default the last one appended. */
-  chainSender(timestamp: number, index = this.records.count - 1): Promise<StoredRecord> {
-    this.#chained ??= new ChainedSenders();
-    return this.#chained.add(index, timestamp);
+  recordPromise(timestamp: number, index = this.records.count - 1): Promise<StoredRecord> {
+    this.#promises ??= new RecordPromises();
+    return this.#promises.add(index, timestamp);
   }
 
   /** Assigns a record, by default the last one appended, to a group. */
@@ -133,7 +133,7 @@ export class ProducerBatch {
   }
 
   /** Sets the producer id, epoch and sequence, and writes the batch header. */
-  number(producer: IdAndEpoch, sequence: number, transactional: boolean): void {
+  setSequence(producer: IdAndEpoch, sequence: number, transactional: boolean): void {
     this.producer = producer;
     this.sequence = sequence;
     const { records } = this;
@@ -171,27 +171,27 @@ export class ProducerBatch {
       offset: baseOffset < 0 ? -1 : baseOffset + index,
       timestamp: logAppendTime < 0 ? timestamp : logAppendTime,
     });
-    this.#chained?.settle(outcome);
+    this.#promises?.settle(outcome);
     for (let at = 0; at < this.#resolves.length; at++)
       this.#resolves[at]!(outcome(this.#indexes[at]!, this.#timestamps[at]!));
     for (const { group, first, count } of this.#runs) {
       group.stored(partition, baseOffset < 0 ? -1 : baseOffset + first, count);
     }
-    this.#over(undefined);
+    this.#complete(undefined);
   }
 
   /** Fails the batch. `recordError` can supply an individual error for each record index. */
-  fail(error: KafkaError, errorOf?: (index: number) => KafkaError): void {
+  fail(error: KafkaError, recordError?: (index: number) => KafkaError): void {
     if (this.settled) return;
     this.settled = true;
-    this.#chained?.settle((index) => {
-      throw errorOf === undefined ? error : errorOf(index);
+    this.#promises?.settle((index) => {
+      throw recordError === undefined ? error : recordError(index);
     });
     for (let index = 0; index < this.#rejects.length; index++) {
-      this.#rejects[index]!(errorOf === undefined ? error : errorOf(this.#indexes[index]!));
+      this.#rejects[index]!(recordError === undefined ? error : recordError(this.#indexes[index]!));
     }
     for (const { group, count } of this.#runs) group.failed(error, count);
-    this.#over(error);
+    this.#complete(error);
   }
 
   /** Calls `watcher` once when the batch settles. */
@@ -201,15 +201,15 @@ export class ProducerBatch {
   }
 
   /** Transfers the callers of records `[first, first + count)` to `part`. */
-  giveSenders(part: ProducerBatch, first: number, count: number): void {
+  transferCallers(part: ProducerBatch, first: number, count: number): void {
     for (let at = 0; at < this.#indexes.length; at++) {
       const index = this.#indexes[at]!;
       if (index < first || index >= first + count) continue;
-      part.addSender(this.#timestamps[at]!, this.#resolves[at]!, this.#rejects[at]!, index - first);
+      part.addCallbacks(this.#timestamps[at]!, this.#resolves[at]!, this.#rejects[at]!, index - first);
     }
-    this.#chained?.each(first, count, (index, timestamp) => {
-      this.#handedOn ??= new Map();
-      this.#handedOn.set(index, part.chainSender(timestamp, index - first));
+    this.#promises?.forEachInRange(first, count, (index, timestamp) => {
+      this.#partPromises ??= new Map();
+      this.#partPromises.set(index, part.recordPromise(timestamp, index - first));
     });
     for (const run of this.#runs) {
       const from = Math.max(run.first, first);
@@ -221,19 +221,19 @@ export class ProducerBatch {
   /** Marks the batch as replaced by `parts`. Its watchers are notified when the last part settles. */
   replacedBy(parts: readonly ProducerBatch[]): void {
     this.settled = true;
-    const handedOn = this.#handedOn;
-    this.#chained?.settle((index) => handedOn!.get(index)!);
-    let left = parts.length;
+    const partPromises = this.#partPromises;
+    this.#promises?.settle((index) => partPromises!.get(index)!);
+    let remaining = parts.length;
     let failure: KafkaError | undefined;
     for (const part of parts) {
       part.whenSettled((error) => {
         failure ??= error;
-        if (--left === 0) this.#over(failure);
+        if (--remaining === 0) this.#complete(failure);
       });
     }
   }
 
-  #over(error: KafkaError | undefined): void {
+  #complete(error: KafkaError | undefined): void {
     this.#resolves = [];
     this.#rejects = [];
     this.#indexes = [];
@@ -242,11 +242,11 @@ export class ProducerBatch {
     const watchers = this.#watchers;
     this.#watchers = undefined;
     if (watchers === undefined) return;
-    const tell = (): void => {
+    const notify = (): void => {
       for (const watcher of watchers) watcher(error);
     };
     // Notify flushes after the promises of the records.
-    if (this.#chained === undefined) tell();
-    else this.#chained.whenTold(tell);
+    if (this.#promises === undefined) notify();
+    else this.#promises.afterSettled(notify);
   }
 }

@@ -11,7 +11,7 @@ import { varintSize, varlongSize, writeVarint, writeVarlong } from '@moldau/prot
 const RECORD_OVERHEAD_BOUND = 5 + 1 + 10 + 5 + 5 + 5 + 5;
 
 /** Returns an upper bound of a record's encoded size. */
-export function recordBound(
+export function maxRecordSize(
   key: Uint8Array | null,
   value: Uint8Array | null,
   headers: readonly RecordHeader[] | undefined,
@@ -78,10 +78,10 @@ export class RecordBatchBuffer {
 
   /** Copies the batch to a larger buffer and returns the old one. */
   moveTo(larger: Uint8Array, limit: number): Uint8Array {
-    const left = this.bytes;
-    larger.set(left.subarray(0, this.end));
+    const previous = this.bytes;
+    larger.set(previous.subarray(0, this.end));
     this.bytes = larger;
     this.limit = Math.min(larger.length, limit);
-    return left;
+    return previous;
   }
 }

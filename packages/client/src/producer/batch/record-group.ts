@@ -19,7 +19,7 @@ export interface StoredRange {
 }
 
 /** The result of `sendMany()`. */
-export interface SentMany {
+export interface SendManyResult {
   readonly topic: string;
   readonly records: number;
   /** Uncompressed size of all keys and values, in bytes. */
@@ -75,7 +75,7 @@ export class RecordGroup {
     return new Promise((resolve) => (this.#waiter = resolve));
   }
 
-  result(): SentMany {
+  result(): SendManyResult {
     return {
       topic: this.topic,
       records: this.#stored,

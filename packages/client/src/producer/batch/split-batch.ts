@@ -7,7 +7,7 @@ import { openBatch, RECORD_BATCH_OVERHEAD } from '@moldau/protocol/records/index
 import { readRecordHeaders } from '@moldau/protocol/records/record-headers.ts';
 
 import { ProducerBatch } from './producer-batch.ts';
-import { recordBound } from './record-batch-buffer.ts';
+import { maxRecordSize } from './record-batch-buffer.ts';
 
 /** Splits a batch of at least two records into two or more parts. Their buffers do not come from the pool. */
 export function splitBatch(batch: ProducerBatch): ProducerBatch[] {
@@ -21,7 +21,7 @@ export function splitBatch(batch: ProducerBatch): ProducerBatch[] {
   let index = 0;
   const finish = (): void => {
     if (part === undefined) return;
-    batch.giveSenders(part, first, part.count);
+    batch.transferCallers(part, first, part.count);
     first = index;
   };
   while (cursor.next()) {
@@ -30,9 +30,9 @@ export function splitBatch(batch: ProducerBatch): ProducerBatch[] {
       cursor.headerCount === 0 ? undefined : readRecordHeaders(cursor.headerBytes, cursor.headerCount);
     if (part === undefined || full || !part.append(timestamp, key, value, headers)) {
       finish();
-      const least = RECORD_BATCH_OVERHEAD + recordBound(key, value, headers);
-      full = least > size;
-      const bytes = new Uint8Array(Math.max(size, least));
+      const minSize = RECORD_BATCH_OVERHEAD + maxRecordSize(key, value, headers);
+      full = minSize > size;
+      const bytes = new Uint8Array(Math.max(size, minSize));
       part = new ProducerBatch(batch.topic, batch.partition, bytes, batch.createdAt, batch.deadline);
       part.closed = true;
       parts.push(part);

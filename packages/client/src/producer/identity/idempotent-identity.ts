@@ -25,7 +25,7 @@ import { KafkaError, brokerError } from '../../errors/kafka-error.ts';
 import { retryDelay } from '../sender/retry-delay.ts';
 import type { IdAndEpoch, ProducerIdentity } from '../producer-identity.ts';
 
-const HIGHEST_EPOCH = 32_767;
+const MAX_EPOCH = 32_767;
 /** Ignored without a transactional id, but some brokers require a positive value. */
 const TRANSACTION_TIMEOUT_MS = 60_000;
 const API = { request: initProducerIdRequest, response: initProducerIdResponse };
@@ -37,12 +37,12 @@ export class IdempotentIdentity implements ProducerIdentity {
   onReady: () => void = () => {};
   readonly #cluster: Cluster;
   #current: IdAndEpoch | undefined;
-  #asking = false;
-  #refusal: KafkaError | undefined;
+  #initializing = false;
+  #sendError: KafkaError | undefined;
   /** The last non-fatal error. InitProducerId is not sent again before `#retryAt`. */
   #failure: KafkaError | undefined;
   #failures = 0;
-  #askAgainAt = 0;
+  #retryAt = 0;
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster;
@@ -53,13 +53,13 @@ export class IdempotentIdentity implements ProducerIdentity {
   }
 
   ready(): boolean {
-    if (this.#refusal !== undefined) throw this.#refusal;
+    if (this.#sendError !== undefined) throw this.#sendError;
     if (this.#current !== undefined) return true;
-    if (this.#failure !== undefined && this.#cluster.clock.monotonic() < this.#askAgainAt)
+    if (this.#failure !== undefined && this.#cluster.clock.monotonic() < this.#retryAt)
       throw this.#failure;
-    if (!this.#asking) {
-      this.#asking = true;
-      void this.#ask(0);
+    if (!this.#initializing) {
+      this.#initializing = true;
+      void this.#initProducerId(0);
     }
     return false;
   }
@@ -68,22 +68,22 @@ export class IdempotentIdentity implements ProducerIdentity {
 
   failed(): void {}
 
-  renew(anotherId: boolean): boolean {
+  renew(newProducerId: boolean): boolean {
     const current = this.#current;
     if (current === undefined) return true;
     const { producerId, producerEpoch } = current;
     this.#current =
-      anotherId || producerEpoch >= HIGHEST_EPOCH
+      newProducerId || producerEpoch >= MAX_EPOCH
         ? undefined
         : { producerId, producerEpoch: producerEpoch + 1 };
     return true;
   }
 
-  refusal(): KafkaError | undefined {
-    return this.#refusal;
+  sendError(): KafkaError | undefined {
+    return this.#sendError;
   }
 
-  async #ask(failures: number): Promise<void> {
+  async #initProducerId(failures: number): Promise<void> {
     try {
       const { message } = await this.#cluster.request(
         'any',
@@ -91,21 +91,21 @@ export class IdempotentIdentity implements ProducerIdentity {
         newInitProducerIdRequest({ transactionalId: null, transactionTimeoutMs: TRANSACTION_TIMEOUT_MS }),
       );
       if (message.errorCode === 0) {
-        this.#asking = false;
+        this.#initializing = false;
         this.#failure = undefined;
         this.#failures = 0;
         this.#current = { producerId: message.producerId, producerEpoch: message.producerEpoch };
         this.onReady();
         return;
       }
-      throw refused(message.errorCode);
+      throw initError(message.errorCode);
     } catch (error) {
       if (error instanceof KafkaError && error.retriable && !this.#cluster.closed.aborted) {
         const delay = retryDelay(failures, this.#cluster.retryBackoff, this.#cluster.random);
-        this.#cluster.clock.setTimer(delay, () => void this.#ask(failures + 1));
+        this.#cluster.clock.setTimer(delay, () => void this.#initProducerId(failures + 1));
         return;
       }
-      this.#asking = false;
+      this.#initializing = false;
       this.#failed(
         error instanceof KafkaError
           ? error
@@ -117,16 +117,16 @@ export class IdempotentIdentity implements ProducerIdentity {
 
   #failed(error: KafkaError): void {
     if (error.fatal || error.code === 'UNSUPPORTED_BY_BROKER' || error.code === 'CLOSED') {
-      this.#refusal = error;
+      this.#sendError = error;
       return;
     }
     const { clock, random, retryBackoff } = this.#cluster;
     this.#failure = error;
-    this.#askAgainAt = clock.monotonic() + retryDelay(this.#failures++, retryBackoff, random);
+    this.#retryAt = clock.monotonic() + retryDelay(this.#failures++, retryBackoff, random);
   }
 }
 
-function refused(errorCode: number): KafkaError {
+function initError(errorCode: number): KafkaError {
   return brokerError(errorCode, {
     fatal: !isRetriable(errorCode),
     hint: isRetriable(errorCode)

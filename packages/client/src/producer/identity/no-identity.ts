@@ -19,6 +19,6 @@ export function noIdentity(): ProducerIdentity {
     acknowledged: () => {},
     failed: () => {},
     renew: () => false,
-    refusal: () => undefined,
+    sendError: () => undefined,
   };
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 
-import { murmur2, partitionOfKey } from './murmur2.ts';
+import { murmur2, partitionForKey } from './murmur2.ts';
 
 const COUNTS = [3, 6, 7, 12, 50];
 
@@ -15,7 +15,7 @@ test('matches the Java client\'s hashes and partitions for keys of all lengths',
     const key = Buffer.from(hex, 'hex');
     assert.equal(murmur2(key), Number(hash), hex);
     assert.deepEqual(
-      COUNTS.map((count) => partitionOfKey(key, count)),
+      COUNTS.map((count) => partitionForKey(key, count)),
       partitions.map(Number),
       hex,
     );

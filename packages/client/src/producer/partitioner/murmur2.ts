@@ -26,6 +26,6 @@ export function murmur2(bytes: Uint8Array): number {
 }
 
 /** Returns the partition that the Java producer chooses for this key. */
-export function partitionOfKey(key: Uint8Array, partitions: number): number {
+export function partitionForKey(key: Uint8Array, partitions: number): number {
   return (murmur2(key) & 0x7fff_ffff) % partitions;
 }

@@ -3,12 +3,12 @@ import { test } from 'node:test';
 
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 
-import { StickyPartition } from './sticky-partition.ts';
+import { StickyPartitioner } from './sticky-partition.ts';
 
 const ALL = [0, 1, 2, 3];
 
 test('switches after batchSize bytes if the batch is full, and after twice that regardless', () => {
-  const sticky = new StickyPartition(new SeededRandom(1));
+  const sticky = new StickyPartitioner(new SeededRandom(1));
   const chosen = sticky.choose(ALL, () => 0);
   sticky.appended(99, 100, true);
   sticky.appended(50, 100, false);
@@ -21,7 +21,7 @@ test('switches after batchSize bytes if the batch is full, and after twice that 
 });
 
 test('chooses equal queues evenly, and longer queues less often but not never', () => {
-  const sticky = new StickyPartition(new SeededRandom(2));
+  const sticky = new StickyPartitioner(new SeededRandom(2));
   const even = ALL.map(() => 0);
   const skewed = ALL.map(() => 0);
   for (let count = 0; count < 4000; count++) {

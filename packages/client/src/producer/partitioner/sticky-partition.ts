@@ -6,7 +6,7 @@
 
 import type { Random } from '@moldau/runtime';
 
-export class StickyPartition {
+export class StickyPartitioner {
   readonly #random: Random;
   #partition = -1;
   #bytes = 0;
@@ -26,10 +26,10 @@ export class StickyPartition {
    */
   appended(bytes: number, batchSize: number, batchFull: boolean): void {
     this.#bytes += bytes;
-    if (this.#bytes >= 2 * batchSize || (batchFull && this.#bytes >= batchSize)) this.leave();
+    if (this.#bytes >= 2 * batchSize || (batchFull && this.#bytes >= batchSize)) this.reset();
   }
 
-  leave(): void {
+  reset(): void {
     this.#partition = -1;
     this.#bytes = 0;
   }
@@ -54,13 +54,13 @@ export class StickyPartition {
   #weighted(
     candidates: readonly number[],
     queueLength: (partition: number) => number,
-    above: number,
+    weightBase: number,
   ): number {
     let total = 0;
-    for (const candidate of candidates) total += above - queueLength(candidate);
+    for (const candidate of candidates) total += weightBase - queueLength(candidate);
     let point = this.#random.integer(total);
     for (const candidate of candidates) {
-      point -= above - queueLength(candidate);
+      point -= weightBase - queueLength(candidate);
       if (point < 0) return candidate;
     }
     throw new Error('unreachable: the random point exceeds the total weight');

@@ -13,30 +13,30 @@ import type { Clock, Random } from '@moldau/runtime';
 
 import type { KafkaError } from '../../errors/kafka-error.ts';
 import type { ProducerBatch } from '../batch/producer-batch.ts';
-import type { BatchMemory } from '../batch/batch-memory.ts';
+import type { BufferPool } from '../batch/batch-memory.ts';
 import { splitBatch } from '../batch/split-batch.ts';
 import type { PartitionQueue } from '../partition-queue.ts';
 import type { ProducerIdentity } from '../producer-identity.ts';
-import type { ProducerSettings } from '../producer-options.ts';
+import type { ProducerConfig } from '../producer-options.ts';
 import {
-  type BatchAnswer,
+  type BatchResponse,
   type BatchOutcome,
   mayBeStored,
-  verdict,
-  wantsMetadata,
+  classifyProduceError,
+  needsMetadataRefresh,
 } from './produce-answer.ts';
 import { lostError, produceError } from './produce-error.ts';
 import { retryDelay } from './retry-delay.ts';
 import type { SenderCounters } from './sender.ts';
 
-export interface FateParts {
+export interface BatchOutcomeDeps {
   readonly clock: Clock;
   readonly random: Random;
-  readonly settings: ProducerSettings;
+  readonly config: ProducerConfig;
   readonly identity: ProducerIdentity;
-  readonly memory: BatchMemory;
+  readonly pool: BufferPool;
   readonly counters: SenderCounters;
-  stale(reason: string): void;
+  refreshMetadata(reason: string): void;
   leaderMoved(queue: PartitionQueue, leader: number, leaderEpoch: number): void;
   release(batch: ProducerBatch): void;
   /** Seals a closed batch synchronously. */
@@ -44,25 +44,25 @@ export interface FateParts {
 }
 
 /** The result for a batch that is stored at an unknown offset. */
-const SOMEWHERE = { baseOffset: -1, logAppendTime: -1 };
+const UNKNOWN_OFFSET = { baseOffset: -1, logAppendTime: -1 };
 
-export class BatchFates {
-  readonly #parts: FateParts;
+export class BatchOutcomeHandler {
+  readonly #deps: BatchOutcomeDeps;
 
-  constructor(parts: FateParts) {
-    this.#parts = parts;
+  constructor(deps: BatchOutcomeDeps) {
+    this.#deps = deps;
   }
 
-  decide(queue: PartitionQueue, batch: ProducerBatch, outcome: BatchOutcome, broker: number): void {
-    queue.landed(batch);
-    if ('lost' in outcome) this.#lost(queue, batch, outcome.lost, outcome.unsent);
-    else this.#answered(queue, batch, outcome, broker);
+  handle(queue: PartitionQueue, batch: ProducerBatch, outcome: BatchOutcome, broker: number): void {
+    queue.markNotInFlight(batch);
+    if ('lost' in outcome) this.#handleLost(queue, batch, outcome.lost, outcome.unsent);
+    else this.#handleResponse(queue, batch, outcome, broker);
   }
 
   /** Fails the batch permanently. */
-  giveUp(queue: PartitionQueue, batch: ProducerBatch, error: KafkaError, storedPerhaps: boolean): void {
-    this.#tell(queue, batch, error, storedPerhaps);
-    this.#drop(queue, batch, storedPerhaps);
+  fail(queue: PartitionQueue, batch: ProducerBatch, error: KafkaError, possiblyStored: boolean): void {
+    this.#failCallers(queue, batch, error, possiblyStored);
+    this.#drop(queue, batch, possiblyStored);
   }
 
   /**
@@ -70,30 +70,30 @@ export class BatchFates {
    * retried if it may be stored and pending batches depend on its sequence.
    */
   expire(queue: PartitionQueue, batch: ProducerBatch, error: KafkaError): void {
-    const storedPerhaps = batch.perhapsStored;
-    this.#tell(queue, batch, error, storedPerhaps);
-    if (!batch.inFlight && !this.#goesOn(queue, batch)) this.#drop(queue, batch, storedPerhaps);
+    const possiblyStored = batch.possiblyStored;
+    this.#failCallers(queue, batch, error, possiblyStored);
+    if (!batch.inFlight && !this.#mustResend(queue, batch)) this.#drop(queue, batch, possiblyStored);
     // Drop earlier batches that were kept only for this one.
-    for (const before of queue.unacked.toReversed())
-      if (before.settled && !before.inFlight && !this.#goesOn(queue, before))
-        this.#drop(queue, before, before.uncertain);
+    for (const earlier of queue.unacked.toReversed())
+      if (earlier.settled && !earlier.inFlight && !this.#mustResend(queue, earlier))
+        this.#drop(queue, earlier, earlier.uncertain);
   }
 
-  #answered(queue: PartitionQueue, batch: ProducerBatch, answer: BatchAnswer, broker: number): void {
-    const { errorCode } = answer;
+  #handleResponse(queue: PartitionQueue, batch: ProducerBatch, response: BatchResponse, broker: number): void {
+    const { errorCode } = response;
     if (errorCode !== 0) {
       if (mayBeStored(errorCode)) batch.uncertain = true;
-      if (answer.leader >= 0 && answer.leaderEpoch > queue.leaderEpoch)
-        this.#parts.leaderMoved(queue, answer.leader, answer.leaderEpoch);
-      else if (wantsMetadata(errorCode) && !knowsBetter(queue, answer, broker))
-        this.#parts.stale(`${queue.topic}-${queue.partition}: error ${errorCode}`);
+      if (response.leader >= 0 && response.leaderEpoch > queue.leaderEpoch)
+        this.#deps.leaderMoved(queue, response.leader, response.leaderEpoch);
+      else if (needsMetadataRefresh(errorCode) && !isHintApplied(queue, response, broker))
+        this.#deps.refreshMetadata(`${queue.topic}-${queue.partition}: error ${errorCode}`);
     }
-    const { identity } = this.#parts;
+    const { identity } = this.#deps;
     const error = (): KafkaError =>
-      produceError(batch, errorCode, answer.errorMessage, broker, identity.transactional);
-    switch (verdict(errorCode, batch.count)) {
+      produceError(batch, errorCode, response.errorMessage, broker, identity.transactional);
+    switch (classifyProduceError(errorCode, batch.count)) {
       case 'stored':
-        this.#stored(queue, batch, answer);
+        this.#handleStored(queue, batch, response);
         return;
       case 'retry':
         this.#retry(queue, batch, error());
@@ -103,63 +103,63 @@ export class BatchFates {
         return;
       case 'out-of-order':
         if (!identity.sequenced) break;
-        if (!batch.uncertain || !this.#mayBeForgotten(queue, batch, error()))
-          this.#renumber(queue, batch, error(), false);
+        if (!batch.uncertain || !this.#probeIfStored(queue, batch, error()))
+          this.#resequence(queue, batch, error(), false);
         return;
-      case 'forgotten-producer':
+      case 'unknown-producer':
         if (!identity.sequenced) break;
-        this.#renumber(queue, batch, error(), false);
+        this.#resequence(queue, batch, error(), false);
         return;
       case 'old-epoch':
         if (!identity.sequenced || batch.uncertain) break;
-        this.#renumber(queue, batch, error(), true);
+        this.#resequence(queue, batch, error(), true);
         return;
       case 'failed':
         break;
     }
-    this.#refused(queue, batch, answer, error());
+    this.#handleRejected(queue, batch, response, error());
   }
 
-  #stored(
+  #handleStored(
     queue: PartitionQueue,
     batch: ProducerBatch,
-    answer: Pick<BatchAnswer, 'baseOffset' | 'logAppendTime'>,
+    response: Pick<BatchResponse, 'baseOffset' | 'logAppendTime'>,
   ): void {
-    const { counters, identity } = this.#parts;
-    this.#continue(queue, batch, queue.acknowledged(batch));
+    const { counters, identity } = this.#deps;
+    this.#restartIfBroken(queue, batch, queue.acknowledged(batch));
     counters.batches++;
     counters.records += batch.count;
     counters.bytes += batch.size;
     identity.acknowledged(queue.topic, queue.partition);
-    batch.acknowledge(answer.baseOffset, answer.logAppendTime);
-    this.#parts.release(batch);
+    batch.acknowledge(response.baseOffset, response.logAppendTime);
+    this.#deps.release(batch);
   }
 
-  #lost(queue: PartitionQueue, batch: ProducerBatch, error: KafkaError, unsent: boolean): void {
+  #handleLost(queue: PartitionQueue, batch: ProducerBatch, error: KafkaError, unsent: boolean): void {
     if (unsent) batch.attempts--;
     else {
       batch.uncertain = true;
-      batch.bytesLent = true;
+      batch.bufferPinned = true;
     }
-    const told = lostError(batch, error, this.#parts.identity.transactional);
-    if (error.retriable) this.#retry(queue, batch, told);
-    else this.giveUp(queue, batch, told, batch.uncertain);
+    const batchError = lostError(batch, error, this.#deps.identity.transactional);
+    if (error.retriable) this.#retry(queue, batch, batchError);
+    else this.fail(queue, batch, batchError, batch.uncertain);
   }
 
   #retry(queue: PartitionQueue, batch: ProducerBatch, error: KafkaError): void {
-    const { clock, settings, random, counters } = this.#parts;
+    const { clock, config, random, counters } = this.#deps;
     batch.lastError = error;
-    if (batch.settled && !this.#goesOn(queue, batch)) {
+    if (batch.settled && !this.#mustResend(queue, batch)) {
       this.#drop(queue, batch, batch.uncertain);
       return;
     }
     const now = clock.monotonic();
     if (!batch.settled && now >= batch.deadline) {
-      this.giveUp(queue, batch, error, batch.uncertain);
+      this.fail(queue, batch, error, batch.uncertain);
       return;
     }
     counters.retries++;
-    queue.retry(now + retryDelay(queue.failures, settings.retryBackoff, random));
+    queue.retry(now + retryDelay(queue.failures, config.retryBackoff, random));
   }
 
   /**
@@ -167,54 +167,54 @@ export class BatchFates {
    * each producer's last batch. If a later sequence is accepted, this batch is stored. Returns false if there
    * is no sign of that.
    */
-  #mayBeForgotten(queue: PartitionQueue, batch: ProducerBatch, error: KafkaError): boolean {
-    if (queue.hasLater(batch)) {
-      this.#stored(queue, batch, SOMEWHERE);
+  #probeIfStored(queue: PartitionQueue, batch: ProducerBatch, error: KafkaError): boolean {
+    if (queue.hasLaterAck(batch)) {
+      this.#handleStored(queue, batch, UNKNOWN_OFFSET);
       return true;
     }
     if (queue.followsUnacked(batch)) return false;
-    if (queue.inFlight === 0) return queue.passOver(batch);
+    if (queue.inFlight === 0) return queue.probeWithNext(batch);
     this.#retry(queue, batch, error);
     return true;
   }
 
   /** Handles a rejected sequence by retrying or restarting the partition's sequences. */
-  #renumber(queue: PartitionQueue, batch: ProducerBatch, error: KafkaError, anotherId: boolean): void {
+  #resequence(queue: PartitionQueue, batch: ProducerBatch, error: KafkaError, newProducerId: boolean): void {
     if (queue.followsUnacked(batch)) {
       this.#retry(queue, batch, error);
       return;
     }
-    if (!this.#parts.identity.renew(anotherId)) {
-      this.giveUp(queue, batch, error, false);
+    if (!this.#deps.identity.renew(newProducerId)) {
+      this.fail(queue, batch, error, false);
       return;
     }
-    queue.restart(queue.unacked[0]!.place);
+    queue.restart(queue.unacked[0]!.ordinal);
     this.#retry(queue, batch, error);
   }
 
-  #refused(queue: PartitionQueue, batch: ProducerBatch, answer: BatchAnswer, error: KafkaError): void {
-    const blamed = answer.recordErrors;
-    if (blamed.length === 0) {
-      this.giveUp(queue, batch, error, batch.uncertain);
+  #handleRejected(queue: PartitionQueue, batch: ProducerBatch, response: BatchResponse, error: KafkaError): void {
+    const recordErrors = response.recordErrors;
+    if (recordErrors.length === 0) {
+      this.fail(queue, batch, error, batch.uncertain);
       return;
     }
-    const { transactional } = this.#parts.identity;
-    const refusal = (message: string | null, cause?: KafkaError): KafkaError =>
-      produceError(batch, answer.errorCode, message, Number(error.broker ?? -1), transactional, cause);
-    const own = new Map(
-      blamed.map((one) => [one.batchIndex, refusal(one.batchIndexErrorMessage ?? answer.errorMessage)]),
+    const { transactional } = this.#deps.identity;
+    const toError = (message: string | null, cause?: KafkaError): KafkaError =>
+      produceError(batch, response.errorCode, message, Number(error.broker ?? -1), transactional, cause);
+    const errorsByIndex = new Map(
+      recordErrors.map((recordError) => [recordError.batchIndex, toError(recordError.batchIndexErrorMessage ?? response.errorMessage)]),
     );
-    const others = refusal(
+    const others = toError(
       'another record in the same batch was rejected, which fails the whole batch',
-      own.values().next().value,
+      errorsByIndex.values().next().value,
     );
-    if (!batch.settled) this.#parts.counters.failedRecords += batch.count;
-    batch.fail(error, (index) => own.get(index) ?? others);
-    this.giveUp(queue, batch, error, batch.uncertain);
+    if (!batch.settled) this.#deps.counters.failedRecords += batch.count;
+    batch.fail(error, (index) => errorsByIndex.get(index) ?? others);
+    this.fail(queue, batch, error, batch.uncertain);
   }
 
   #split(queue: PartitionQueue, batch: ProducerBatch): void {
-    const { counters, identity, memory } = this.#parts;
+    const { counters, identity, pool } = this.#deps;
     if (batch.settled) {
       this.#drop(queue, batch, batch.uncertain);
       return;
@@ -222,40 +222,40 @@ export class BatchFates {
     counters.splits++;
     queue.batchLimit = Math.ceil(batch.records.end / 2);
     const halves = splitBatch(batch); for (const part of halves) {
-      memory.adopt(part.records.bytes.length);
-      this.#parts.seal(part);
+      pool.charge(part.records.bytes.length);
+      this.#deps.seal(part);
     }
     queue.replace(batch, halves, identity.transactional); batch.replacedBy(halves);
-    this.#parts.release(batch);
+    this.#deps.release(batch);
   }
 
   /** Whether an already failed batch must still be resent. */
-  #goesOn(queue: PartitionQueue, batch: ProducerBatch): boolean {
-    return batch.uncertain && !this.#parts.identity.transactional && queue.leadsOthers(batch);
+  #mustResend(queue: PartitionQueue, batch: ProducerBatch): boolean {
+    return batch.uncertain && !this.#deps.identity.transactional && queue.hasDependents(batch);
   }
 
-  #tell(queue: PartitionQueue, batch: ProducerBatch, error: KafkaError, storedPerhaps: boolean): void {
-    const { counters, identity } = this.#parts;
+  #failCallers(queue: PartitionQueue, batch: ProducerBatch, error: KafkaError, possiblyStored: boolean): void {
+    const { counters, identity } = this.#deps;
     if (!batch.settled) counters.failedRecords += batch.count;
     batch.fail(error);
-    identity.failed(queue.topic, queue.partition, error, storedPerhaps);
+    identity.failed(queue.topic, queue.partition, error, possiblyStored);
   }
 
-  #drop(queue: PartitionQueue, batch: ProducerBatch, storedPerhaps: boolean): void {
-    this.#continue(queue, batch, queue.givenUp(batch, storedPerhaps));
-    this.#parts.release(batch);
+  #drop(queue: PartitionQueue, batch: ProducerBatch, possiblyStored: boolean): void {
+    this.#restartIfBroken(queue, batch, queue.abandon(batch, possiblyStored));
+    this.#deps.release(batch);
   }
 
-  #continue(
+  #restartIfBroken(
     queue: PartitionQueue,
     batch: ProducerBatch,
-    numbers: 'continues' | 'unresolved' | 'broken',
+    sequenceState: 'continues' | 'unresolved' | 'broken',
   ): void {
-    if (numbers === 'broken' && this.#parts.identity.renew(false)) queue.restart(batch.place);
+    if (sequenceState === 'broken' && this.#deps.identity.renew(false)) queue.restart(batch.ordinal);
   }
 }
 
 /** Whether the response's leader hint (KIP-951) is already applied, so that no metadata refresh is needed. */
-function knowsBetter(queue: PartitionQueue, answer: BatchAnswer, broker: number): boolean {
-  return answer.leader >= 0 && answer.leader !== broker && answer.leader === queue.leader;
+function isHintApplied(queue: PartitionQueue, response: BatchResponse, broker: number): boolean {
+  return response.leader >= 0 && response.leader !== broker && response.leader === queue.leader;
 }

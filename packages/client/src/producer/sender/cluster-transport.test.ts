@@ -15,10 +15,10 @@ import {
   type ProduceResponse,
 } from '@moldau/protocol/generated/produce.ts';
 import { batchCodecId } from '@moldau/protocol/records/index.ts';
-import { inOnePiece } from '@moldau/protocol/records/record-pieces.ts';
+import { concatRecords } from '@moldau/protocol/records/record-pieces.ts';
 
 import type { OpenCluster } from '../../cluster/open-cluster.ts';
-import { inEachWorld, type World } from '../../testing/scripted-broker.ts';
+import { forEachSeed, type Simulation } from '../../testing/scripted-broker.ts';
 import {
   INIT_PRODUCER_ID,
   PRODUCE,
@@ -28,26 +28,26 @@ import {
 } from '../../testing/scripted-cluster.ts';
 import { createProducer } from '../producer.ts';
 
-interface Story {
-  readonly world: World;
+interface Scenario {
+  readonly simulation: Simulation;
   readonly cluster: ScriptedCluster;
   readonly partition: ScriptedPartition;
   readonly client: OpenCluster;
 }
 
 /** Runs a test with two brokers. Broker 1 leads the only partition of `t`. */
-function story(
+function scenario(
   name: string,
-  tell: (story: Story) => Promise<void>,
+  notify: (scenario: Scenario) => Promise<void>,
   options: ScriptedClusterOptions = {},
 ): void {
   void it(name, () =>
-    inEachWorld(async (world) => {
-      const cluster = new ScriptedCluster(world, { brokers: 2, ...options });
+    forEachSeed(async (simulation) => {
+      const cluster = new ScriptedCluster(simulation, { brokers: 2, ...options });
       const [partition] = cluster.topic('t', [{ leader: 1, epoch: 3 }]);
       await cluster.listen();
       const client = cluster.client();
-      await tell({ world, cluster, partition: partition!, client });
+      await notify({ simulation, cluster, partition: partition!, client });
       await client.close();
     }),
   );
@@ -69,17 +69,17 @@ function produce(partition: ScriptedPartition, { topicData }: ProduceRequest): P
         name,
         topicId,
         partitionResponses: partitionData.map(({ index, records }) =>
-          newPartitionProduceResponse({ index, ...partition.produce(inOnePiece(records)) }),
+          newPartitionProduceResponse({ index, ...partition.produce(concatRecords(records)) }),
         ),
       }),
     ),
   });
 }
 
-function refuse(
+function errorResponse(
   { topicData }: ProduceRequest,
   errorCode: number,
-  more: Partial<ReturnType<typeof newPartitionProduceResponse>> = {},
+  overrides: Partial<ReturnType<typeof newPartitionProduceResponse>> = {},
 ): ProduceResponse {
   return newProduceResponse({
     responses: topicData.map(({ name, topicId, partitionData }) =>
@@ -87,7 +87,7 @@ function refuse(
         name,
         topicId,
         partitionResponses: partitionData.map(({ index }) =>
-          newPartitionProduceResponse({ index, errorCode, ...more }),
+          newPartitionProduceResponse({ index, errorCode, ...overrides }),
         ),
       }),
     ),
@@ -95,11 +95,11 @@ function refuse(
 }
 
 void describe('lost responses', () => {
-  story('a stored batch is not duplicated', async ({ cluster, partition, client }) => {
+  scenario('a stored batch is not duplicated', async ({ cluster, partition, client }) => {
     let losses = 3;
     cluster.broker(1).on(PRODUCE, (request, _, __, connection) => {
-      const answer = produce(partition, request);
-      if (losses-- <= 0) return answer;
+      const response = produce(partition, request);
+      if (losses-- <= 0) return response;
       connection.destroy();
       return undefined;
     });
@@ -107,7 +107,7 @@ void describe('lost responses', () => {
     assert.deepEqual(partition.values, ['a', 'b', 'c']);
   });
 
-  story('a batch that never arrived is resent', async ({ cluster, partition, client }) => {
+  scenario('a batch that never arrived is resent', async ({ cluster, partition, client }) => {
     let losses = 3;
     cluster.broker(1).on(PRODUCE, (request, _, __, connection) => {
       if (losses-- <= 0) return produce(partition, request);
@@ -118,38 +118,38 @@ void describe('lost responses', () => {
     assert.deepEqual(partition.values, ['a', 'b', 'c']);
   });
 
-  story('a request that exceeds requestTimeout is retried', async ({ cluster, partition, client }) => {
+  scenario('a request that exceeds requestTimeout is retried', async ({ cluster, partition, client }) => {
     // The first connection stores batches but never responds.
-    let silent: unknown;
+    let unresponsive: unknown;
     cluster.broker(1).on(PRODUCE, (request, _, __, connection) => {
-      silent ??= connection;
-      const answer = produce(partition, request);
-      return connection === silent ? undefined : answer;
+      unresponsive ??= connection;
+      const response = produce(partition, request);
+      return connection === unresponsive ? undefined : response;
     });
     assert.deepEqual(await send(client, ['a', 'b'], { requestTimeout: 1_000 }), [0, 1]);
     assert.deepEqual(partition.values, ['a', 'b']);
   });
 
-  story(
+  scenario(
     'a response that omits the partition causes a retry',
     async ({ cluster, partition, client }) => {
-      let silent = 1;
+      let unresponsive = 1;
       cluster
         .broker(1)
-        .on(PRODUCE, (request) => (silent-- > 0 ? newProduceResponse() : produce(partition, request)));
+        .on(PRODUCE, (request) => (unresponsive-- > 0 ? newProduceResponse() : produce(partition, request)));
       assert.deepEqual(await send(client, ['a']), [0]);
       assert.deepEqual(partition.values, ['a']);
     },
   );
 
-  story(
+  scenario(
     'a batch that was never sent is not reported as possibly stored',
-    async ({ world, cluster, partition, client }) => {
+    async ({ simulation, cluster, partition, client }) => {
       const producer = createProducer(client, { deliveryTimeout: 2_000 });
       await producer.send('t', { value: 'a' });
       await cluster.broker(1).stop();
       while (client.status().brokers.some(({ id, connections }) => id === 1 && connections > 0))
-        await world.sleep(10);
+        await simulation.sleep(10);
       await assert.rejects(producer.send('t', { value: 'b' }), (error: Error) => {
         assert.match(
           error.message,
@@ -166,7 +166,7 @@ void describe('lost responses', () => {
     },
   );
 
-  story(
+  scenario(
     'the new leader deduplicates a batch whose response was lost in a failover',
     async ({ cluster, partition, client }) => {
       cluster.broker(1).on(PRODUCE, (request) => {
@@ -187,33 +187,33 @@ void describe('lost responses', () => {
 });
 
 void describe('a leader change', () => {
-  story('follows the leader hint without a metadata refresh', async ({ cluster, partition, client }) => {
+  scenario('follows the leader hint without a metadata refresh', async ({ cluster, partition, client }) => {
     await client.topics(['t']);
-    const metadata = cluster.asked('Metadata').length;
+    const metadata = cluster.requests('Metadata').length;
     partition.leader = 2;
     partition.epoch++;
     cluster.broker(1).on(PRODUCE, (request) => ({
-      ...refuse(request, ErrorCode.NOT_LEADER_OR_FOLLOWER, {
+      ...errorResponse(request, ErrorCode.NOT_LEADER_OR_FOLLOWER, {
         currentLeader: newLeaderIdAndEpoch({ leaderId: 2, leaderEpoch: partition.epoch }),
       }),
       nodeEndpoints: [newNodeEndpoint({ nodeId: 2, host: 'b2', port: 9092 })],
     }));
     assert.deepEqual(await send(client, ['a', 'b']), [0, 1]);
     assert.deepEqual(partition.values, ['a', 'b']);
-    assert.equal(cluster.asked('Metadata').length, metadata, 'no Metadata request was sent');
+    assert.equal(cluster.requests('Metadata').length, metadata, 'no Metadata request was sent');
   });
 
-  story(
+  scenario(
     'ignores a leader hint with an older epoch',
     async ({ cluster, partition, client }) => {
       partition.leader = 2;
       partition.epoch = 9;
       await client.topics(['t']);
-      let refusals = 1;
+      let rejections = 1;
       cluster.broker(2).on(PRODUCE, (request) =>
-        refusals-- > 0
+        rejections-- > 0
           ? {
-              ...refuse(request, ErrorCode.NOT_LEADER_OR_FOLLOWER, {
+              ...errorResponse(request, ErrorCode.NOT_LEADER_OR_FOLLOWER, {
                 currentLeader: newLeaderIdAndEpoch({ leaderId: 1, leaderEpoch: 8 }),
               }),
               nodeEndpoints: [newNodeEndpoint({ nodeId: 1, host: 'b1', port: 9092 })],
@@ -221,21 +221,21 @@ void describe('a leader change', () => {
           : produce(partition, request),
       );
       assert.deepEqual(await send(client, ['a']), [0]);
-      assert.equal(cluster.broker(1).asked.filter((api) => api === 'Produce').length, 0);
+      assert.equal(cluster.broker(1).requestedApis.filter((api) => api === 'Produce').length, 0);
     },
   );
 });
 
 void describe('Produce version', () => {
   for (const highest of [3, 5, 7, 8, 9, 11, 12, 13]) {
-    story(
+    scenario(
       `${highest}: ${highest < 13 ? 'topics by name' : 'topics by id'}`,
       async ({ cluster, partition, client }) => {
         assert.deepEqual(await send(client, ['a', 'b'], { compression: 'lz4' }), [0, 1]);
         assert.deepEqual(partition.values, ['a', 'b']);
-        const [asked] = cluster.asked('Produce');
-        const [topic] = (asked!.message as ProduceRequest).topicData;
-        assert.equal(asked!.version, highest);
+        const [requested] = cluster.requests('Produce');
+        const [topic] = (requested!.message as ProduceRequest).topicData;
+        assert.equal(requested!.version, highest);
         assert.equal(topic!.name, highest < 13 ? 't' : '');
         assert.equal(isZeroUuid(topic!.topicId), highest < 13);
       },
@@ -243,17 +243,17 @@ void describe('Produce version', () => {
     );
   }
 
-  story(
+  scenario(
     'falls back to topic names if a topic has no id',
     async ({ cluster, partition, client }) => {
       assert.deepEqual(await send(client, ['a']), [0]);
-      assert.equal(cluster.asked('Produce')[0]!.version, 12);
+      assert.equal(cluster.requests('Produce')[0]!.version, 12);
       assert.deepEqual(partition.values, ['a']);
     },
     { release: { 0: 13, 1: 12, 2: 6, 3: 9, 10: 3, 18: 3, 22: 4 } },
   );
 
-  story(
+  scenario(
     'rejects zstd with UNSUPPORTED_BY_BROKER on an old broker',
     async ({ partition, client }) => {
       await assert.rejects(send(client, ['a'], { compression: 'zstd' }), { code: 'UNSUPPORTED_BY_BROKER' });
@@ -264,20 +264,20 @@ void describe('Produce version', () => {
 });
 
 void describe('the identity of an idempotent producer', () => {
-  story('is requested until a broker provides it', async ({ cluster, partition, client }) => {
-    let refusals = 3;
+  scenario('is requested until a broker provides it', async ({ cluster, partition, client }) => {
+    let rejections = 3;
     for (const broker of cluster.brokers)
       broker.on(INIT_PRODUCER_ID, () =>
-        refusals-- > 0
+        rejections-- > 0
           ? newInitProducerIdResponse({ errorCode: ErrorCode.COORDINATOR_LOAD_IN_PROGRESS })
           : newInitProducerIdResponse({ producerId: 7, producerEpoch: 0 }),
       );
     assert.deepEqual(await send(client, ['a']), [0]);
-    assert.equal(cluster.asked('InitProducerId').length, 4);
+    assert.equal(cluster.requests('InitProducerId').length, 4);
     assert.deepEqual(partition.values, ['a']);
   });
 
-  story(
+  scenario(
     'fails send() with a hint if it is not authorized',
     async ({ cluster, partition, client }) => {
       for (const broker of cluster.brokers)
@@ -294,7 +294,7 @@ void describe('the identity of an idempotent producer', () => {
     },
   );
 
-  story(
+  scenario(
     'bumps the epoch and resends after UNKNOWN_PRODUCER_ID',
     async ({ cluster, partition, client }) => {
       const producer = createProducer(client, {});
@@ -302,25 +302,25 @@ void describe('the identity of an idempotent producer', () => {
       let forgotten = 1;
       const epochs: string[] = [];
       cluster.broker(1).on(PRODUCE, (request) => {
-        const batch = inOnePiece(request.topicData[0]!.partitionData[0]!.records);
+        const batch = concatRecords(request.topicData[0]!.partitionData[0]!.records);
         epochs.push(`${Buffer.from(batch).readInt16BE(51)}/${Buffer.from(batch).readInt32BE(53)}`);
-        return forgotten-- > 0 ? refuse(request, ErrorCode.UNKNOWN_PRODUCER_ID) : produce(partition, request);
+        return forgotten-- > 0 ? errorResponse(request, ErrorCode.UNKNOWN_PRODUCER_ID) : produce(partition, request);
       });
       assert.deepEqual((await producer.send('t', { value: 'b' })).offset, 1);
       assert.deepEqual(epochs, ['0/1', '1/0']);
-      assert.equal(cluster.asked('InitProducerId').length, 1, 'the epoch is bumped locally');
+      assert.equal(cluster.requests('InitProducerId').length, 1, 'the epoch is bumped locally');
       await producer.close();
     },
   );
 });
 
 void describe('a batch that is too large', () => {
-  story('is split into parts with the same compression', async ({ cluster, partition, client }) => {
+  scenario('is split into parts with the same compression', async ({ cluster, partition, client }) => {
     const limit = 150;
     const codecs: number[] = [];
     cluster.broker(1).on(PRODUCE, (request) => {
-      const batch = inOnePiece(request.topicData[0]!.partitionData[0]!.records);
-      if (batch.length > limit) return refuse(request, ErrorCode.MESSAGE_TOO_LARGE);
+      const batch = concatRecords(request.topicData[0]!.partitionData[0]!.records);
+      if (batch.length > limit) return errorResponse(request, ErrorCode.MESSAGE_TOO_LARGE);
       codecs.push(batchCodecId(batch, 0));
       return produce(partition, request);
     });
@@ -337,17 +337,17 @@ void describe('a batch that is too large', () => {
     assert.ok(codecs.every((codec) => codec !== 0));
   });
 
-  story('fails only the oversized record', async ({ cluster, partition, client }) => {
+  scenario('fails only the oversized record', async ({ cluster, partition, client }) => {
     cluster.broker(1).on(PRODUCE, (request) => {
-      const batch = inOnePiece(request.topicData[0]!.partitionData[0]!.records);
-      return batch.length > 500 ? refuse(request, ErrorCode.MESSAGE_TOO_LARGE) : produce(partition, request);
+      const batch = concatRecords(request.topicData[0]!.partitionData[0]!.records);
+      return batch.length > 500 ? errorResponse(request, ErrorCode.MESSAGE_TOO_LARGE) : produce(partition, request);
     });
     const producer = createProducer(client, { linger: 50 });
     const outcomes = await Promise.allSettled(
       ['a', 'b', 'x'.repeat(1_000), 'c', 'd'].map((value) => producer.send('t', { value })),
     );
     assert.deepEqual(
-      outcomes.map((one) => (one.status === 'fulfilled' ? 'stored' : (one.reason as { code: string }).code)),
+      outcomes.map((item) => (item.status === 'fulfilled' ? 'stored' : (item.reason as { code: string }).code)),
       ['stored', 'stored', 'MESSAGE_TOO_LARGE', 'stored', 'stored'],
     );
     assert.deepEqual(partition.values.toSorted(), ['a', 'b', 'c', 'd']);

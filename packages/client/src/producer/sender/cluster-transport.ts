@@ -16,19 +16,19 @@ import {
   type TopicProduceData,
 } from '@moldau/protocol/generated/produce.ts';
 
-import type { BrokerAnswer, Cluster } from '../../cluster/cluster.ts';
+import type { BrokerResponse, Cluster } from '../../cluster/cluster.ts';
 import { clientError, KafkaError } from '../../errors/kafka-error.ts';
 import type { ProducerIdentity } from '../producer-identity.ts';
-import type { ProducerSettings } from '../producer-options.ts';
+import type { ProducerConfig } from '../producer-options.ts';
 import type { BatchOutcome } from './produce-answer.ts';
-import type { ProduceTransport, Sending } from './sender.ts';
+import type { ProduceTransport, OutgoingBatch } from './sender.ts';
 
 /** The first version that identifies topics by id. */
-const TOPIC_IDS_FROM = 13;
+const TOPIC_IDS_VERSION = 13;
 /** The first version that supports zstd. */
-const ZSTD_FROM = 7;
+const ZSTD_VERSION = 7;
 const API = { request: produceRequest, response: produceResponse };
-const STORED_SOMEWHERE: BatchOutcome = {
+const STORED_WITHOUT_OFFSET: BatchOutcome = {
   errorCode: 0,
   baseOffset: -1,
   logAppendTime: -1,
@@ -40,21 +40,21 @@ const STORED_SOMEWHERE: BatchOutcome = {
 
 export class ClusterTransport implements ProduceTransport {
   /** Receives the outcomes. Set once by the producer. */
-  answered: (broker: number, sendings: readonly Sending[], outcomes: readonly BatchOutcome[]) => void =
+  onResponse: (broker: number, outgoing: readonly OutgoingBatch[], outcomes: readonly BatchOutcome[]) => void =
     () => {};
   readonly #cluster: Cluster;
-  readonly #settings: ProducerSettings;
+  readonly #config: ProducerConfig;
   readonly #identity: ProducerIdentity;
 
-  constructor(cluster: Cluster, settings: ProducerSettings, identity: ProducerIdentity) {
+  constructor(cluster: Cluster, config: ProducerConfig, identity: ProducerIdentity) {
     this.#cluster = cluster;
-    this.#settings = settings;
+    this.#config = config;
     this.#identity = identity;
   }
 
-  send(broker: number, sendings: readonly Sending[]): void {
-    const topics = this.#topicData(sendings);
-    const { acks, requestTimeout } = this.#settings;
+  send(broker: number, outgoing: readonly OutgoingBatch[]): void {
+    const topics = this.#topicData(outgoing);
+    const { acks, requestTimeout } = this.#config;
     const request: ProduceRequest = newProduceRequest({
       transactionalId: this.#identity.transactionalId,
       acks,
@@ -64,44 +64,44 @@ export class ClusterTransport implements ProduceTransport {
     const withoutId = topics.some((topic) => isZeroUuid(topic.topicId));
     const limit = Math.min(
       this.#identity.maxProduceVersion ?? Infinity,
-      withoutId ? TOPIC_IDS_FROM - 1 : Infinity,
+      withoutId ? TOPIC_IDS_VERSION - 1 : Infinity,
     );
-    if (acks === 0) for (const { batch } of sendings) batch.bytesLent = true;
+    if (acks === 0) for (const { batch } of outgoing) batch.bufferPinned = true;
     let unsent = true;
-    const leaving = (): ProduceRequest => {
+    const buildRequest = (): ProduceRequest => {
       // A batch failed while the request waited for a connection. The others are retried.
-      if (sendings.some(({ batch }) => batch.settled && !batch.uncertain)) throw givenUp();
+      if (outgoing.some(({ batch }) => batch.settled && !batch.uncertain)) throw expiredBeforeSendError();
       unsent = false;
-      for (const { batch } of sendings) batch.left = true;
+      for (const { batch } of outgoing) batch.written = true;
       return request;
     };
     this.#cluster
-      .request(broker, API, leaving, {
+      .request(broker, API, buildRequest, {
         timeout: requestTimeout,
         noResponse: acks === 0,
         // Without responses, a write timeout is the only sign that the broker has stopped reading.
-        endsConnection: acks === 0,
+        disconnectOnTimeout: acks === 0,
         ...(limit === Infinity ? {} : { maxVersion: limit }),
-        ...(this.#settings.codec === 'zstd' ? { minVersion: ZSTD_FROM } : {}),
+        ...(this.#config.codec === 'zstd' ? { minVersion: ZSTD_VERSION } : {}),
       })
       .then(
-        (answer) => this.answered(broker, sendings, this.#outcomes(answer, topics, sendings)),
+        (response) => this.onResponse(broker, outgoing, this.#outcomes(response, topics, outgoing)),
         (error: unknown) => {
           const lost = asKafkaError(error);
           const outcome: BatchOutcome = { lost, unsent };
-          this.answered(
+          this.onResponse(
             broker,
-            sendings,
-            sendings.map(() => outcome),
+            outgoing,
+            outgoing.map(() => outcome),
           );
         },
       );
   }
 
   /** Groups the batches by topic. */
-  #topicData(sendings: readonly Sending[]): TopicProduceData[] {
+  #topicData(outgoing: readonly OutgoingBatch[]): TopicProduceData[] {
     const topics = new Map<string, TopicProduceData>();
-    for (const { queue, batch } of sendings) {
+    for (const { queue, batch } of outgoing) {
       const name = queue.topic;
       let topic = topics.get(name);
       if (topic === undefined) {
@@ -114,20 +114,20 @@ export class ClusterTransport implements ProduceTransport {
   }
 
   #outcomes(
-    answer: BrokerAnswer<ProduceResponse> | undefined,
+    response: BrokerResponse<ProduceResponse> | undefined,
     topics: readonly TopicProduceData[],
-    sendings: readonly Sending[],
+    outgoing: readonly OutgoingBatch[],
   ): BatchOutcome[] {
-    if (answer?.message === undefined) return sendings.map(() => STORED_SOMEWHERE);
-    const byTopic = partitionsByTopic(answer.message, topics, answer.version); this.#learnEndpoints(answer.message, byTopic);
-    return sendings.map(({ queue: { topic, partition } }) => {
+    if (response?.message === undefined) return outgoing.map(() => STORED_WITHOUT_OFFSET);
+    const byTopic = indexResponses(response.message, topics, response.version); this.#applyLeaderHints(response.message, byTopic);
+    return outgoing.map(({ queue: { topic, partition } }) => {
       const found = byTopic.get(topic)?.get(partition);
-      if (found !== undefined) return outcomeOf(found);
+      if (found !== undefined) return toOutcome(found);
       return {
         lost: clientError('PROTOCOL_ERROR', 'the response omits the partition', {
           topic,
           partition,
-          broker: String(answer.broker),
+          broker: String(response.broker),
           retriable: true,
         }),
         unsent: false,
@@ -136,11 +136,11 @@ export class ClusterTransport implements ProduceTransport {
   }
 
   /** Applies the leader hints and endpoints in the response (KIP-951). */
-  #learnEndpoints({ nodeEndpoints }: ProduceResponse, byTopic: AnsweredTopics): void { for (const [topic, partitions] of byTopic) {
+  #applyLeaderHints({ nodeEndpoints }: ProduceResponse, byTopic: ResponsesByTopic): void { for (const [topic, partitions] of byTopic) {
       for (const { index, errorCode, currentLeader } of partitions.values()) {
         if (errorCode === 0 || currentLeader.leaderId < 0) continue;
-        const endpoint = nodeEndpoints.find((one) => one.nodeId === currentLeader.leaderId);
-        this.#cluster.leaderMoved(
+        const endpoint = nodeEndpoints.find((item) => item.nodeId === currentLeader.leaderId);
+        this.#cluster.updateLeader(
           topic,
           index,
           currentLeader.leaderId,
@@ -154,36 +154,36 @@ export class ClusterTransport implements ProduceTransport {
   }
 }
 
-function givenUp(): KafkaError {
+function expiredBeforeSendError(): KafkaError {
   return clientError('TIMED_OUT', 'another batch in the request expired before it could be sent', {
     retriable: true,
   });
 }
 
-type AnsweredTopics = ReadonlyMap<string, ReadonlyMap<number, PartitionProduceResponse>>;
+type ResponsesByTopic = ReadonlyMap<string, ReadonlyMap<number, PartitionProduceResponse>>;
 
 /** Indexes the response by topic name and partition. For duplicates, the first entry wins. */
-function partitionsByTopic(
+function indexResponses(
   { responses }: ProduceResponse,
-  asked: readonly TopicProduceData[],
+  requested: readonly TopicProduceData[],
   version: number,
-): AnsweredTopics {
-  const withIds = version >= TOPIC_IDS_FROM;
-  const names = withIds && asked.length > 1 ? new Map<string, string>() : undefined;
-  if (names !== undefined) for (const { topicId, name } of asked) names.set(uuidToString(topicId), name);
+): ResponsesByTopic {
+  const withIds = version >= TOPIC_IDS_VERSION;
+  const names = withIds && requested.length > 1 ? new Map<string, string>() : undefined;
+  if (names !== undefined) for (const { topicId, name } of requested) names.set(uuidToString(topicId), name);
   const topics = new Map<string, Map<number, PartitionProduceResponse>>();
   for (const { name, topicId, partitionResponses } of responses) {
-    const topic = withIds ? nameOf(topicId, names, asked) : name;
+    const topic = withIds ? resolveTopicName(topicId, names, requested) : name;
     if (topic === undefined) continue;
     const partitions = topics.get(topic) ?? new Map<number, PartitionProduceResponse>();
-    for (const one of partitionResponses) if (!partitions.has(one.index)) partitions.set(one.index, one);
+    for (const item of partitionResponses) if (!partitions.has(item.index)) partitions.set(item.index, item);
     topics.set(topic, partitions);
   }
   return topics;
 }
 
 /** Resolves a topic id. Single-topic requests, the common case, avoid the map. */
-function nameOf(
+function resolveTopicName(
   id: Uint8Array,
   names: ReadonlyMap<string, string> | undefined,
   [only]: readonly TopicProduceData[],
@@ -192,7 +192,7 @@ function nameOf(
   return only !== undefined && uuidEquals(id, only.topicId) ? only.name : undefined;
 }
 
-function outcomeOf(response: PartitionProduceResponse): BatchOutcome {
+function toOutcome(response: PartitionProduceResponse): BatchOutcome {
   return {
     errorCode: response.errorCode,
     baseOffset: response.baseOffset,

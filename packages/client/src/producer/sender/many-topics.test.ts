@@ -8,14 +8,14 @@ import { newPartitionProduceResponse, newTopicProduceResponse } from '@moldau/pr
 
 import type { Cluster } from '../../cluster/cluster.ts';
 import { noIdentity } from '../identity/no-identity.ts';
-import { producerSettings } from '../producer-options.ts';
+import { resolveProducerConfig } from '../producer-options.ts';
 import { ClusterTransport } from './cluster-transport.ts';
 import type { BatchOutcome } from './produce-answer.ts';
-import type { Sending } from './sender.ts';
+import type { OutgoingBatch } from './sender.ts';
 
 void it('accesses each topic a constant number of times', async () => {
   const count = 1_000;
-  let looks = 0;
+  let accesses = 0;
   const image = {
     topics: new Map(
       Array.from({ length: count }, (_, index) => {
@@ -51,24 +51,24 @@ void it('accesses each topic a constant number of times', async () => {
       });
     },
   } as unknown as Cluster;
-  const transport = new ClusterTransport(cluster, producerSettings({}, cluster), noIdentity());
-  const sendings = Array.from({ length: 2 * count }, (_, index) => ({
+  const transport = new ClusterTransport(cluster, resolveProducerConfig({}, cluster), noIdentity());
+  const outgoing = Array.from({ length: 2 * count }, (_, index) => ({
     queue: {
       get topic() {
-        looks++;
+        accesses++;
         return `t${index >> 1}`;
       },
       partition: index & 1,
     },
     batch: { payload: new Uint8Array(1) },
-  })) as unknown as Sending[];
+  })) as unknown as OutgoingBatch[];
   const outcomes = await new Promise<readonly BatchOutcome[]>((resolve) => {
-    transport.answered = (_broker, _sendings, told) => resolve(told);
-    transport.send(1, sendings);
+    transport.onResponse = (_broker, _sendings, results) => resolve(results);
+    transport.send(1, outgoing);
   });
   assert.deepEqual(
     outcomes.map((outcome) => 'baseOffset' in outcome && outcome.baseOffset),
-    sendings.map((_, index) => ((index >> 1) + 1) * 10 + (index & 1)),
+    outgoing.map((_, index) => ((index >> 1) + 1) * 10 + (index & 1)),
   );
-  assert.ok(looks <= 6 * count, `${looks} accesses`);
+  assert.ok(accesses <= 6 * count, `${accesses} accesses`);
 });

@@ -29,12 +29,12 @@ import type { Clock } from '@moldau/runtime';
 
 import { clientError } from '../../errors/kafka-error.ts';
 import type { BatchOutcome } from './produce-answer.ts';
-import type { ProduceTransport, Sender, Sending } from './sender.ts';
+import type { ProduceTransport, Sender, OutgoingBatch } from './sender.ts';
 
 export type Fault =
   | { readonly kind: 'fine' | 'unsent' | 'lost-before' | 'lost-after' }
-  | { readonly kind: 'lost-late'; readonly behind?: number }
-  | { readonly kind: 'refused'; readonly errorCode: number };
+  | { readonly kind: 'lost-late'; readonly after?: number }
+  | { readonly kind: 'rejected'; readonly errorCode: number };
 
 const REMEMBERED = 5;
 const OUT_OF_ORDER = 45;
@@ -61,9 +61,9 @@ export class ModelPartition {
     assert.equal(batchCrc(bytes, 0), batchComputedCrc(bytes, 0), 'the batch arrives intact');
     const sequence = batchBaseSequence(bytes, 0);
     if (sequence >= 0) {
-      const seen = this.#check(bytes, sequence);
-      if (typeof seen === 'object') return seen;
-      if (seen !== 0) return { errorCode: seen, baseOffset: -1 };
+      const checked = this.#check(bytes, sequence);
+      if (typeof checked === 'object') return checked;
+      if (checked !== 0) return { errorCode: checked, baseOffset: -1 };
     }
     const baseOffset = this.log.length;
     const cursor = openBatch(bytes);
@@ -88,8 +88,8 @@ export class ModelPartition {
       this.#producers.set(id, { epoch, next: 0, last: [] });
       return 0;
     }
-    const seen = state.last.find((one) => one.sequence === sequence);
-    if (seen !== undefined) return { errorCode: 0, baseOffset: seen.offset };
+    const observed = state.last.find((item) => item.sequence === sequence);
+    if (observed !== undefined) return { errorCode: 0, baseOffset: observed.offset };
     return sequence === state.next ? 0 : OUT_OF_ORDER;
   }
 }
@@ -106,7 +106,7 @@ export class ModelBrokers implements ProduceTransport {
   /** When each broker's last request is processed. This keeps requests in order. */
   readonly #busyUntil = new Map<number, number>();
   /** Requests still pending on broken connections, by broker. */
-  readonly #late = new Map<number, { behind: number; readonly process: () => void }[]>();
+  readonly #delayed = new Map<number, { after: number; readonly process: () => void }[]>();
 
   constructor(clock: Clock, delay: () => number, fault: () => Fault) {
     this.#clock = clock;
@@ -126,70 +126,70 @@ export class ModelBrokers implements ProduceTransport {
    * dropped.
    */
   crash(): void {
-    for (const late of this.#late.values()) late.length = 0;
+    for (const delayed of this.#delayed.values()) delayed.length = 0;
     for (const partition of this.partitions.values()) partition.forget();
   }
 
-  send(broker: number, sendings: readonly Sending[]): void {
+  send(broker: number, outgoing: readonly OutgoingBatch[]): void {
     const now = this.#clock.monotonic();
-    this.requests.push({ broker, batches: sendings.length, at: now });
+    this.requests.push({ broker, batches: outgoing.length, at: now });
     const at = Math.max(now + this.#delay(), this.#busyUntil.get(broker) ?? 0);
     this.#busyUntil.set(broker, at);
     const fault = this.#fault();
-    const sent = sendings.map(({ queue, batch }) => ({ queue, bytes: batch.payload! }));
-    for (const { batch } of sendings) batch.left = fault.kind !== 'unsent';
+    const sent = outgoing.map(({ queue, batch }) => ({ queue, bytes: batch.payload! }));
+    for (const { batch } of outgoing) batch.written = fault.kind !== 'unsent';
     const process = (): BatchOutcome[] =>
       sent.map(({ queue, bytes }) =>
-        answer(
+        toOutcome(
           this.leaders[queue.partition] === broker
             ? this.partition(queue.topic, queue.partition).append(bytes)
             : { errorCode: NOT_LEADER, baseOffset: -1 },
         ),
       );
     this.#clock.setTimer(at - now, () => {
-      this.#processLate(broker);
-      if (fault.kind === 'fine') this.sender.answered(broker, sendings, process());
-      else if (fault.kind === 'refused') {
-        const outcome = answer({ errorCode: fault.errorCode, baseOffset: -1 });
-        this.sender.answered(
+      this.#processDelayed(broker);
+      if (fault.kind === 'fine') this.sender.handleResponse(broker, outgoing, process());
+      else if (fault.kind === 'rejected') {
+        const outcome = toOutcome({ errorCode: fault.errorCode, baseOffset: -1 });
+        this.sender.handleResponse(
           broker,
-          sendings,
-          sendings.map(() => outcome),
+          outgoing,
+          outgoing.map(() => outcome),
         );
       } else {
         if (fault.kind === 'lost-after') process();
-        if (fault.kind === 'lost-late') this.#later(broker, fault.behind ?? 0, process);
+        if (fault.kind === 'lost-late') this.#addDelayed(broker, fault.after ?? 0, process);
         const lost = clientError('CONNECTION_FAILED', 'the connection broke', { retriable: true });
-        this.sender.answered(
+        this.sender.handleResponse(
           broker,
-          sendings,
-          sendings.map(() => ({ lost, unsent: fault.kind === 'unsent' })),
+          outgoing,
+          outgoing.map(() => ({ lost, unsent: fault.kind === 'unsent' })),
         );
       }
     });
   }
 
-  #later(broker: number, behind: number, process: () => void): void {
-    const late = this.#late.get(broker) ?? [];
-    late.push({ behind, process });
-    this.#late.set(broker, late);
-    this.#clock.setTimer(this.#delay(), () => this.#processLate(broker));
+  #addDelayed(broker: number, after: number, process: () => void): void {
+    const delayed = this.#delayed.get(broker) ?? [];
+    delayed.push({ after, process });
+    this.#delayed.set(broker, delayed);
+    this.#clock.setTimer(this.#delay(), () => this.#processDelayed(broker));
   }
 
   /** Processes all delayed requests now. */
-  processAllLate(): void {
-    for (const late of this.#late.values()) for (const { process } of late.splice(0)) process();
+  processAllDelayed(): void {
+    for (const delayed of this.#delayed.values()) for (const { process } of delayed.splice(0)) process();
   }
 
   /** Processes the delayed requests that are due. */
-  #processLate(broker: number): void {
-    const late = this.#late.get(broker) ?? [];
-    while (late.length > 0 && late[0]!.behind <= 0) late.shift()!.process();
-    for (const one of late) one.behind--;
+  #processDelayed(broker: number): void {
+    const delayed = this.#delayed.get(broker) ?? [];
+    while (delayed.length > 0 && delayed[0]!.after <= 0) delayed.shift()!.process();
+    for (const item of delayed) item.after--;
   }
 }
 
-function answer({ errorCode, baseOffset }: { errorCode: number; baseOffset: number }): BatchOutcome {
+function toOutcome({ errorCode, baseOffset }: { errorCode: number; baseOffset: number }): BatchOutcome {
   return {
     errorCode,
     baseOffset,

@@ -13,7 +13,7 @@ import { ErrorCode, isRetriable, refreshesMetadata } from '@moldau/protocol';
 import type { KafkaError } from '../../errors/kafka-error.ts';
 
 /** The broker's response for one batch. */
-export interface BatchAnswer {
+export interface BatchResponse {
   readonly errorCode: number;
   readonly baseOffset: number;
   /** The append time, or -1 if the records keep their timestamps. */
@@ -30,18 +30,18 @@ export interface BatchAnswer {
 }
 
 /** A response, or the error that prevented one. `unsent` means that the request was never written. */
-export type BatchOutcome = BatchAnswer | { readonly lost: KafkaError; readonly unsent: boolean };
+export type BatchOutcome = BatchResponse | { readonly lost: KafkaError; readonly unsent: boolean };
 
-export type Verdict =
+export type ProduceResultKind =
   | 'stored'
   | 'retry'
   | 'split'
   | 'out-of-order'
-  | 'forgotten-producer'
+  | 'unknown-producer'
   | 'old-epoch'
   | 'failed';
 
-export function verdict(errorCode: number, records: number): Verdict {
+export function classifyProduceError(errorCode: number, records: number): ProduceResultKind {
   switch (errorCode) {
     case ErrorCode.NONE:
     case ErrorCode.DUPLICATE_SEQUENCE_NUMBER:
@@ -51,7 +51,7 @@ export function verdict(errorCode: number, records: number): Verdict {
     case ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER:
       return 'out-of-order';
     case ErrorCode.UNKNOWN_PRODUCER_ID:
-      return 'forgotten-producer';
+      return 'unknown-producer';
     case ErrorCode.INVALID_PRODUCER_EPOCH:
       return 'old-epoch';
     default:
@@ -69,6 +69,6 @@ export function mayBeStored(errorCode: number): boolean {
 }
 
 /** Whether this error indicates stale metadata. */
-export function wantsMetadata(errorCode: number): boolean {
+export function needsMetadataRefresh(errorCode: number): boolean {
   return refreshesMetadata(errorCode);
 }

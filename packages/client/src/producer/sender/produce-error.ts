@@ -80,12 +80,12 @@ export function expiredError(
   transactional: boolean,
 ): KafkaError {
   const { lastError: last, count } = batch;
-  const attempts = batch.attempts - (batch.inFlight && !batch.left ? 1 : 0);
-  const stored = batch.perhapsStored ? '; the broker may have stored them' : '';
+  const attempts = batch.attempts - (batch.inFlight && !batch.written ? 1 : 0);
+  const stored = batch.possiblyStored ? '; the broker may have stored them' : '';
   return clientError(
     'TIMED_OUT',
     `${count} ${count === 1 ? 'record' : 'records'} not acknowledged within deliveryTimeout (${deliveryTimeout} ms), after ${attempts} ${attempts === 1 ? 'attempt' : 'attempts'}` +
-      `${last === undefined ? '' : `; the last error was ${last.code}${wordsOf(last)}`}${stored}`,
+      `${last === undefined ? '' : `; the last error was ${last.code}${connectionDetails(last)}`}${stored}`,
     {
       topic: batch.topic,
       partition: batch.partition,
@@ -100,7 +100,7 @@ export function expiredError(
 }
 
 /** Returns the details of a connection error, because its code does not name the host. */
-function wordsOf(last: KafkaError): string {
+function connectionDetails(last: KafkaError): string {
   const { cause } = last;
   return last.code === 'CONNECTION_FAILED'
     ? `: ${withoutHint(cause instanceof KafkaError ? cause : last)}`
@@ -108,10 +108,10 @@ function wordsOf(last: KafkaError): string {
 }
 
 /** Creates the error for a batch that was pending when the producer closed. */
-export function closedBatchError(batch: ProducerBatch, why: string): KafkaError {
+export function closedBatchError(batch: ProducerBatch, reason: string): KafkaError {
   const { topic, partition, lastError: cause } = batch;
-  const fate = batch.perhapsStored ? 'the broker may have stored it' : 'it was not stored';
-  return clientError('CLOSED', `${why}; ${fate}`, { topic, partition, fatal: true, cause });
+  const outcome = batch.possiblyStored ? 'the broker may have stored it' : 'it was not stored';
+  return clientError('CLOSED', `${reason}; ${outcome}`, { topic, partition, fatal: true, cause });
 }
 
 /** Adds the batch's topic and partition to a request error, and makes it abortable in a transaction. */

@@ -7,10 +7,10 @@ import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
 import type { TopicInfo } from '../../cluster/cluster.ts';
 import type { KafkaError } from '../../errors/kafka-error.ts';
 import type { StoredRecord } from '../../record.ts';
-import { Accumulator } from '../accumulator.ts';
-import { BatchMemory } from '../batch/batch-memory.ts';
+import { RecordAccumulator } from '../accumulator.ts';
+import { BufferPool } from '../batch/batch-memory.ts';
 import type { IdAndEpoch, ProducerIdentity } from '../producer-identity.ts';
-import { type ProducerOptions, producerSettings } from '../producer-options.ts';
+import { type ProducerOptions, resolveProducerConfig } from '../producer-options.ts';
 import { ProducerTopic } from '../producer-topic.ts';
 import { type Fault, ModelBrokers } from './model-broker.ts';
 import { Sender } from './sender.ts';
@@ -30,27 +30,27 @@ export class TestIdentity implements ProducerIdentity {
   }
   acknowledged(): void {}
   failed(): void {}
-  renew(anotherId: boolean): boolean {
+  renew(newProducerId: boolean): boolean {
     const { producerId, producerEpoch } = this.current!;
-    this.current = anotherId
+    this.current = newProducerId
       ? { producerId: producerId + 1, producerEpoch: 0 }
       : { producerId, producerEpoch: producerEpoch + 1 };
     return true;
   }
-  refusal(): undefined {
+  sendError(): undefined {
     return undefined;
   }
 }
 
-export interface Fate {
+export interface SendResult {
   readonly value: number;
   readonly partition: number;
   stored?: StoredRecord;
   error?: KafkaError;
-  times: number;
+  notifications: number;
 }
 
-export interface UnderTestOptions extends ProducerOptions {
+export interface SenderFixtureOptions extends ProducerOptions {
   readonly partitions?: number;
   readonly brokers?: number;
   readonly delay?: () => number;
@@ -58,50 +58,50 @@ export interface UnderTestOptions extends ProducerOptions {
   readonly random?: Random;
 }
 
-export class SenderUnderTest {
+export class SenderFixture {
   readonly clock = new SimulatedClock();
   readonly brokers: ModelBrokers;
   readonly sender: Sender;
   readonly topic: ProducerTopic;
-  readonly memory: BatchMemory;
-  readonly fates: Fate[] = [];
-  readonly stale: string[] = [];
-  short = false;
-  readonly #accumulator: Accumulator;
+  readonly memory: BufferPool;
+  readonly results: SendResult[] = [];
+  readonly refreshReasons: string[] = [];
+  memoryShort = false;
+  readonly #accumulator: RecordAccumulator;
 
-  constructor(options: UnderTestOptions = {}) {
+  constructor(options: SenderFixtureOptions = {}) {
     const { partitions = 1, brokers = 1, delay, fault, random = new SeededRandom(1), ...producer } = options;
-    const settings = producerSettings(producer, {
+    const config = resolveProducerConfig(producer, {
       requestTimeout: 30_000,
       retryBackoff: { initial: 10, max: 100 },
     });
     this.brokers = new ModelBrokers(this.clock, delay ?? (() => 1), fault ?? (() => ({ kind: 'fine' })));
-    this.memory = new BatchMemory(settings.bufferMemory, settings.batchSize);
+    this.memory = new BufferPool(config.bufferMemory, config.batchSize);
     this.sender = new Sender({
       clock: this.clock,
       random,
-      settings,
-      identity: new TestIdentity(settings.idempotent),
+      config,
+      identity: new TestIdentity(config.idempotent),
       transport: this.brokers,
-      memory: this.memory,
+      pool: this.memory,
       events: {
         released: () => {},
-        memoryShort: () => this.short,
-        stale: (reason) => this.stale.push(reason),
+        memoryShort: () => this.memoryShort,
+        refreshMetadata: (reason) => this.refreshReasons.push(reason),
         leaderMoved: (queue, leader, epoch) => this.sender.leaderChanged(queue, leader, epoch),
       },
     });
     this.brokers.sender = this.sender;
     this.topic = new ProducerTopic('t', random);
-    this.lead(
+    this.setLeaders(
       Array.from({ length: partitions }, (_, partition) => partition % brokers),
       0,
     );
-    this.#accumulator = new Accumulator(this.clock, settings, this.memory, this.sender);
+    this.#accumulator = new RecordAccumulator(this.clock, config, this.memory, this.sender);
   }
 
   /** Sets the leader of each partition. */
-  lead(leaders: readonly number[], leaderEpoch: number): void {
+  setLeaders(leaders: readonly number[], leaderEpoch: number): void {
     this.brokers.leaders = leaders;
     const info: TopicInfo = {
       name: 't',
@@ -121,8 +121,8 @@ export class SenderUnderTest {
 
   /** Sends the next number, padded to `padding` bytes. Returns false if no memory is available. */
   send(partition: number, padding = 0): boolean {
-    const fate: Fate = { value: this.fates.length, partition, times: 0 };
-    const text = String(fate.value).padStart(padding, '0');
+    const result: SendResult = { value: this.results.length, partition, notifications: 0 };
+    const text = String(result.value).padStart(padding, '0');
     const batch = this.#accumulator.append(this.topic, {
       key: null,
       value: text,
@@ -133,16 +133,16 @@ export class SenderUnderTest {
       partition,
     });
     if (batch === undefined) return false;
-    this.fates.push(fate);
-    batch.addSender(
+    this.results.push(result);
+    batch.addCallbacks(
       this.clock.now(),
       (stored) => {
-        fate.stored = stored;
-        fate.times++;
+        result.stored = stored;
+        result.notifications++;
       },
       (error) => {
-        fate.error = error;
-        fate.times++;
+        result.error = error;
+        result.notifications++;
       },
     );
     return true;

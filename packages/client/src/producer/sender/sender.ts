@@ -20,25 +20,25 @@
 import type { Clock, Random, Timer } from '@moldau/runtime';
 
 import { clientError, KafkaError } from '../../errors/kafka-error.ts';
-import type { BatchMemory } from '../batch/batch-memory.ts';
+import type { BufferPool } from '../batch/batch-memory.ts';
 import type { ProducerBatch } from '../batch/producer-batch.ts';
 import type { PartitionQueue } from '../partition-queue.ts';
 import type { ProducerIdentity } from '../producer-identity.ts';
-import type { ProducerSettings } from '../producer-options.ts';
-import { BatchFates } from './batch-fates.ts';
+import type { ProducerConfig } from '../producer-options.ts';
+import { BatchOutcomeHandler } from './batch-fates.ts';
 import type { BatchOutcome } from './produce-answer.ts';
 import { closedBatchError, expiredError } from './produce-error.ts';
-import { Sealer } from './sealer.ts';
+import { BatchSealer } from './sealer.ts';
 
 /** One batch in a Produce request. */
-export interface Sending {
+export interface OutgoingBatch {
   readonly queue: PartitionQueue;
   readonly batch: ProducerBatch;
 }
 
 export interface ProduceTransport {
   /** Sends one Produce request, and later calls `Sender.handleResponse` exactly once. */
-  send(broker: number, sendings: readonly Sending[]): void;
+  send(broker: number, outgoing: readonly OutgoingBatch[]): void;
 }
 
 /** The sender's callbacks into the producer. */
@@ -48,7 +48,7 @@ export interface SenderEvents {
   /** Returns whether a record is waiting for memory. */
   memoryShort(): boolean;
   /** Called when metadata is stale. */
-  stale(reason: string): void;
+  refreshMetadata(reason: string): void;
   /** Called for a leader hint (KIP-951). */
   leaderMoved(queue: PartitionQueue, leader: number, leaderEpoch: number): void;
 }
@@ -63,11 +63,11 @@ export interface SenderCounters {
   failedRecords: number;
 }
 
-interface BrokerLane {
+interface NodeState {
   readonly broker: number;
   inFlight: number;
   /** Bytes of batches that became full since the last drain. */
-  full: number;
+  fullBytes: number;
   /** Number of batches being compressed. */
   sealing: number;
   readonly queues: Set<PartitionQueue>;
@@ -77,13 +77,13 @@ const NO_LEADER = -1;
 
 export class Sender {
   readonly #clock: Clock;
-  readonly #settings: ProducerSettings;
+  readonly #config: ProducerConfig;
   readonly #identity: ProducerIdentity;
   readonly #transport: ProduceTransport;
   readonly #events: SenderEvents;
-  readonly #fates: BatchFates;
-  readonly #sealer: Sealer;
-  readonly #lanes = new Map<number, BrokerLane>();
+  readonly #outcomeHandler: BatchOutcomeHandler;
+  readonly #sealer: BatchSealer;
+  readonly #nodes = new Map<number, NodeState>();
   readonly #busy = new Set<PartitionQueue>();
   readonly counters: SenderCounters = {
     requests: 0,
@@ -96,47 +96,47 @@ export class Sender {
   };
   /** Number of pending flushes. While it is above 0, batches do not linger. */
   #flushing = 0;
-  #pumpPlanned = false;
+  #drainScheduled = false;
   #wake: Timer | undefined;
   #wakeAt = Infinity;
   #deadline: Timer | undefined;
   #stopped = false;
 
-  constructor(parts: {
+  constructor(deps: {
     readonly clock: Clock;
     readonly random: Random;
-    readonly settings: ProducerSettings;
+    readonly config: ProducerConfig;
     readonly identity: ProducerIdentity;
     readonly transport: ProduceTransport;
-    readonly memory: BatchMemory;
+    readonly pool: BufferPool;
     readonly events: SenderEvents;
   }) {
-    this.#clock = parts.clock;
-    this.#settings = parts.settings;
-    this.#identity = parts.identity;
-    this.#transport = parts.transport;
-    this.#events = parts.events;
-    this.#fates = new BatchFates({
-      ...parts,
+    this.#clock = deps.clock;
+    this.#config = deps.config;
+    this.#identity = deps.identity;
+    this.#transport = deps.transport;
+    this.#events = deps.events;
+    this.#outcomeHandler = new BatchOutcomeHandler({
+      ...deps,
       counters: this.counters,
-      stale: (reason) => parts.events.stale(reason),
-      leaderMoved: (queue, leader, epoch) => parts.events.leaderMoved(queue, leader, epoch),
+      refreshMetadata: (reason) => deps.events.refreshMetadata(reason),
+      leaderMoved: (queue, leader, epoch) => deps.events.leaderMoved(queue, leader, epoch),
       release: (batch) => this.#release(batch),
-      seal: (batch) => this.#sealer.sealNow(batch),
+      seal: (batch) => this.#sealer.sealSync(batch),
     });
-    this.#sealer = new Sealer(parts.settings.codec, parts.settings.level, parts.memory);
-    this.#identity.onReady = () => this.planPump();
+    this.#sealer = new BatchSealer(deps.config.codec, deps.config.level, deps.pool);
+    this.#identity.onReady = () => this.scheduleDrain();
   }
 
   get inFlight(): number {
     let sum = 0;
-    for (const lane of this.#lanes.values()) sum += lane.inFlight;
+    for (const node of this.#nodes.values()) sum += node.inFlight;
     return sum;
   }
 
   /** Whether any batch is waiting for a leader. */
   get leaderless(): boolean {
-    return this.#lane(NO_LEADER).queues.size > 0;
+    return this.#node(NO_LEADER).queues.size > 0;
   }
 
   /** Yields all queued and in-flight batches. */
@@ -151,42 +151,42 @@ export class Sender {
   batchAdded(queue: PartitionQueue, batch: ProducerBatch): void {
     if (!this.#busy.has(queue)) {
       this.#busy.add(queue);
-      this.#lane(queue.leader).queues.add(queue);
+      this.#node(queue.leader).queues.add(queue);
     }
-    if (queue.leader === NO_LEADER) this.#events.stale(`${queue.topic}-${queue.partition} has no leader`);
+    if (queue.leader === NO_LEADER) this.#events.refreshMetadata(`${queue.topic}-${queue.partition} has no leader`);
     this.#deadline ??= this.#clock.setTimer(batch.deadline - this.#clock.monotonic(), () => this.#expire());
-    this.planPump();
+    this.scheduleDrain();
   }
 
   /** Closes a full batch. It is sent at the end of the tick, or earlier if full batches fill a request. */
   batchFull(queue: PartitionQueue, batch: ProducerBatch): void {
     batch.closed = true;
-    const lane = this.#lane(queue.leader);
-    this.#seal(lane, batch);
-    lane.full += batch.size;
+    const node = this.#node(queue.leader);
+    this.#seal(node, batch);
+    node.fullBytes += batch.size;
     // Another batch of this size would not fit into the request.
-    if (lane.full + batch.size > this.#settings.maxRequestSize) this.#pump(lane);
-    else this.planPump();
+    if (node.fullBytes + batch.size > this.#config.maxRequestSize) this.#drain(node);
+    else this.scheduleDrain();
   }
 
   /** Schedules a drain of all nodes for the end of the tick. */
-  planPump(): void {
-    if (this.#pumpPlanned) return;
-    this.#pumpPlanned = true;
+  scheduleDrain(): void {
+    if (this.#drainScheduled) return;
+    this.#drainScheduled = true;
     this.#clock.defer(() => {
-      this.#pumpPlanned = false;
-      this.pumpAll();
+      this.#drainScheduled = false;
+      this.drainAll();
     });
   }
 
-  pumpAll(): void {
-    for (const lane of this.#lanes.values()) if (lane.queues.size > 0) this.#pump(lane);
+  drainAll(): void {
+    for (const node of this.#nodes.values()) if (node.queues.size > 0) this.#drain(node);
   }
 
   /** Disables lingering until the matching `endFlush()`. */
   beginFlush(): void {
     this.#flushing++;
-    this.planPump();
+    this.scheduleDrain();
   }
 
   endFlush(): void {
@@ -199,27 +199,27 @@ export class Sender {
     const newer = leaderEpoch > queue.leaderEpoch;
     queue.leaderEpoch = leaderEpoch;
     if (moved && this.#busy.has(queue)) {
-      this.#lane(queue.leader).queues.delete(queue);
-      this.#lane(leader).queues.add(queue);
+      this.#node(queue.leader).queues.delete(queue);
+      this.#node(leader).queues.add(queue);
     }
     queue.leader = leader;
     if (leader !== NO_LEADER && (moved || newer)) queue.retryNow();
-    this.planPump();
+    this.scheduleDrain();
   }
 
   /** Handles a completed request. `outcomes` has one entry per batch. */
-  answered(broker: number, sendings: readonly Sending[], outcomes: readonly BatchOutcome[]): void {
-    const lane = this.#lane(broker);
-    lane.inFlight--;
-    for (let index = 0; index < sendings.length; index++) {
-      const { queue, batch } = sendings[index]!;
-      this.#fates.decide(queue, batch, outcomes[index]!, broker);
-      this.#settleIdle(queue);
+  handleResponse(broker: number, outgoing: readonly OutgoingBatch[], outcomes: readonly BatchOutcome[]): void {
+    const node = this.#node(broker);
+    node.inFlight--;
+    for (let index = 0; index < outgoing.length; index++) {
+      const { queue, batch } = outgoing[index]!;
+      this.#outcomeHandler.handle(queue, batch, outcomes[index]!, broker);
+      this.#removeIfIdle(queue);
     }
     this.#events.released();
-    this.#pump(lane);
+    this.#drain(node);
     // The response may have moved partitions to another node.
-    if (this.#lanes.size > 1) this.planPump();
+    if (this.#nodes.size > 1) this.scheduleDrain();
   }
 
   /** Fails all batches that have no sequence yet. */
@@ -229,7 +229,7 @@ export class Sender {
   }
 
   /** Fails all remaining batches because the producer is closed. */
-  stop(why: string): void {
+  stop(reason: string): void {
     this.#stopped = true;
     this.#wake?.cancel();
     this.#deadline?.cancel();
@@ -237,63 +237,63 @@ export class Sender {
       for (const batch of [...queue.unacked, ...queue.waiting]) {
         batch.closed = true;
         this.counters.failedRecords += batch.settled ? 0 : batch.count;
-        batch.fail(closedBatchError(batch, why));
+        batch.fail(closedBatchError(batch, reason));
       }
       queue.waiting.length = 0;
       this.#busy.delete(queue);
     }
   }
 
-  #pump(lane: BrokerLane): void {
-    lane.full = 0;
-    if (this.#stopped || lane.broker === NO_LEADER) return;
-    while (lane.inFlight < this.#settings.maxInFlight) {
-      const sendings = this.#collect(lane);
-      if (sendings.length === 0) return;
-      lane.inFlight++;
+  #drain(node: NodeState): void {
+    node.fullBytes = 0;
+    if (this.#stopped || node.broker === NO_LEADER) return;
+    while (node.inFlight < this.#config.maxInFlight) {
+      const outgoing = this.#collect(node);
+      if (outgoing.length === 0) return;
+      node.inFlight++;
       this.counters.requests++;
-      this.#transport.send(lane.broker, sendings);
+      this.#transport.send(node.broker, outgoing);
     }
   }
 
-  #collect(lane: BrokerLane): Sending[] {
+  #collect(node: NodeState): OutgoingBatch[] {
     const now = this.#clock.monotonic();
-    const settings = this.#settings;
+    const config = this.#config;
     const eager =
       this.#flushing > 0 ||
-      (settings.eager && lane.inFlight === 0 && lane.sealing === 0) ||
+      (config.eager && node.inFlight === 0 && node.sealing === 0) ||
       this.#events.memoryShort();
-    const conditions = { now, eager, linger: settings.linger };
-    const sendings: Sending[] = [];
+    const conditions = { now, eager, linger: config.linger };
+    const outgoing: OutgoingBatch[] = [];
     let size = 0;
     let next = Infinity;
     // A drained queue moves to the end for fairness. Iterate over a copy so that it is not visited twice.
-    for (const queue of lane.queues.size === 1 ? lane.queues : [...lane.queues]) {
+    for (const queue of node.queues.size === 1 ? node.queues : [...node.queues]) {
       const pick = queue.pick(conditions);
       if ('after' in pick) {
         next = Math.min(next, pick.after);
         continue;
       }
       const batch = pick.batch;
-      if (!this.#prepared(lane, queue, batch)) continue;
-      if (sendings.length > 0 && size + batch.size > settings.maxRequestSize) break;
-      if (!queue.take(batch, this.#identity)) continue;
+      if (!this.#prepare(node, queue, batch)) continue;
+      if (outgoing.length > 0 && size + batch.size > config.maxRequestSize) break;
+      if (!queue.markInFlight(batch, this.#identity)) continue;
       size += batch.size;
-      sendings.push({ queue, batch });
-      if (lane.queues.size > 1) {
-        lane.queues.delete(queue);
-        lane.queues.add(queue);
+      outgoing.push({ queue, batch });
+      if (node.queues.size > 1) {
+        node.queues.delete(queue);
+        node.queues.add(queue);
       } else break;
     }
-    if (sendings.length === 0 && next !== Infinity) this.#wakeUpAt(next, now);
-    return sendings;
+    if (outgoing.length === 0 && next !== Infinity) this.#wakeUpAt(next, now);
+    return outgoing;
   }
 
   /** Seals the batch if necessary. Returns whether its payload and the producer identity are ready. */
-  #prepared(lane: BrokerLane, queue: PartitionQueue, batch: ProducerBatch): boolean {
+  #prepare(node: NodeState, queue: PartitionQueue, batch: ProducerBatch): boolean {
     if (!batch.closed) {
       batch.closed = true;
-      this.#seal(lane, batch);
+      this.#seal(node, batch);
     }
     if (batch.payload === undefined) return false;
     if (!queue.needsIdentity(batch)) return true;
@@ -305,23 +305,23 @@ export class Sender {
     }
   }
 
-  #seal(lane: BrokerLane, batch: ProducerBatch): void {
-    let later: Promise<void> | undefined;
+  #seal(node: NodeState, batch: ProducerBatch): void {
+    let pending: Promise<void> | undefined;
     try {
-      later = this.#sealer.seal(batch);
+      pending = this.#sealer.seal(batch);
     } catch (error) {
       // Fail only this batch. An exception thrown from a timer would crash the process.
-      later = Promise.reject(asKafkaError(error));
+      pending = Promise.reject(asKafkaError(error));
     }
-    if (later === undefined) return;
-    lane.sealing++;
+    if (pending === undefined) return;
+    node.sealing++;
     const finish = (error: KafkaError | undefined): void => {
-      lane.sealing--;
+      node.sealing--;
       if (error !== undefined) this.#failBatch(batch, error);
       else if (batch.settled) this.#release(batch);
-      this.planPump();
+      this.scheduleDrain();
     };
-    later.then(
+    pending.then(
       () => finish(undefined),
       (error: unknown) => finish(asKafkaError(error)),
     );
@@ -330,8 +330,8 @@ export class Sender {
   #failBatch(batch: ProducerBatch, error: KafkaError): void {
     for (const queue of this.#busy) {
       if (!queue.waiting.includes(batch)) continue;
-      this.#fates.giveUp(queue, batch, error, false);
-      this.#settleIdle(queue);
+      this.#outcomeHandler.fail(queue, batch, error, false);
+      this.#removeIfIdle(queue);
       return;
     }
   }
@@ -339,14 +339,14 @@ export class Sender {
   #failWaiting(queue: PartitionQueue, error: KafkaError): void {
     for (const batch of queue.waiting.slice()) {
       batch.closed = true;
-      this.#fates.giveUp(queue, batch, error, false);
+      this.#outcomeHandler.fail(queue, batch, error, false);
     }
-    this.#settleIdle(queue);
+    this.#removeIfIdle(queue);
   }
 
-  #settleIdle(queue: PartitionQueue): void {
+  #removeIfIdle(queue: PartitionQueue): void {
     if (!queue.idle || !this.#busy.delete(queue)) return;
-    this.#lane(queue.leader).queues.delete(queue);
+    this.#node(queue.leader).queues.delete(queue);
   }
 
   #release(batch: ProducerBatch): void {
@@ -360,7 +360,7 @@ export class Sender {
     this.#wake = this.#clock.setTimer(at - now, () => {
       this.#wakeAt = Infinity;
       this.#wake = undefined;
-      this.pumpAll();
+      this.drainAll();
     });
   }
 
@@ -377,24 +377,24 @@ export class Sender {
           next = Math.min(next, batch.deadline);
           break;
         }
-        const error = expiredError(batch, this.#settings.deliveryTimeout, this.#identity.transactional);
+        const error = expiredError(batch, this.#config.deliveryTimeout, this.#identity.transactional);
         batch.closed = true;
-        this.#fates.expire(queue, batch, error);
+        this.#outcomeHandler.expire(queue, batch, error);
       }
-      this.#settleIdle(queue);
+      this.#removeIfIdle(queue);
     }
     this.#events.released();
     if (next !== Infinity) this.#deadline ??= this.#clock.setTimer(next - now, () => this.#expire());
-    this.planPump();
+    this.scheduleDrain();
   }
 
-  #lane(broker: number): BrokerLane {
-    let lane = this.#lanes.get(broker);
-    if (lane === undefined) {
-      lane = { broker, inFlight: 0, full: 0, sealing: 0, queues: new Set() };
-      this.#lanes.set(broker, lane);
+  #node(broker: number): NodeState {
+    let node = this.#nodes.get(broker);
+    if (node === undefined) {
+      node = { broker, inFlight: 0, fullBytes: 0, sealing: 0, queues: new Set() };
+      this.#nodes.set(broker, node);
     }
-    return lane;
+    return node;
   }
 }
 

@@ -40,7 +40,7 @@ import type { Cluster, CoordinatorType } from '../../cluster/cluster.ts';
 import type { OffsetToCommit } from '../../group-position.ts';
 import type { TopicPartition } from '../../record.ts';
 import type { IdAndEpoch } from '../producer-identity.ts';
-import { verdictOf, type Verdict } from './transaction-errors.ts';
+import { classifyTransactionError, type TransactionOutcome } from './transaction-errors.ts';
 import type { OffsetsJob, TransactionRequest } from './transaction-state.ts';
 
 const INIT = { request: initProducerIdRequest, response: initProducerIdResponse };
@@ -49,22 +49,22 @@ const ADD_OFFSETS = { request: addOffsetsToTxnRequest, response: addOffsetsToTxn
 const COMMIT_OFFSETS = { request: txnOffsetCommitRequest, response: txnOffsetCommitResponse };
 const END = { request: endTxnRequest, response: endTxnResponse };
 
-const OK: Verdict = { kind: 'ok' };
+const OK: TransactionOutcome = { kind: 'ok' };
 const NO_ID: IdAndEpoch = { producerId: -1, producerEpoch: -1 };
 /** The last AddPartitionsToTxn version for clients. */
-const ADD_PARTITIONS_OF_CLIENTS = 3;
+const ADD_PARTITIONS_MAX_VERSION = 3;
 /**
  * From this version a producer can bump its epoch, which fails if it has been fenced. On Kafka 2.4 and older
  * it reinitializes like a restarted application, which fences any other producer.
  */
-const INIT_WITH_ID = 3;
+const INIT_WITH_ID_VERSION = 3;
 /** From this version the group coordinator validates the member. */
-const COMMIT_WITH_MEMBER = 3;
+const COMMIT_WITH_MEMBER_VERSION = 3;
 /** The first versions of transaction protocol V2. */
-const COMMIT_OF_2 = 5;
-const END_OF_2 = 5;
+const COMMIT_V2_VERSION = 5;
+const END_V2_VERSION = 5;
 /** From this version on, TxnOffsetCommit identifies topics by id (KIP-1319). */
-const COMMIT_BY_ID = 6;
+const COMMIT_BY_ID_VERSION = 6;
 
 export interface TransactionalId {
   readonly transactionalId: string;
@@ -72,10 +72,10 @@ export interface TransactionalId {
   readonly transactionTimeout: number;
 }
 
-export interface CoordinatorAnswer {
-  readonly verdict: Verdict;
+export interface CoordinatorResult {
+  readonly outcome: TransactionOutcome;
   /** The coordinator that received the request, to invalidate it if it has moved. */
-  readonly asked: { readonly type: CoordinatorType; readonly key: string };
+  readonly coordinator: { readonly type: CoordinatorType; readonly key: string };
   /** The producer's new id and epoch. */
   readonly id?: IdAndEpoch;
 }
@@ -85,14 +85,14 @@ export interface CoordinatorAnswer {
  *
  * @throws KafkaError see `Cluster.request`
  */
-export async function askCoordinator(
+export async function sendTransactionRequest(
   cluster: Cluster,
   producer: TransactionalId,
   protocol: 1 | 2,
   request: TransactionRequest,
-): Promise<CoordinatorAnswer> {
+): Promise<CoordinatorResult> {
   const { transactionalId } = producer;
-  const asked = { type: 'transaction', key: transactionalId } as const;
+  const coordinator = { type: 'transaction', key: transactionalId } as const;
   const target = { coordinator: 'transaction', key: transactionalId } as const;
   switch (request.kind) {
     case 'init': {
@@ -101,11 +101,11 @@ export async function askCoordinator(
         newInitProducerIdRequest({
           transactionalId,
           transactionTimeoutMs: producer.transactionTimeout,
-          ...(version < INIT_WITH_ID ? NO_ID : id),
+          ...(version < INIT_WITH_ID_VERSION ? NO_ID : id),
         }),
       );
-      const verdict = verdictOf('init', message.errorCode, { transactionalId });
-      return verdict.kind === 'ok' ? { verdict, asked, id: idOf(message) } : { verdict, asked };
+      const outcome = classifyTransactionError('init', message.errorCode, { transactionalId });
+      return outcome.kind === 'ok' ? { outcome, coordinator, id: toIdAndEpoch(message) } : { outcome, coordinator };
     }
     case 'add-partitions': {
       const message = newAddPartitionsToTxnRequest({
@@ -113,13 +113,13 @@ export async function askCoordinator(
         v3AndBelowProducerId: request.id.producerId,
         v3AndBelowProducerEpoch: request.id.producerEpoch,
         v3AndBelowTopics: byTopic(request.partitions).map(([name, partitions]) =>
-          newAddPartitionsToTxnTopic({ name, partitions: partitions.map((each) => each.partition) }),
+          newAddPartitionsToTxnTopic({ name, partitions: partitions.map((entry) => entry.partition) }),
         ),
       });
-      const answer = await cluster.request(target, ADD_PARTITIONS, message, {
-        maxVersion: ADD_PARTITIONS_OF_CLIENTS,
+      const response = await cluster.request(target, ADD_PARTITIONS, message, {
+        maxVersion: ADD_PARTITIONS_MAX_VERSION,
       });
-      const results = answer.message.resultsByTopicV3AndBelow.flatMap(({ name, resultsByPartition }) =>
+      const results = response.message.resultsByTopicV3AndBelow.flatMap(({ name, resultsByPartition }) =>
         resultsByPartition.map((result) => ({
           topic: name,
           partition: result.partitionIndex,
@@ -127,12 +127,12 @@ export async function askCoordinator(
         })),
       );
       return {
-        verdict: worstOf(
+        outcome: mostSevere(
           results.map((result) =>
-            verdictOf('add-partitions', result.errorCode, { transactionalId, ...place(result) }),
+            classifyTransactionError('add-partitions', result.errorCode, { transactionalId, ...toTopicPartition(result) }),
           ),
         ),
-        asked,
+        coordinator,
       };
     }
     case 'add-offsets': {
@@ -143,20 +143,20 @@ export async function askCoordinator(
         newAddOffsetsToTxnRequest({ transactionalId, ...request.id, groupId }),
       );
       return {
-        verdict: verdictOf('add-offsets', message.errorCode, { transactionalId, group: groupId }),
-        asked,
+        outcome: classifyTransactionError('add-offsets', message.errorCode, { transactionalId, group: groupId }),
+        coordinator,
       };
     }
     case 'commit-offsets':
       return commitOffsets(cluster, transactionalId, protocol, request.id, request.job);
     default: {
       const end = newEndTxnRequest({ transactionalId, ...request.id, committed: request.committed });
-      const versions = protocol === 2 ? { minVersion: END_OF_2 } : { maxVersion: END_OF_2 - 1 };
+      const versions = protocol === 2 ? { minVersion: END_V2_VERSION } : { maxVersion: END_V2_VERSION - 1 };
       const { message } = await cluster.request(target, END, end, versions);
-      const verdict = verdictOf('end', message.errorCode, { transactionalId });
-      return verdict.kind === 'ok' && protocol === 2
-        ? { verdict, asked, id: idOf(message) }
-        : { verdict, asked };
+      const outcome = classifyTransactionError('end', message.errorCode, { transactionalId });
+      return outcome.kind === 'ok' && protocol === 2
+        ? { outcome, coordinator, id: toIdAndEpoch(message) }
+        : { outcome, coordinator };
     }
   }
 }
@@ -168,7 +168,7 @@ async function commitOffsets(
   protocol: 1 | 2,
   id: IdAndEpoch,
   job: OffsetsJob,
-): Promise<CoordinatorAnswer> {
+): Promise<CoordinatorResult> {
   const { groupId, generationId, memberId, groupInstanceId } = job.group;
   const message = newTxnOffsetCommitRequest({
     transactionalId,
@@ -187,48 +187,48 @@ async function commitOffsets(
   });
   // Like the Java producer, fall back to names if the metadata cache lacks the id of any topic.
   const hasIds = message.topics.every(({ topicId }) => !isZeroUuid(topicId));
-  const { message: answer } = await cluster.request(
+  const { message: response } = await cluster.request(
     { coordinator: 'group', key: groupId },
     COMMIT_OFFSETS,
     message,
     {
-      ...(memberId === '' && generationId === -1 ? {} : { minVersion: COMMIT_WITH_MEMBER }),
+      ...(memberId === '' && generationId === -1 ? {} : { minVersion: COMMIT_WITH_MEMBER_VERSION }),
       ...(protocol === 2
-        ? { minVersion: COMMIT_OF_2, ...(hasIds ? {} : { maxVersion: COMMIT_BY_ID - 1 }) }
-        : { maxVersion: COMMIT_OF_2 - 1 }),
-      lane: 'group',
+        ? { minVersion: COMMIT_V2_VERSION, ...(hasIds ? {} : { maxVersion: COMMIT_BY_ID_VERSION - 1 }) }
+        : { maxVersion: COMMIT_V2_VERSION - 1 }),
+      connectionKey: 'group',
     },
   );
-  const { verdict, stored } = readOffsetAnswer(message, answer, transactionalId);
+  const { outcome, stored } = parseOffsetCommitResponse(message, response, transactionalId);
   const isUnknownId = ({ errorCode }: { errorCode: number }) => errorCode === ErrorCode.UNKNOWN_TOPIC_ID;
-  if (answer.topics.some(({ partitions }) => partitions.some(isUnknownId)))
+  if (response.topics.some(({ partitions }) => partitions.some(isUnknownId)))
     void cluster.refreshMetadata('the group coordinator does not know a topic id').catch(() => {});
-  job.offsets = job.offsets.filter((each) => !stored.has(`${each.partition} ${each.topic}`));
+  job.offsets = job.offsets.filter((entry) => !stored.has(`${entry.partition} ${entry.topic}`));
   // Retry the offsets that the response omitted.
-  const missing = verdict.kind === 'ok' && job.offsets.length > 0;
+  const missing = outcome.kind === 'ok' && job.offsets.length > 0;
   return {
-    verdict: missing ? { kind: 'retry', errorCode: 0, lookUp: false } : verdict,
-    asked: { type: 'group', key: groupId },
+    outcome: missing ? { kind: 'retry', errorCode: 0, lookUp: false } : outcome,
+    coordinator: { type: 'group', key: groupId },
   };
 }
 
 /** Returns the overall outcome and the offsets that were stored. */
-function readOffsetAnswer(
+function parseOffsetCommitResponse(
   { groupId: group, topics }: TxnOffsetCommitRequest,
-  answer: TxnOffsetCommitResponse,
+  response: TxnOffsetCommitResponse,
   transactionalId: string,
-): { readonly verdict: Verdict; readonly stored: ReadonlySet<string> } {
+): { readonly outcome: TransactionOutcome; readonly stored: ReadonlySet<string> } {
   const stored = new Set<string>();
-  const verdicts: Verdict[] = [];
-  for (const { name: echoed, topicId, partitions } of answer.topics) {
+  const outcomes: TransactionOutcome[] = [];
+  for (const { name: echoed, topicId, partitions } of response.topics) {
     const name = isZeroUuid(topicId)
       ? echoed
       : topics.find((sent) => uuidEquals(sent.topicId, topicId))?.name;
     if (name === undefined) continue;
     for (const { partitionIndex, errorCode } of partitions) {
       if (errorCode === 0) stored.add(`${partitionIndex} ${name}`);
-      verdicts.push(
-        verdictOf('commit-offsets', errorCode, {
+      outcomes.push(
+        classifyTransactionError('commit-offsets', errorCode, {
           transactionalId,
           group,
           topic: name,
@@ -237,42 +237,42 @@ function readOffsetAnswer(
       );
     }
   }
-  return { verdict: worstOf(verdicts), stored };
+  return { outcome: mostSevere(outcomes), stored };
 }
 
 /** Returns the most severe outcome: fatal, then abortable, then retry. */
-export function worstOf(verdicts: readonly Verdict[]): Verdict {
+export function mostSevere(outcomes: readonly TransactionOutcome[]): TransactionOutcome {
   for (const kind of ['fatal', 'abortable'] as const) {
-    const found = verdicts.find((verdict) => verdict.kind === kind);
+    const found = outcomes.find((outcome) => outcome.kind === kind);
     if (found !== undefined) return found;
   }
-  const again = verdicts.filter((verdict) => verdict.kind === 'retry');
-  return again.find((verdict) => verdict.lookUp) ?? again[0] ?? OK;
+  const retries = outcomes.filter((outcome) => outcome.kind === 'retry');
+  return retries.find((outcome) => outcome.lookUp) ?? retries[0] ?? OK;
 }
 
-function offsetPartition(each: OffsetToCommit): ReturnType<typeof newTxnOffsetCommitRequestPartition> {
+function offsetPartition(entry: OffsetToCommit): ReturnType<typeof newTxnOffsetCommitRequestPartition> {
   return newTxnOffsetCommitRequestPartition({
-    partitionIndex: each.partition,
-    committedOffset: each.offset,
-    committedLeaderEpoch: each.leaderEpoch,
-    committedMetadata: each.metadata ?? '',
+    partitionIndex: entry.partition,
+    committedOffset: entry.offset,
+    committedLeaderEpoch: entry.leaderEpoch,
+    committedMetadata: entry.metadata ?? '',
   });
 }
 
-function idOf(message: IdAndEpoch): IdAndEpoch {
+function toIdAndEpoch(message: IdAndEpoch): IdAndEpoch {
   return { producerId: message.producerId, producerEpoch: message.producerEpoch };
 }
 
-function place(result: TopicPartition): TopicPartition {
+function toTopicPartition(result: TopicPartition): TopicPartition {
   return { topic: result.topic, partition: result.partition };
 }
 
 function byTopic<P extends TopicPartition>(partitions: readonly P[]): [topic: string, partitions: P[]][] {
   const topics = new Map<string, P[]>();
-  for (const each of partitions) {
-    const known = topics.get(each.topic);
-    if (known === undefined) topics.set(each.topic, [each]);
-    else known.push(each);
+  for (const entry of partitions) {
+    const existing = topics.get(entry.topic);
+    if (existing === undefined) topics.set(entry.topic, [entry]);
+    else existing.push(entry);
   }
   return [...topics];
 }

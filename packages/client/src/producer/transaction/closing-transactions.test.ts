@@ -9,35 +9,35 @@ import { endTxnRequest, endTxnResponse, newEndTxnResponse } from '@moldau/protoc
 
 import type { OpenCluster } from '../../cluster/open-cluster.ts';
 import { KafkaError } from '../../errors/kafka-error.ts';
-import { inEachWorld, type World } from '../../testing/scripted-broker.ts';
+import { forEachSeed, type Simulation } from '../../testing/scripted-broker.ts';
 import { ScriptedCluster } from '../../testing/scripted-cluster.ts';
 import { createTransactionalProducer, type TransactionalProducer } from './transactional-producer.ts';
 
-interface Story {
-  readonly world: World;
+interface Scenario {
+  readonly simulation: Simulation;
   readonly cluster: ScriptedCluster;
   readonly client: OpenCluster;
   readonly producer: TransactionalProducer;
   /** The EndTxn requests that the coordinator received. */
-  readonly ends: ('commit' | 'abort')[];
+  readonly endRequests: ('commit' | 'abort')[];
   /** Error codes for the next EndTxn responses. Undefined sends no response. */
-  readonly answers: (number | undefined)[];
+  readonly errorCodes: (number | undefined)[];
 }
 
-function story(name: string, tell: (story: Story) => Promise<void>): void {
+function scenario(name: string, notify: (scenario: Scenario) => Promise<void>): void {
   void it(name, () =>
-    inEachWorld(async (world) => {
-      const cluster = new ScriptedCluster(world, { features: { 'transaction.version': 2 } });
+    forEachSeed(async (simulation) => {
+      const cluster = new ScriptedCluster(simulation, { features: { 'transaction.version': 2 } });
       cluster.topic('t', [{ leader: 1, epoch: 3 }]);
-      const ends: ('commit' | 'abort')[] = [];
-      const answers: (number | undefined)[] = [];
+      const endRequests: ('commit' | 'abort')[] = [];
+      const errorCodes: (number | undefined)[] = [];
       cluster
         .broker(1)
         .on(
           { request: endTxnRequest, response: endTxnResponse },
           ({ committed, producerId, producerEpoch }) => {
-            ends.push(committed ? 'commit' : 'abort');
-            const errorCode = answers.length === 0 ? 0 : answers.shift();
+            endRequests.push(committed ? 'commit' : 'abort');
+            const errorCode = errorCodes.length === 0 ? 0 : errorCodes.shift();
             if (errorCode === undefined) return undefined;
             return newEndTxnResponse({ errorCode, producerId, producerEpoch: producerEpoch + 1 });
           },
@@ -45,7 +45,7 @@ function story(name: string, tell: (story: Story) => Promise<void>): void {
       await cluster.listen();
       const client = cluster.client();
       const producer = createTransactionalProducer(client, { transactionalId: 'x', closeTimeout: 3_000 });
-      await tell({ world, cluster, client, producer, ends, answers });
+      await notify({ simulation, cluster, client, producer, endRequests, errorCodes });
       await client.close();
     }),
   );
@@ -62,19 +62,19 @@ async function outcome(call: Promise<unknown>): Promise<string> {
 }
 
 void describe('closing a transactional producer', () => {
-  story('aborts a transaction whose callback hangs', async ({ world, producer, ends }) => {
+  scenario('aborts a transaction whose callback hangs', async ({ simulation, producer, endRequests }) => {
     const call = producer.transaction(async (tx) => {
       await tx.send('t', { value: 'a' });
       await new Promise(() => {});
     });
     void call.catch(() => {});
-    await world.sleep(1_000);
+    await simulation.sleep(1_000);
     await producer.close();
-    assert.deepEqual(ends, ['abort']);
+    assert.deepEqual(endRequests, ['abort']);
     assert.equal(await outcome(producer.transaction(() => {})), 'CLOSED');
   });
 
-  story('aborts once and rejects transaction() with CLOSED', async ({ world, producer, ends }) => {
+  scenario('aborts once and rejects transaction() with CLOSED', async ({ simulation, producer, endRequests }) => {
     const call = outcome(
       producer.transaction(async (tx) => {
         await tx.send('t', { value: 'a' });
@@ -82,27 +82,27 @@ void describe('closing a transactional producer', () => {
         await tx.send('t', { value: 'b' });
       }),
     );
-    await world.sleep(1_000);
+    await simulation.sleep(1_000);
     await producer.close();
     assert.equal(await call, 'CLOSED');
-    assert.deepEqual(ends, ['abort']);
+    assert.deepEqual(endRequests, ['abort']);
   });
 
-  story('waits for a commit in progress', async ({ world, producer, ends, answers }) => {
-    answers.push(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS);
+  scenario('waits for a commit in progress', async ({ simulation, producer, endRequests, errorCodes }) => {
+    errorCodes.push(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS);
     const call = outcome(producer.transaction((tx) => tx.send('t', { value: 'a' })));
-    while (ends.length === 0) await world.sleep(1);
+    while (endRequests.length === 0) await simulation.sleep(1);
     await producer.close();
     assert.equal(await call, 'done');
-    assert.deepEqual(ends, ['commit', 'commit', 'commit']);
+    assert.deepEqual(endRequests, ['commit', 'commit', 'commit']);
   });
 
-  story(
+  scenario(
     'waits at most closeTimeout and rejects the pending call',
-    async ({ world, producer, client, answers }) => {
-      answers.push(...Array.from({ length: 100 }, () => ErrorCode.COORDINATOR_LOAD_IN_PROGRESS));
+    async ({ simulation, producer, client, errorCodes }) => {
+      errorCodes.push(...Array.from({ length: 100 }, () => ErrorCode.COORDINATOR_LOAD_IN_PROGRESS));
       const call = outcome(producer.transaction((tx) => tx.send('t', { value: 'a' })));
-      await world.sleep(1_000);
+      await simulation.sleep(1_000);
       const before = client.clock.monotonic();
       await producer.close();
       assert.ok(client.clock.monotonic() - before <= 3_001);
@@ -110,7 +110,7 @@ void describe('closing a transactional producer', () => {
     },
   );
 
-  story('removes its listeners from the client', async ({ client, cluster, producer }) => {
+  scenario('removes its listeners from the client', async ({ client, cluster, producer }) => {
     const listeners = getEventListeners(client.closed, 'abort').length;
     await producer.transaction((tx) => tx.send('t', { value: 'a' }));
     await producer.close();
@@ -120,16 +120,16 @@ void describe('closing a transactional producer', () => {
       await other.close();
     }
     assert.ok(getEventListeners(client.closed, 'abort').length < listeners);
-    assert.equal(cluster.asked('EndTxn').length, 11);
+    assert.equal(cluster.requests('EndTxn').length, 11);
   });
 });
 
 void describe('a retried transaction', () => {
-  story('leaves no listener on the caller\'s signal', async ({ producer, answers, ends }) => {
+  scenario('leaves no listener on the caller\'s signal', async ({ producer, errorCodes, endRequests }) => {
     const { signal } = new AbortController();
-    answers.push(ErrorCode.TRANSACTION_ABORTABLE, 0, ErrorCode.TRANSACTION_ABORTABLE, 0);
+    errorCodes.push(ErrorCode.TRANSACTION_ABORTABLE, 0, ErrorCode.TRANSACTION_ABORTABLE, 0);
     await producer.transaction((tx) => tx.send('t', { value: 'a' }), { signal });
-    assert.deepEqual(ends, ['commit', 'abort', 'commit', 'abort', 'commit']);
+    assert.deepEqual(endRequests, ['commit', 'abort', 'commit', 'abort', 'commit']);
     assert.deepEqual(getEventListeners(signal, 'abort'), []);
     await producer.close();
   });

@@ -10,20 +10,20 @@ import { brokerError, KafkaError } from '../../errors/kafka-error.ts';
 
 export type TransactionRequestKind = 'init' | 'add-partitions' | 'add-offsets' | 'commit-offsets' | 'end';
 
-export type Verdict =
+export type TransactionOutcome =
   | { readonly kind: 'ok' }
   | { readonly kind: 'retry'; readonly errorCode: number; readonly lookUp: boolean }
   | { readonly kind: 'abortable'; readonly error: KafkaError; readonly renew: boolean }
   | { readonly kind: 'fatal'; readonly error: KafkaError };
 
-export interface ErrorPlace {
+export interface ErrorContext {
   readonly transactionalId: string;
   readonly group?: string;
   readonly topic?: string;
   readonly partition?: number;
 }
 
-const OK: Verdict = { kind: 'ok' };
+const OK: TransactionOutcome = { kind: 'ok' };
 const E = ErrorCode;
 
 const ABORTABLE: Readonly<Record<TransactionRequestKind, ReadonlySet<number>>> = {
@@ -52,18 +52,18 @@ const ABORTABLE: Readonly<Record<TransactionRequestKind, ReadonlySet<number>>> =
 };
 
 /** The coordinator has expired the id (transactional.id.expiration.ms), or a partition has lost its state. */
-const FORGOTTEN: ReadonlySet<number> = new Set([E.UNKNOWN_PRODUCER_ID, E.INVALID_PRODUCER_ID_MAPPING]);
+const UNKNOWN_PRODUCER: ReadonlySet<number> = new Set([E.UNKNOWN_PRODUCER_ID, E.INVALID_PRODUCER_ID_MAPPING]);
 const FENCED: ReadonlySet<number> = new Set([E.INVALID_PRODUCER_EPOCH, E.PRODUCER_FENCED]);
 
 /** Classifies an error code for a kind of request. */
-export function verdictOf(kind: TransactionRequestKind, errorCode: number, place: ErrorPlace): Verdict {
+export function classifyTransactionError(kind: TransactionRequestKind, errorCode: number, context: ErrorContext): TransactionOutcome {
   if (errorCode === E.NONE) return OK;
   if (errorCode === E.NOT_COORDINATOR || errorCode === E.COORDINATOR_NOT_AVAILABLE)
     return { kind: 'retry', errorCode, lookUp: true };
   if (errorCode === E.CONCURRENT_TRANSACTIONS) return { kind: 'retry', errorCode, lookUp: false };
-  if (FENCED.has(errorCode)) return { kind: 'fatal', error: fenced(place.transactionalId) };
-  if (ABORTABLE[kind].has(errorCode)) return abortable(errorCode, place, false);
-  if (FORGOTTEN.has(errorCode) && kind !== 'init') return abortable(errorCode, place, true);
+  if (FENCED.has(errorCode)) return { kind: 'fatal', error: fencedError(context.transactionalId) };
+  if (ABORTABLE[kind].has(errorCode)) return abortable(errorCode, context, false);
+  if (UNKNOWN_PRODUCER.has(errorCode) && kind !== 'init') return abortable(errorCode, context, true);
   if (isRetriable(errorCode))
     return {
       kind: 'retry',
@@ -76,24 +76,24 @@ export function verdictOf(kind: TransactionRequestKind, errorCode: number, place
     errorCode !== E.TRANSACTIONAL_ID_AUTHORIZATION_FAILED &&
     errorCode !== E.INVALID_TXN_STATE
   )
-    return abortable(errorCode, place, false);
-  return { kind: 'fatal', error: brokerError(errorCode, { ...where(place), fatal: true, retriable: false }) };
+    return abortable(errorCode, context, false);
+  return { kind: 'fatal', error: brokerError(errorCode, { ...errorDetails(context), fatal: true, retriable: false }) };
 }
 
 /** Classifies a permanently failed batch. */
-export function verdictOfBatch(error: KafkaError, transactionalId: string): Verdict {
+export function classifyBatchFailure(error: KafkaError, transactionalId: string): TransactionOutcome {
   const { errorCode } = error;
-  if (errorCode === E.PRODUCER_FENCED) return { kind: 'fatal', error: fenced(transactionalId) };
-  const hopeless =
+  if (errorCode === E.PRODUCER_FENCED) return { kind: 'fatal', error: fencedError(transactionalId) };
+  const isFatal =
     error.fatal ||
     error.code === 'UNSUPPORTED_BY_BROKER' ||
     errorCode === E.CLUSTER_AUTHORIZATION_FAILED ||
     errorCode === E.TRANSACTIONAL_ID_AUTHORIZATION_FAILED ||
     errorCode === E.UNSUPPORTED_VERSION;
-  return hopeless ? { kind: 'fatal', error } : { kind: 'abortable', error, renew: true };
+  return isFatal ? { kind: 'fatal', error } : { kind: 'abortable', error, renew: true };
 }
 
-export function fenced(transactionalId: string): KafkaError {
+export function fencedError(transactionalId: string): KafkaError {
   return brokerError(E.PRODUCER_FENCED, {
     message: `this producer was fenced: another producer uses the transactional id ${transactionalId}, or ` + 'the transaction exceeded transactionTimeout',
     fatal: true,
@@ -101,12 +101,12 @@ export function fenced(transactionalId: string): KafkaError {
   });
 }
 
-function abortable(errorCode: number, place: ErrorPlace, renew: boolean): Verdict {
-  return { kind: 'abortable', error: brokerError(errorCode, { ...where(place), abortable: true }), renew };
+function abortable(errorCode: number, context: ErrorContext, renew: boolean): TransactionOutcome {
+  return { kind: 'abortable', error: brokerError(errorCode, { ...errorDetails(context), abortable: true }), renew };
 }
 
-function where(place: ErrorPlace): { group?: string; topic?: string; partition?: number } {
-  const { group, topic, partition } = place;
+function errorDetails(context: ErrorContext): { group?: string; topic?: string; partition?: number } {
+  const { group, topic, partition } = context;
   return {
     ...(group === undefined ? {} : { group }),
     ...(topic === undefined ? {} : { topic }),
@@ -115,7 +115,7 @@ function where(place: ErrorPlace): { group?: string; topic?: string; partition?:
 }
 
 /** Whether the same work may succeed in a new transaction. */
-export function worthAnotherTransaction(error: unknown): boolean {
+export function isTransactionRetriable(error: unknown): boolean {
   if (!(error instanceof KafkaError) || error.fatal) return false;
   return error.retriable || (error.errorCode !== undefined && TRANSIENT.has(error.errorCode));
 }

@@ -25,7 +25,7 @@ import type { KafkaError } from '../../errors/kafka-error.ts';
 import type { OffsetToCommit, GroupMetadata } from '../../group-position.ts';
 import type { TopicPartition } from '../../record.ts';
 import type { IdAndEpoch } from '../producer-identity.ts';
-import type { Verdict } from './transaction-errors.ts';
+import type { TransactionOutcome } from './transaction-errors.ts';
 
 /** Offsets to add to the transaction. */
 export interface OffsetsJob {
@@ -33,7 +33,7 @@ export interface OffsetsJob {
   /** The offsets that are not yet stored. */
   offsets: readonly OffsetToCommit[];
   /** Whether AddOffsetsToTxn has succeeded (V1 only). */
-  joined: boolean;
+  added: boolean;
 }
 
 export type TransactionRequest =
@@ -67,15 +67,15 @@ export class TransactionState {
    * Whether the coordinator knows of the transaction. `maybe` means that a response is outstanding or was
    * lost.
    */
-  #begun: 'no' | 'maybe' | 'yes' = 'no';
+  #started: 'no' | 'maybe' | 'yes' = 'no';
   /** Whether the next transaction needs a new epoch. */
-  #renew = false;
+  #needsNewEpoch = false;
   /** Whether the coordinator has lost the producer id, so that EndTxn cannot be sent. */
-  #forgotten = false;
+  #idExpired = false;
   /** Whether all batches of the transaction have completed. */
   #drained = false;
-  readonly #joined = new Set<string>();
-  #wanted = new Map<string, TopicPartition>();
+  readonly #added = new Set<string>();
+  #partitionsToAdd = new Map<string, TopicPartition>();
   readonly #jobs: OffsetsJob[] = [];
 
   get phase(): TransactionPhase {
@@ -102,10 +102,10 @@ export class TransactionState {
     );
     this.#protocol = protocol;
     this.#error = undefined;
-    this.#begun = 'no';
+    this.#started = 'no';
     this.#drained = false;
-    this.#forgotten = false;
-    this.#phase = this.#id === undefined || this.#renew ? 'starting' : 'open';
+    this.#idExpired = false;
+    this.#phase = this.#id === undefined || this.#needsNewEpoch ? 'starting' : 'open';
   }
 
   /**
@@ -113,7 +113,7 @@ export class TransactionState {
    * response.
    */
   setProtocol(protocol: 1 | 2): void {
-    if (this.#begun === 'no' && this.#joined.size === 0) this.#protocol = protocol;
+    if (this.#started === 'no' && this.#added.size === 0) this.#protocol = protocol;
   }
 
   /**
@@ -123,18 +123,18 @@ export class TransactionState {
   mayProduce(topic: string, partition: number): boolean {
     if (this.#phase !== 'open') return false;
     if (this.#protocol === 2) {
-      if (this.#begun === 'no') this.#begun = 'maybe';
+      if (this.#started === 'no') this.#started = 'maybe';
       return true;
     }
     const key = `${partition} ${topic}`;
-    if (this.#joined.has(key)) return true;
-    if (!this.#wanted.has(key)) this.#wanted.set(key, { topic, partition });
+    if (this.#added.has(key)) return true;
+    if (!this.#partitionsToAdd.has(key)) this.#partitionsToAdd.set(key, { topic, partition });
     return false;
   }
 
   /** Called when a batch is acknowledged. */
   produced(): void {
-    if (this.#begun === 'maybe') this.#begun = 'yes';
+    if (this.#started === 'maybe') this.#started = 'yes';
   }
 
   addOffsets(job: OffsetsJob): void {
@@ -143,14 +143,14 @@ export class TransactionState {
   }
 
   /** Whether offsets are waiting to be stored. */
-  get offsetsWait(): boolean {
+  get hasPendingOffsets(): boolean {
     return this.#jobs.length > 0;
   }
 
   /** Applies a failure to the transaction. */
-  fail(verdict: Verdict): void {
-    if (verdict.kind === 'fatal') this.#die(verdict.error);
-    else if (verdict.kind === 'abortable') this.#failed(verdict.error, verdict.renew);
+  fail(outcome: TransactionOutcome): void {
+    if (outcome.kind === 'fatal') this.#transitionToFatal(outcome.error);
+    else if (outcome.kind === 'abortable') this.#transitionToFailed(outcome.error, outcome.renew);
   }
 
   /** Starts the commit. All batches must have been acknowledged. */
@@ -158,7 +158,7 @@ export class TransactionState {
     assert(this.#phase === 'open' && this.#jobs.length === 0);
     this.#phase = 'committing';
     this.#drained = true;
-    if (this.#begun === 'no') this.#over();
+    if (this.#started === 'no') this.#complete();
   }
 
   /** Starts the abort. No more batches are sent, and EndTxn follows after `drained()`. */
@@ -171,7 +171,7 @@ export class TransactionState {
     }
     assert(this.#phase === 'open' || this.#phase === 'failed', `abort in phase ${this.#phase}`);
     this.#phase = 'aborting';
-    this.#wanted.clear();
+    this.#partitionsToAdd.clear();
     this.#jobs.length = 0;
   }
 
@@ -179,7 +179,7 @@ export class TransactionState {
   drained(): void {
     if (this.#phase !== 'aborting') return;
     this.#drained = true;
-    if (this.#begun === 'no' || this.#forgotten) this.#over();
+    if (this.#started === 'no' || this.#idExpired) this.#complete();
   }
 
   /** Returns the next request to send, if any. */
@@ -190,38 +190,38 @@ export class TransactionState {
     if (this.#phase === 'committing' || (this.#phase === 'aborting' && this.#drained))
       return { kind: 'end', id, committed: this.#phase === 'committing' };
     if (this.#phase !== 'open') return undefined;
-    if (this.#wanted.size > 0) return { kind: 'add-partitions', id, partitions: [...this.#wanted.values()] };
+    if (this.#partitionsToAdd.size > 0) return { kind: 'add-partitions', id, partitions: [...this.#partitionsToAdd.values()] };
     const job = this.#jobs[0];
     if (job === undefined) return undefined;
-    return { kind: job.joined || this.#protocol === 2 ? 'commit-offsets' : 'add-offsets', id, job };
+    return { kind: job.added || this.#protocol === 2 ? 'commit-offsets' : 'add-offsets', id, job };
   }
 
   /** Called when a request is sent. From then on the coordinator may have executed it. */
-  asking(request: TransactionRequest): void {
-    if (request.kind !== 'init' && this.#begun === 'no') this.#begun = 'maybe';
+  onRequestSent(request: TransactionRequest): void {
+    if (request.kind !== 'init' && this.#started === 'no') this.#started = 'maybe';
   }
 
   /** Applies the response to the request from `next()`. `id` comes from InitProducerId or EndTxn. */
-  answered(request: TransactionRequest, verdict: Verdict, id?: IdAndEpoch): void {
+  handleResponse(request: TransactionRequest, outcome: TransactionOutcome, id?: IdAndEpoch): void {
     if (this.#phase === 'fatal') return;
-    if (verdict.kind === 'fatal') {
+    if (outcome.kind === 'fatal') {
       // The coordinator never saw the transaction, which is as good as an abort.
-      const nothing = request.kind === 'end' && !request.committed && this.#begun === 'maybe';
-      if (nothing && verdict.error.code === 'INVALID_TXN_STATE') this.#over();
-      else this.#die(verdict.error);
-    } else if (verdict.kind === 'abortable') {
-      if (request.kind === 'init') return this.#die(verdict.error);
+      const neverStarted = request.kind === 'end' && !request.committed && this.#started === 'maybe';
+      if (neverStarted && outcome.error.code === 'INVALID_TXN_STATE') this.#complete();
+      else this.#transitionToFatal(outcome.error);
+    } else if (outcome.kind === 'abortable') {
+      if (request.kind === 'init') return this.#transitionToFatal(outcome.error);
       if (request.kind === 'end' && !request.committed)
-        return this.#cannotAbort(verdict.error, verdict.renew);
-      this.#failed(verdict.error, verdict.renew);
-    } else if (verdict.kind === 'ok') this.#succeeded(request, id);
+        return this.#cannotAbort(outcome.error, outcome.renew);
+      this.#transitionToFailed(outcome.error, outcome.renew);
+    } else if (outcome.kind === 'ok') this.#succeeded(request, id);
   }
 
   #succeeded(request: TransactionRequest, id: IdAndEpoch | undefined): void {
     if (request.kind === 'init') {
       // Keep the id for the next transaction even if the caller has stopped waiting.
       this.#id = id;
-      this.#renew = false;
+      this.#needsNewEpoch = false;
       if (this.#phase === 'starting') this.#phase = 'open';
       else if (this.#phase === 'new') this.#phase = 'idle';
       return;
@@ -229,52 +229,52 @@ export class TransactionState {
     if (request.kind === 'end') {
       if (id !== undefined && this.#protocol === 2) {
         this.#id = id;
-        this.#renew = false;
+        this.#needsNewEpoch = false;
       }
-      this.#over();
+      this.#complete();
       return;
     }
-    this.#begun = 'yes';
+    this.#started = 'yes';
     if (request.kind === 'add-partitions') {
       for (const { topic, partition } of request.partitions) {
-        this.#joined.add(`${partition} ${topic}`);
-        this.#wanted.delete(`${partition} ${topic}`);
+        this.#added.add(`${partition} ${topic}`);
+        this.#partitionsToAdd.delete(`${partition} ${topic}`);
       }
-    } else if (request.kind === 'add-offsets') request.job.joined = true;
+    } else if (request.kind === 'add-offsets') request.job.added = true;
     else if (request.job.offsets.length === 0 && this.#jobs[0] === request.job) this.#jobs.shift();
   }
 
-  #failed(error: KafkaError, renew: boolean): void {
-    if (renew) this.#renew = true;
-    if (error.code === 'INVALID_PRODUCER_ID_MAPPING') this.#forgotten = true;
+  #transitionToFailed(error: KafkaError, needsNewEpoch: boolean): void {
+    if (needsNewEpoch) this.#needsNewEpoch = true;
+    if (error.code === 'INVALID_PRODUCER_ID_MAPPING') this.#idExpired = true;
     // Only an open or committing transaction can fail.
     if (this.#phase !== 'open' && this.#phase !== 'committing') return;
     this.#phase = 'failed';
     this.#error = error;
     this.#drained = false;
-    this.#wanted.clear();
+    this.#partitionsToAdd.clear();
     this.#jobs.length = 0;
   }
 
   /** Handles a failed abort. If the coordinator has lost the id, it has no open transaction either. */
-  #cannotAbort(error: KafkaError, forgotten: boolean): void {
-    if (!forgotten) return this.#die(error);
-    this.#renew = true;
-    this.#over();
+  #cannotAbort(error: KafkaError, idExpired: boolean): void {
+    if (!idExpired) return this.#transitionToFatal(error);
+    this.#needsNewEpoch = true;
+    this.#complete();
   }
 
-  #over(): void {
+  #complete(): void {
     this.#phase = 'idle';
-    this.#joined.clear();
-    this.#wanted.clear();
+    this.#added.clear();
+    this.#partitionsToAdd.clear();
     this.#jobs.length = 0;
     // `#needsNewEpoch` is kept. With V2, only a successful EndTxn clears it.
   }
 
-  #die(error: KafkaError): void {
+  #transitionToFatal(error: KafkaError): void {
     this.#phase = 'fatal';
     this.#error = error;
-    this.#wanted = new Map();
+    this.#partitionsToAdd = new Map();
     this.#jobs.length = 0;
   }
 }

@@ -14,14 +14,14 @@
 import type { Clock, Random } from '@moldau/runtime';
 
 import { waitAtMost } from '../../cluster/close-options.ts';
-import { pause } from '../../cluster/pause.ts';
+import { cancellableSleep } from '../../cluster/pause.ts';
 import { backoff, type BackoffLimits } from '../../connection/backoff.ts';
 import type { GroupMetadata, OffsetToCommit } from '../../group-position.ts';
-import { aborted, clientError, KafkaError } from '../../errors/kafka-error.ts';
+import { abortedError, clientError, KafkaError } from '../../errors/kafka-error.ts';
 import type { RecordFor, RecordToSend, StoredRecord } from '../../record.ts';
 import type { AnyTopic } from '../../topic.ts';
-import { worthAnotherTransaction } from './transaction-errors.ts';
-import type { TransactionalIdentity } from './transactional-identity.ts';
+import { isTransactionRetriable } from './transaction-errors.ts';
+import type { TransactionManager } from './transactional-identity.ts';
 
 /** The key and value types of a topic that is given by name. */
 type Plain = Uint8Array | string | null;
@@ -67,7 +67,7 @@ export interface TransactionOptions {
 }
 
 /** The underlying producer that sends a transaction's records. */
-export interface TransactionSends {
+export interface TransactionSender {
   send(topic: never, record: never): Promise<StoredRecord>;
   sendMany(topic: never, records: never): Promise<unknown>;
   /** Resolves when all earlier records have been acknowledged or have failed. */
@@ -76,7 +76,7 @@ export interface TransactionSends {
   abortUnsent(error: KafkaError): void;
 }
 
-export interface TransactionSurroundings {
+export interface TransactionDeps {
   readonly clock: Clock;
   /** Aborted when the client closes. */
   readonly closed: AbortSignal;
@@ -89,18 +89,18 @@ export interface TransactionSurroundings {
 const DEFAULT_RETRIES = 3;
 const DEFAULT_START_TIMEOUT = 60_000;
 
-export class Transactions {
-  readonly #identity: TransactionalIdentity;
-  readonly #sends: TransactionSends;
-  readonly #around: TransactionSurroundings;
+export class TransactionRunner {
+  readonly #identity: TransactionManager;
+  readonly #producer: TransactionSender;
+  readonly #deps: TransactionDeps;
   #open = false;
   #tx: OpenTransaction | undefined;
   #closed: KafkaError | undefined;
 
-  constructor(identity: TransactionalIdentity, sends: TransactionSends, around: TransactionSurroundings) {
+  constructor(identity: TransactionManager, producer: TransactionSender, deps: TransactionDeps) {
     this.#identity = identity;
-    this.#sends = sends;
-    this.#around = around;
+    this.#producer = producer;
+    this.#deps = deps;
   }
 
   /**
@@ -123,12 +123,12 @@ export class Transactions {
     this.#open = true;
     try {
       for (let failures = 1; ; failures++) {
-        const outcome = await this.#once(body, options);
+        const outcome = await this.#attempt(body, options);
         if (outcome.committed) return outcome.value;
-        const again = failures <= (options.retries ?? DEFAULT_RETRIES) && options.signal?.aborted !== true;
-        if (!again || this.#identity.dead || !worthAnotherTransaction(outcome.error)) throw outcome.error;
-        const delay = backoff(this.#around.retryBackoff, failures, this.#around.random);
-        await pause(this.#around, delay, options.signal, 'the transaction');
+        const canRetry = failures <= (options.retries ?? DEFAULT_RETRIES) && options.signal?.aborted !== true;
+        if (!canRetry || this.#identity.hasFatalError || !isTransactionRetriable(outcome.error)) throw outcome.error;
+        const delay = backoff(this.#deps.retryBackoff, failures, this.#deps.random);
+        await cancellableSleep(this.#deps, delay, options.signal, 'the transaction');
       }
     } finally {
       this.#open = false;
@@ -146,22 +146,22 @@ export class Transactions {
     const { phase } = this.#identity;
     if (phase !== 'open' && phase !== 'failed' && phase !== 'aborting' && phase !== 'committing') return;
     if (phase === 'open') this.#tx?.fail(error);
-    const ended = phase === 'committing' ? this.#identity.committed() : this.#abort(error);
-    await waitAtMost(this.#around.clock, timeout, ended);
+    const ending = phase === 'committing' ? this.#identity.committed() : this.#abort(error);
+    await waitAtMost(this.#deps.clock, timeout, ending);
   }
 
-  async #once<T>(
+  async #attempt<T>(
     body: (tx: Transaction) => Promise<T> | T,
     options: TransactionOptions,
   ): Promise<
     { readonly committed: true; readonly value: T } | { readonly committed: false; readonly error: unknown }
   > {
     const { signal } = options;
-    if (signal?.aborted === true) throw aborted(signal, 'the transaction');
+    if (signal?.aborted === true) throw abortedError(signal, 'the transaction');
     await this.#begin(options);
-    const tx = new OpenTransaction(this.#identity, this.#sends);
+    const tx = new OpenTransaction(this.#identity, this.#producer);
     this.#tx = tx;
-    const stop = (): void => tx.fail(aborted(signal!, 'the transaction'));
+    const stop = (): void => tx.fail(abortedError(signal!, 'the transaction'));
     signal?.addEventListener('abort', stop, { once: true });
     try {
       if (this.#closed !== undefined) throw this.#closed;
@@ -173,8 +173,8 @@ export class Transactions {
       return { committed: true, value };
     } catch (error) {
       tx.end(error);
-      const told = await this.#abort(error);
-      return { committed: false, error: told };
+      const reported = await this.#abort(error);
+      return { committed: false, error: reported };
     } finally {
       this.#tx = undefined;
       signal?.removeEventListener('abort', stop);
@@ -182,26 +182,26 @@ export class Transactions {
   }
 
   async #begin(options: TransactionOptions): Promise<void> {
-    if (this.#identity.dead) throw this.#identity.error;
+    if (this.#identity.hasFatalError) throw this.#identity.error;
     const { signal, startTimeout: timeout = DEFAULT_START_TIMEOUT } = options;
-    const ended = new AbortController();
-    let late = false;
-    const timer = this.#around.clock.setTimer(timeout, () => {
-      late = true;
-      ended.abort();
+    const cancel = new AbortController();
+    let timedOut = false;
+    const timer = this.#deps.clock.setTimer(timeout, () => {
+      timedOut = true;
+      cancel.abort();
     });
-    const stop = (): void => ended.abort(signal?.reason);
+    const stop = (): void => cancel.abort(signal?.reason);
     signal?.addEventListener('abort', stop, { once: true });
     try {
-      await this.#identity.begin(ended.signal);
+      await this.#identity.begin(cancel.signal);
     } catch (error) {
-      if (!this.#identity.dead) await this.#identity.abort(async () => {});
-      if (!late) throw error;
-      const { unreachable } = this.#around;
-      const why = unreachable === undefined ? '' : `; the last attempt failed with ${unreachable.message}`;
+      if (!this.#identity.hasFatalError) await this.#identity.abort(async () => {});
+      if (!timedOut) throw error;
+      const { unreachable } = this.#deps;
+      const reason = unreachable === undefined ? '' : `; the last attempt failed with ${unreachable.message}`;
       throw clientError(
         'TIMED_OUT',
-        `the transaction coordinator of ${this.#identity.transactionalId} returned no producer id ` + `within ${timeout} ms${why}`,
+        `the transaction coordinator of ${this.#identity.transactionalId} returned no producer id ` + `within ${timeout} ms${reason}`,
         { retriable: true, cause: unreachable ?? error },
       );
     } finally {
@@ -219,10 +219,10 @@ export class Transactions {
     if (this.#identity.phase === 'committing') return error;
     try {
       await this.#identity.abort(() => {
-        this.#sends.abortUnsent(
+        this.#producer.abortUnsent(
           clientError('ABORTED', 'the transaction was aborted', { abortable: true, cause: error }),
         );
-        return this.#sends.flush().catch(ignore);
+        return this.#producer.flush().catch(ignore);
       });
       return error;
     } catch (fatal) {
@@ -232,29 +232,29 @@ export class Transactions {
 }
 
 class OpenTransaction implements Transaction {
-  readonly #identity: TransactionalIdentity;
-  readonly #sends: TransactionSends;
-  readonly #ended = new AbortController();
+  readonly #identity: TransactionManager;
+  readonly #producer: TransactionSender;
+  readonly #endController = new AbortController();
   /** Number of pending `send()` and `sendOffsets()` calls. */
   #pending = 0;
   #idle: (() => void) | undefined;
   #failure: { readonly error: unknown } | undefined;
 
-  constructor(identity: TransactionalIdentity, sends: TransactionSends) {
+  constructor(identity: TransactionManager, producer: TransactionSender) {
     this.#identity = identity;
-    this.#sends = sends;
+    this.#producer = producer;
   }
 
   get signal(): AbortSignal {
-    return this.#ended.signal;
+    return this.#endController.signal;
   }
 
   send(topic: AnyTopic | string, record: unknown): Promise<StoredRecord> {
-    return this.#tracked(() => this.#sends.send(topic as never, record as never));
+    return this.#tracked(() => this.#producer.send(topic as never, record as never));
   }
 
   sendMany(topic: AnyTopic | string, records: unknown): Promise<unknown> {
-    return this.#tracked(() => this.#sends.sendMany(topic as never, records as never));
+    return this.#tracked(() => this.#producer.sendMany(topic as never, records as never));
   }
 
   sendOffsets(
@@ -274,7 +274,7 @@ class OpenTransaction implements Transaction {
       if (offsets.length === 0) return;
       await this.#identity.addOffsets(
         group,
-        offsets.map((each) => ({ ...each, leaderEpoch: each.leaderEpoch ?? -1 })),
+        offsets.map((entry) => ({ ...entry, leaderEpoch: entry.leaderEpoch ?? -1 })),
       );
     });
   }
@@ -286,7 +286,7 @@ class OpenTransaction implements Transaction {
    */
   async settled(): Promise<void> {
     while (this.#pending > 0) {
-      await this.#sends.flush().catch(ignore);
+      await this.#producer.flush().catch(ignore);
       if (this.#pending > 0) await new Promise<void>((resolve) => (this.#idle = resolve));
     }
     if (this.#failure !== undefined) throw this.#failure.error;
@@ -296,17 +296,17 @@ class OpenTransaction implements Transaction {
   /** Marks the transaction as failed, so that it cannot commit. */
   fail(error: KafkaError): void {
     this.#failure ??= { error };
-    this.#ended.abort(error);
+    this.#endController.abort(error);
     this.#identity.fail(error);
   }
 
   end(error?: unknown): void {
-    this.#ended.abort(error);
+    this.#endController.abort(error);
   }
 
   /** Tracks a call until it settles. Its failure is recorded here, so the caller may ignore the promise. */
   #tracked<T>(call: () => Promise<T>): Promise<T> {
-    if (this.#ended.signal.aborted)
+    if (this.#endController.signal.aborted)
       return Promise.reject(
         this.#failure?.error ??
           clientError('INVALID_STATE', 'the transaction has ended; send records before its callback returns'),
@@ -322,7 +322,7 @@ class OpenTransaction implements Transaction {
       return await call();
     } catch (error) {
       this.#failure ??= { error: this.#identity.error ?? error };
-      this.#ended.abort(this.#failure.error);
+      this.#endController.abort(this.#failure.error);
       throw error;
     } finally {
       this.#pending--;

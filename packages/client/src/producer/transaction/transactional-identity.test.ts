@@ -21,7 +21,7 @@ import {
 } from '@moldau/protocol/generated/produce.ts';
 
 import type { OpenCluster } from '../../cluster/open-cluster.ts';
-import { inEachWorld, type World } from '../../testing/scripted-broker.ts';
+import { forEachSeed, type Simulation } from '../../testing/scripted-broker.ts';
 import {
   INIT_PRODUCER_ID,
   PRODUCE,
@@ -38,34 +38,34 @@ class Coordinator {
   readonly decisions: string[] = [];
   epoch = -1;
   /** The last ended epoch and its result, so that a retried EndTxn gets the same response. */
-  #ended: { readonly epoch: number; readonly committed: boolean } | undefined;
+  #lastEnded: { readonly epoch: number; readonly committed: boolean } | undefined;
   /**
    * Chooses a fault for a request: an error code, `lose` (dropped before processing) or `lose-after` (dropped
    * after processing).
    */
-  trouble: (request: string) => number | 'lose' | 'lose-after' | undefined = () => undefined;
-  readonly asked: string[] = [];
+  fault: (request: string) => number | 'lose' | 'lose-after' | undefined = () => undefined;
+  readonly requests: string[] = [];
 
   constructor(cluster: ScriptedCluster, protocol: 1 | 2) {
     for (const [index, broker] of cluster.brokers.entries()) {
-      const here = (): boolean => cluster.coordinator === index + 1;
+      const isCoordinator = (): boolean => cluster.coordinator === index + 1;
       broker.on(INIT_PRODUCER_ID, (_, __, ___, connection) =>
-        this.#answer(
+        this.#respond(
           'init',
-          here(),
+          isCoordinator(),
           (errorCode) => {
             if (errorCode !== 0) return newInitProducerIdResponse({ errorCode });
             this.epoch++;
-            this.#ended = undefined;
+            this.#lastEnded = undefined;
             return newInitProducerIdResponse({ producerId: 7, producerEpoch: this.epoch });
           },
           () => connection.destroy(),
         ),
       );
       broker.on(ADD, ({ v3AndBelowTopics, v3AndBelowProducerEpoch: epoch }, _, __, connection) =>
-        this.#answer(
+        this.#respond(
           'add',
-          here(),
+          isCoordinator(),
           (errorCode) =>
             newAddPartitionsToTxnResponse({
               resultsByTopicV3AndBelow: v3AndBelowTopics.map(({ name, partitions }) =>
@@ -85,21 +85,21 @@ class Coordinator {
         ),
       );
       broker.on(END, ({ producerEpoch, committed }, _, __, connection) =>
-        this.#answer(
+        this.#respond(
           'end',
-          here(),
+          isCoordinator(),
           (errorCode) => {
             const id = { producerId: 7, producerEpoch: this.epoch };
             if (errorCode !== 0) return newEndTxnResponse({ errorCode });
-            const again = this.#ended?.epoch === producerEpoch;
-            if (again)
+            const isRetry = this.#lastEnded?.epoch === producerEpoch;
+            if (isRetry)
               return newEndTxnResponse(
-                this.#ended!.committed === committed ? id : { errorCode: ErrorCode.INVALID_TXN_STATE },
+                this.#lastEnded!.committed === committed ? id : { errorCode: ErrorCode.INVALID_TXN_STATE },
               );
             if (producerEpoch !== this.epoch)
               return newEndTxnResponse({ errorCode: ErrorCode.PRODUCER_FENCED });
             if (protocol === 2) this.epoch++;
-            if (protocol === 2) this.#ended = { epoch: producerEpoch, committed };
+            if (protocol === 2) this.#lastEnded = { epoch: producerEpoch, committed };
             this.decisions.push(committed ? 'commit' : 'abort');
             return newEndTxnResponse({ producerId: 7, producerEpoch: this.epoch });
           },
@@ -110,25 +110,25 @@ class Coordinator {
   }
 
   /** @param done executes the request and builds its response */
-  #answer<Response>(
+  #respond<Response>(
     name: string,
-    here: boolean,
+    isCoordinator: boolean,
     done: (errorCode: number) => Response,
     lose: () => void,
   ): Response | undefined {
-    this.asked.push(name);
-    if (!here) return done(ErrorCode.NOT_COORDINATOR);
-    const trouble = this.trouble(name);
-    if (typeof trouble === 'number') return done(trouble);
-    if (trouble === undefined) return done(0);
-    if (trouble === 'lose-after') done(0);
+    this.requests.push(name);
+    if (!isCoordinator) return done(ErrorCode.NOT_COORDINATOR);
+    const fault = this.fault(name);
+    if (typeof fault === 'number') return done(fault);
+    if (fault === undefined) return done(0);
+    if (fault === 'lose-after') done(0);
     lose();
     return undefined;
   }
 }
 
-interface Story {
-  readonly world: World;
+interface Scenario {
+  readonly simulation: Simulation;
   readonly cluster: ScriptedCluster;
   readonly client: OpenCluster;
   readonly coordinator: Coordinator;
@@ -137,18 +137,18 @@ interface Story {
 }
 
 /** Runs a test under both transaction protocols (KIP-890). */
-function story(name: string, tell: (story: Story) => Promise<void>): void {
+function scenario(name: string, notify: (scenario: Scenario) => Promise<void>): void {
   for (const protocol of [1, 2] as const) {
     void it(`${name}, protocol ${protocol}`, () =>
-      inEachWorld(async (world) => {
+      forEachSeed(async (simulation) => {
         const features = protocol === 2 ? { 'transaction.version': 2 } : {};
-        const cluster = new ScriptedCluster(world, { brokers: 2, features });
+        const cluster = new ScriptedCluster(simulation, { brokers: 2, features });
         const [partition] = cluster.topic('t', [{ leader: 1, epoch: 0 }]);
         const coordinator = new Coordinator(cluster, protocol);
         await cluster.listen();
         const client = cluster.client();
         const producer = createTransactionalProducer(client, { transactionalId: 'x' });
-        await tell({ world, cluster, client, coordinator, partition: partition!, producer });
+        await notify({ simulation, cluster, client, coordinator, partition: partition!, producer });
         await client.close();
       }));
   }
@@ -165,31 +165,31 @@ async function transact(producer: TransactionalProducer, ...values: readonly str
 }
 
 /** Injects `fault` into the first `times` requests of one kind. */
-function first(times: number, name: string, trouble: number | 'lose' | 'lose-after'): Coordinator['fault'] {
-  let left = times;
-  return (request) => (request === name && left-- > 0 ? trouble : undefined);
+function injectFirst(times: number, name: string, fault: number | 'lose' | 'lose-after'): Coordinator['fault'] {
+  let remaining = times;
+  return (request) => (request === name && remaining-- > 0 ? fault : undefined);
 }
 
 void describe('a commit', () => {
   for (const lost of ['lose', 'lose-after'] as const) {
-    story(
+    scenario(
       `is resent after a lost response and applied once (${lost})`,
       async ({ coordinator, partition, producer }) => {
-        coordinator.trouble = first(1, 'end', lost);
+        coordinator.fault = injectFirst(1, 'end', lost);
         assert.equal(await transact(producer, 'a', 'b'), 1);
         assert.ok(coordinator.decisions.length > 0);
-        coordinator.trouble = () => undefined;
+        coordinator.fault = () => undefined;
         assert.equal(await transact(producer, 'c'), 1);
-        assert.ok(coordinator.decisions.every((each) => each === 'commit'));
+        assert.ok(coordinator.decisions.every((entry) => entry === 'commit'));
         assert.deepEqual(partition.values, ['a', 'b', 'c']);
       },
     );
   }
 
-  story('follows a coordinator that moves', async ({ cluster, coordinator, partition, producer }) => {
+  scenario('follows a coordinator that moves', async ({ cluster, coordinator, partition, producer }) => {
     assert.equal(await transact(producer, 'a'), 1);
     let moved = false;
-    coordinator.trouble = (request) => {
+    coordinator.fault = (request) => {
       if (request !== 'end' || moved) return undefined;
       moved = true;
       cluster.coordinator = 2;
@@ -200,11 +200,11 @@ void describe('a commit', () => {
     assert.deepEqual(partition.values, ['a', 'b']);
   });
 
-  story(
+  scenario(
     'is retried while the previous transaction\'s markers are being written',
     async ({ coordinator, partition, producer }) => {
       for (const kind of ['init', 'add', 'end']) {
-        coordinator.trouble = first(5, kind, ErrorCode.CONCURRENT_TRANSACTIONS);
+        coordinator.fault = injectFirst(5, kind, ErrorCode.CONCURRENT_TRANSACTIONS);
         assert.equal(await transact(producer, kind), 1);
       }
       assert.deepEqual(coordinator.decisions, ['commit', 'commit', 'commit']);
@@ -212,15 +212,15 @@ void describe('a commit', () => {
     },
   );
 
-  story(
+  scenario(
     'without a response reports an unknown outcome on close',
-    async ({ world, client, coordinator, producer }) => {
-      coordinator.trouble = (request) => (request === 'end' ? 'lose' : undefined);
+    async ({ simulation, client, coordinator, producer }) => {
+      coordinator.fault = (request) => (request === 'end' ? 'lose' : undefined);
       const outcome = transact(producer, 'a').then(
         () => 'committed',
         (error: Error) => error.message,
       );
-      await world.sleep(20_000);
+      await simulation.sleep(20_000);
       await client.close();
       assert.match(await outcome, /not known/);
       assert.deepEqual(coordinator.decisions, []);
@@ -229,7 +229,7 @@ void describe('a commit', () => {
 });
 
 void describe('a fenced producer', () => {
-  story('commits nothing and never runs another callback', async ({ coordinator, producer }) => {
+  scenario('commits nothing and never runs another callback', async ({ coordinator, producer }) => {
     await transact(producer, 'a');
     await assert.rejects(
       producer.transaction(async (tx) => {
@@ -247,16 +247,16 @@ void describe('a fenced producer', () => {
 });
 
 void describe('a failed transaction', () => {
-  story(
+  scenario(
     'is aborted if its callback throws, and the error is rethrown unchanged',
     async ({ coordinator, producer }) => {
-      const own = new Error('no money');
+      const appError = new Error('no money');
       await assert.rejects(
         producer.transaction(async (tx) => {
           await tx.send('t', { value: 'a' });
-          throw own;
+          throw appError;
         }),
-        (error) => error === own,
+        (error) => error === appError,
       );
       assert.deepEqual(coordinator.decisions, ['abort']);
       assert.equal(await transact(producer, 'b'), 1);
@@ -264,7 +264,7 @@ void describe('a failed transaction', () => {
     },
   );
 
-  story(
+  scenario(
     'is aborted if an unawaited send fails, and the next one has a new epoch',
     async ({ cluster, coordinator, partition, producer }) => {
       cluster.broker(1).on(PRODUCE, ({ topicData }) =>
@@ -308,10 +308,10 @@ void describe('a failed transaction', () => {
     },
   );
 
-  story(
+  scenario(
     'is retried after a transient AddPartitionsToTxn error',
     async ({ coordinator, partition, producer }) => {
-      coordinator.trouble = first(1, 'add', ErrorCode.TRANSACTION_ABORTABLE);
+      coordinator.fault = injectFirst(1, 'add', ErrorCode.TRANSACTION_ABORTABLE);
       const calls = await transact(producer, 'a');
       assert.ok(calls <= 2);
       assert.deepEqual(partition.values, ['a']);

@@ -18,8 +18,8 @@ import { backoff } from '../../connection/backoff.ts';
 import type { GroupMetadata, OffsetToCommit } from '../../group-position.ts';
 import { clientError, KafkaError } from '../../errors/kafka-error.ts';
 import type { IdAndEpoch, ProducerIdentity } from '../producer-identity.ts';
-import { askCoordinator, type TransactionalId } from './ask-coordinator.ts';
-import { verdictOfBatch, type Verdict } from './transaction-errors.ts';
+import { sendTransactionRequest, type TransactionalId } from './ask-coordinator.ts';
+import { classifyBatchFailure, type TransactionOutcome } from './transaction-errors.ts';
 import {
   TransactionState,
   type OffsetsJob,
@@ -28,13 +28,13 @@ import {
 } from './transaction-state.ts';
 
 /** The last Produce version for protocol V1. Later ones add partitions implicitly. */
-const LAST_PRODUCE_OF_1 = 11;
+const LAST_V1_PRODUCE_VERSION = 11;
 const FEATURE = 'transaction.version';
 const CONCURRENT = ErrorCode.CONCURRENT_TRANSACTIONS;
 /** A short backoff in ms, because the previous transaction's markers are still being written. */
 const CONCURRENT_BACKOFF = { initial: 5, max: 100 };
 
-export class TransactionalIdentity implements ProducerIdentity {
+export class TransactionManager implements ProducerIdentity {
   readonly transactional = true;
   readonly sequenced = true;
   onReady: () => void = () => {};
@@ -42,12 +42,12 @@ export class TransactionalIdentity implements ProducerIdentity {
   readonly #producer: TransactionalId;
   readonly #state = new TransactionState();
   /** Whether a coordinator request is in flight. */
-  #asking = false;
+  #requestInFlight = false;
   #failures = 0;
   #closed = false;
   #timer: Timer | undefined;
   #waiters: {
-    readonly holds: () => boolean;
+    readonly condition: () => boolean;
     readonly resolve: () => void;
     readonly reject: (error: unknown) => void;
   }[] = [];
@@ -62,7 +62,7 @@ export class TransactionalIdentity implements ProducerIdentity {
   }
 
   get maxProduceVersion(): number | undefined {
-    return this.#state.protocol === 2 ? undefined : LAST_PRODUCE_OF_1;
+    return this.#state.protocol === 2 ? undefined : LAST_V1_PRODUCE_VERSION;
   }
 
   get current(): IdAndEpoch | undefined {
@@ -74,7 +74,7 @@ export class TransactionalIdentity implements ProducerIdentity {
   }
 
   /** Whether the producer has had a fatal error. */
-  get dead(): boolean {
+  get hasFatalError(): boolean {
     return this.#state.phase === 'fatal';
   }
 
@@ -85,10 +85,10 @@ export class TransactionalIdentity implements ProducerIdentity {
 
   ready(topic: string, partition: number): boolean {
     const { phase, error } = this.#state;
-    if (phase === 'failed' || phase === 'fatal') throw error ?? this.#aborting();
-    if (phase === 'aborting' || phase === 'idle') throw this.#aborting();
+    if (phase === 'failed' || phase === 'fatal') throw error ?? this.#notOpenError();
+    if (phase === 'aborting' || phase === 'idle') throw this.#notOpenError();
     if (this.#state.mayProduce(topic, partition)) return true;
-    this.#pump();
+    this.#sendNext();
     return false;
   }
 
@@ -104,7 +104,7 @@ export class TransactionalIdentity implements ProducerIdentity {
     return false;
   }
 
-  refusal(): KafkaError | undefined {
+  sendError(): KafkaError | undefined {
     const { phase, error } = this.#state;
     if (phase === 'fatal' || phase === 'failed') return error;
     if (phase === 'starting' || phase === 'open') return undefined;
@@ -115,7 +115,7 @@ export class TransactionalIdentity implements ProducerIdentity {
 
   /** Fails the open transaction. It can then only be aborted. */
   fail(error: KafkaError): void {
-    this.#state.fail(verdictOfBatch(error, this.transactionalId));
+    this.#state.fail(classifyBatchFailure(error, this.transactionalId));
     this.#changed();
   }
 
@@ -126,9 +126,9 @@ export class TransactionalIdentity implements ProducerIdentity {
    */
   async begin(signal?: AbortSignal): Promise<void> {
     this.#state.begin(this.#protocol());
-    this.#pump();
-    await this.#until(() => this.#state.phase !== 'starting', signal);
-    if (this.#state.phase === 'fatal') throw this.#state.error ?? this.#aborting();
+    this.#sendNext();
+    await this.#waitUntil(() => this.#state.phase !== 'starting', signal);
+    if (this.#state.phase === 'fatal') throw this.#state.error ?? this.#notOpenError();
     // The cluster's features are known now that the coordinator has responded.
     this.#state.setProtocol(this.#protocol());
   }
@@ -139,12 +139,12 @@ export class TransactionalIdentity implements ProducerIdentity {
    * @throws KafkaError if the transaction fails
    */
   async addOffsets(group: GroupMetadata, offsets: readonly OffsetToCommit[]): Promise<void> {
-    if (this.#state.phase !== 'open') throw this.#state.error ?? this.#aborting();
-    const job: OffsetsJob = { group, offsets, joined: false };
+    if (this.#state.phase !== 'open') throw this.#state.error ?? this.#notOpenError();
+    const job: OffsetsJob = { group, offsets, added: false };
     this.#state.addOffsets(job);
-    this.#pump();
-    await this.#until(() => job.offsets.length === 0 || this.#state.phase !== 'open');
-    if (job.offsets.length > 0 || this.#state.phase !== 'open') throw this.#state.error ?? this.#aborting();
+    this.#sendNext();
+    await this.#waitUntil(() => job.offsets.length === 0 || this.#state.phase !== 'open');
+    if (job.offsets.length > 0 || this.#state.phase !== 'open') throw this.#state.error ?? this.#notOpenError();
   }
 
   /**
@@ -154,14 +154,14 @@ export class TransactionalIdentity implements ProducerIdentity {
    */
   async commit(): Promise<void> {
     this.#state.commit();
-    this.#pump();
-    await this.#until(() => this.#state.phase !== 'committing');
-    if (this.#state.phase !== 'idle') throw this.#state.error ?? this.#aborting();
+    this.#sendNext();
+    await this.#waitUntil(() => this.#state.phase !== 'committing');
+    if (this.#state.phase !== 'idle') throw this.#state.error ?? this.#notOpenError();
   }
 
   /** Resolves when the commit in progress has completed. */
   committed(): Promise<void> {
-    return this.#until(() => this.#state.phase !== 'committing');
+    return this.#waitUntil(() => this.#state.phase !== 'committing');
   }
 
   /**
@@ -169,16 +169,16 @@ export class TransactionalIdentity implements ProducerIdentity {
    *
    * @throws KafkaError on a fatal error such as PRODUCER_FENCED
    */
-  async abort(settled: () => Promise<unknown>): Promise<void> {
+  async abort(drain: () => Promise<unknown>): Promise<void> {
     this.#state.abort();
     this.#changed();
     if (this.#state.phase === 'aborting') {
-      await settled();
+      await drain();
       this.#state.drained();
-      this.#pump();
-      await this.#until(() => this.#state.phase !== 'aborting');
+      this.#sendNext();
+      await this.#waitUntil(() => this.#state.phase !== 'aborting');
     }
-    if (this.#state.phase === 'fatal') throw this.#state.error ?? this.#aborting();
+    if (this.#state.phase === 'fatal') throw this.#state.error ?? this.#notOpenError();
   }
 
   /** Stops sending requests and rejects all waiters with CLOSED. */
@@ -193,7 +193,7 @@ export class TransactionalIdentity implements ProducerIdentity {
     return this.#cluster.feature(FEATURE) >= 2 ? 2 : 1;
   }
 
-  #aborting(): KafkaError {
+  #notOpenError(): KafkaError {
     return clientError(
       'INVALID_STATE',
       `the transaction of ${this.transactionalId} is being aborted or has ended`,
@@ -201,87 +201,87 @@ export class TransactionalIdentity implements ProducerIdentity {
     );
   }
 
-  #pump(): void {
-    if (this.#asking || this.#timer !== undefined || this.#ended) return;
+  #sendNext(): void {
+    if (this.#requestInFlight || this.#timer !== undefined || this.#isClosed) return;
     const request = this.#state.next();
     if (request === undefined) return;
-    this.#asking = true;
-    this.#state.asking(request);
-    void this.#ask(request);
+    this.#requestInFlight = true;
+    this.#state.onRequestSent(request);
+    void this.#send(request);
   }
 
-  async #ask(request: TransactionRequest): Promise<void> {
-    let verdict: Verdict;
+  async #send(request: TransactionRequest): Promise<void> {
+    let outcome: TransactionOutcome;
     let id: IdAndEpoch | undefined;
     try {
-      const answer = await askCoordinator(this.#cluster, this.#producer, this.#state.protocol, request);
-      verdict = answer.verdict;
-      id = answer.id;
-      if (verdict.kind === 'retry' && verdict.lookUp)
-        this.#cluster.coordinatorMoved(answer.asked.type, answer.asked.key);
+      const result = await sendTransactionRequest(this.#cluster, this.#producer, this.#state.protocol, request);
+      outcome = result.outcome;
+      id = result.id;
+      if (outcome.kind === 'retry' && outcome.lookUp)
+        this.#cluster.invalidateCoordinator(result.coordinator.type, result.coordinator.key);
     } catch (error) {
-      verdict = this.#unanswered(request, error);
+      outcome = this.#handleRequestFailure(request, error);
     }
-    this.#asking = false;
-    if (verdict.kind === 'retry') this.#later(verdict.errorCode);
+    this.#requestInFlight = false;
+    if (outcome.kind === 'retry') this.#scheduleRetry(outcome.errorCode);
     else {
       this.#failures = 0;
-      this.#state.answered(request, verdict, id);
+      this.#state.handleResponse(request, outcome, id);
       this.#changed();
     }
   }
 
-  #unanswered(request: TransactionRequest, error: unknown): Verdict {
-    const known = error instanceof KafkaError ? error : new KafkaError('PROTOCOL_ERROR', { cause: error });
-    if (known.code === 'CLOSED') this.#settleWaiters();
-    if (known.retriable) {
+  #handleRequestFailure(request: TransactionRequest, error: unknown): TransactionOutcome {
+    const cause = error instanceof KafkaError ? error : new KafkaError('PROTOCOL_ERROR', { cause: error });
+    if (cause.code === 'CLOSED') this.#settleWaiters();
+    if (cause.retriable) {
       // A lost connection may mean that the coordinator has moved.
       const { transactionalId } = this.#producer;
       if (request.kind === 'commit-offsets')
-        this.#cluster.coordinatorMoved('group', request.job.group.groupId);
-      else this.#cluster.coordinatorMoved('transaction', transactionalId);
+        this.#cluster.invalidateCoordinator('group', request.job.group.groupId);
+      else this.#cluster.invalidateCoordinator('transaction', transactionalId);
       return { kind: 'retry', errorCode: 0, lookUp: false };
     }
     return {
       kind: 'fatal',
-      error: new KafkaError(known.code, {
+      error: new KafkaError(cause.code, {
         // Strip the code prefix, which the constructor adds again.
-        message: known.message.replace(`${known.code}: `, ''),
+        message: cause.message.replace(`${cause.code}: `, ''),
         fatal: true,
-        cause: known,
+        cause,
       }),
     };
   }
 
-  #later(errorCode: number): void {
-    if (this.#ended) return;
+  #scheduleRetry(errorCode: number): void {
+    if (this.#isClosed) return;
     const concurrent = errorCode === CONCURRENT;
     const limits = concurrent ? CONCURRENT_BACKOFF : this.#cluster.retryBackoff;
     const delay = backoff(limits, ++this.#failures, this.#cluster.random);
     this.#timer = this.#cluster.clock.setTimer(delay, () => {
       this.#timer = undefined;
-      this.#pump();
+      this.#sendNext();
     });
   }
 
   #changed(): void {
     this.#settleWaiters();
     this.onReady();
-    this.#pump();
+    this.#sendNext();
   }
 
   #settleWaiters(): void {
-    const ended = this.#ended;
+    const isClosed = this.#isClosed;
     const waiters = this.#waiters;
-    this.#waiters = waiters.filter((waiter) => !waiter.holds() && !ended);
+    this.#waiters = waiters.filter((waiter) => !waiter.condition() && !isClosed);
     for (const waiter of waiters) {
-      if (waiter.holds()) waiter.resolve();
-      else if (ended) waiter.reject(this.#closedError());
+      if (waiter.condition()) waiter.resolve();
+      else if (isClosed) waiter.reject(this.#closedError());
     }
   }
 
   /** Whether the producer or the client is closed. */
-  get #ended(): boolean {
+  get #isClosed(): boolean {
     return this.#closed || this.#cluster.closed.aborted;
   }
 
@@ -295,30 +295,30 @@ export class TransactionalIdentity implements ProducerIdentity {
     );
   }
 
-  #until(holds: () => boolean, signal?: AbortSignal): Promise<void> {
-    if (holds()) return Promise.resolve();
-    if (this.#ended) return Promise.reject(this.#closedError());
+  #waitUntil(condition: () => boolean, signal?: AbortSignal): Promise<void> {
+    if (condition()) return Promise.resolve();
+    if (this.#isClosed) return Promise.reject(this.#closedError());
     const { closed } = this.#cluster;
     return new Promise((resolve, reject) => {
       // Listen only while waiting, because the client may outlive this producer.
       const onClosed = (): void => this.#settleWaiters();
-      const unlisten = (): void => {
+      const removeListeners = (): void => {
         signal?.removeEventListener('abort', stop);
         closed.removeEventListener('abort', onClosed);
       };
       const waiter = {
-        holds,
+        condition,
         resolve: () => {
-          unlisten();
+          removeListeners();
           resolve();
         },
         reject: (error: unknown) => {
-          unlisten();
+          removeListeners();
           reject(error);
         },
       };
       const stop = (): void => {
-        this.#waiters = this.#waiters.filter((each) => each !== waiter);
+        this.#waiters = this.#waiters.filter((entry) => entry !== waiter);
         waiter.reject(
           clientError('ABORTED', "the transaction was aborted by the caller's signal", {
             cause: signal?.reason,

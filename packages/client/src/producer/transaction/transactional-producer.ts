@@ -5,8 +5,8 @@ import type { Cluster } from '../../cluster/cluster.ts';
 import { clientError } from '../../errors/kafka-error.ts';
 import { createProducer } from '../producer.ts';
 import type { ProducerOptions } from '../producer-options.ts';
-import { Transactions, type Transaction, type TransactionOptions } from './transaction.ts';
-import { TransactionalIdentity } from './transactional-identity.ts';
+import { TransactionRunner, type Transaction, type TransactionOptions } from './transaction.ts';
+import { TransactionManager } from './transactional-identity.ts';
 
 export interface TransactionalProducerOptions extends ProducerOptions {
   /**
@@ -64,29 +64,29 @@ export function createTransactionalProducer(
     throw clientError('INVALID_ARGUMENT', 'a transactional producer must be idempotent', {
       hint: 'Remove the `idempotent` option.',
     });
-  const identity = new TransactionalIdentity(cluster, { transactionalId, transactionTimeout });
+  const identity = new TransactionManager(cluster, { transactionalId, transactionTimeout });
   const producer = createProducer(cluster, { ...rest, idempotent: true }, identity);
-  const transactions = new Transactions(identity, producer, cluster);
+  const transactions = new TransactionRunner(identity, producer, cluster);
   let closing: Promise<void> | undefined;
-  const end = async ({ timeout }: CloseOptions): Promise<void> => {
-    cluster.closed.removeEventListener('abort', clientClosed);
+  const shutDown = async ({ timeout }: CloseOptions): Promise<void> => {
+    cluster.closed.removeEventListener('abort', onClientClosed);
     const { closeTimeout = timeout ?? cluster.closeTimeout } = rest;
-    const over = cluster.clock.monotonic() + Math.min(closeTimeout, timeout ?? Infinity);
-    const left = (): number => Math.max(0, over - cluster.clock.monotonic());
-    await transactions.close(left());
+    const deadline = cluster.clock.monotonic() + Math.min(closeTimeout, timeout ?? Infinity);
+    const remaining = (): number => Math.max(0, deadline - cluster.clock.monotonic());
+    await transactions.close(remaining());
     // Unacknowledged records belong to a failed transaction, whose caller already gets an error.
-    await producer.close({ timeout: left() }).catch(() => {});
+    await producer.close({ timeout: remaining() }).catch(() => {});
     identity.close();
   };
-  const close = (options: CloseOptions = {}): Promise<void> => (closing ??= end(options));
-  const own: TransactionalProducer = {
+  const close = (options: CloseOptions = {}): Promise<void> => (closing ??= shutDown(options));
+  const transactional: TransactionalProducer = {
     transactionalId,
-    transaction: (body, how) => transactions.run(body, how),
+    transaction: (body, transactionOptions) => transactions.run(body, transactionOptions),
     close,
     [Symbol.asyncDispose]: () => close(),
   };
   // This listener also keeps the producer from being garbage collected while a transaction is open.
-  const clientClosed = (): void => void own.close({ timeout: 0 });
-  cluster.closed.addEventListener('abort', clientClosed, { once: true });
-  return own;
+  const onClientClosed = (): void => void transactional.close({ timeout: 0 });
+  cluster.closed.addEventListener('abort', onClientClosed, { once: true });
+  return transactional;
 }

@@ -11,7 +11,7 @@ import { buffer } from 'node:stream/consumers';
 import { WebHdfsStore } from './webhdfs-store.ts';
 
 /** Starts a fake WebHDFS server, and returns its files by absolute path. */
-async function hadoop(
+async function startFakeHadoop(
   t: TestContext,
 ): Promise<{ readonly url: string; readonly files: Map<string, Buffer> }> {
   const files = new Map<string, Buffer>();
@@ -67,16 +67,16 @@ async function hadoop(
   return { url, files };
 }
 
-function storeOf(url: string): WebHdfsStore {
-  const target = { called: 'HDFS', setting: 'hdfs.url', timeout: 5000, headers: {} };
-  return new WebHdfsStore({ url: `${url}/webhdfs/v1`, folder: '/topics', login: {}, target });
+function createStore(url: string): WebHdfsStore {
+  const endpoint = { displayName: 'HDFS', configKey: 'hdfs.url', timeoutMs: 5000, headers: {} };
+  return new WebHdfsStore({ url: `${url}/webhdfs/v1`, directory: '/topics', authParams: {}, endpoint });
 }
 
 void test('uploads files, renames them idempotently, and lets only one caller claim a name', async (t) => {
-  const { url, files } = await hadoop(t);
+  const { url, files } = await startFakeHadoop(t);
   const staging = mkdtempSync(join(tmpdir(), 'moldau-hdfs-'));
   t.after(() => rmSync(staging, { recursive: true }));
-  const store = storeOf(url);
+  const store = createStore(url);
   writeFileSync(join(staging, 'grown'), 'records');
   await store.upload(join(staging, 'grown'), '_moldau/draft', 7);
   await assert.rejects(store.upload(join(staging, 'grown'), '_moldau/short', 8), /7 bytes instead of 8/);
@@ -101,7 +101,7 @@ void test('names the endpoint that cannot be reached', async () => {
   const { port } = server.address() as AddressInfo;
   server.close();
   await assert.rejects(
-    storeOf(`http://127.0.0.1:${port}`).list('x'),
+    createStore(`http://127.0.0.1:${port}`).list('x'),
     /^RetriableError: HDFS at http:\/\/127.0.0.1:\d+ \("hdfs.url"\) cannot be reached: .*ECONNREFUSED/,
   );
 });

@@ -7,17 +7,17 @@ import { openAsBlob } from 'node:fs';
 import { randomUUID } from 'node:crypto';
 import { checkSize, type FileStore, IncompleteFile } from '../../archive/file-store.ts';
 import { ConnectorFailure, RetriableError } from '../../connector.ts';
-import { type HttpTarget, refuseLogin, request, unreachable } from '../http-request.ts';
+import { type HttpEndpoint, throwIfUnauthorized, request, unreachableError } from '../http-request.ts';
 import { sendFile } from './send-file.ts';
 
 export interface WebHdfsOptions {
   /** The base URL, which ends with `/webhdfs/v1`. */
   readonly url: string;
   /** Absolute path of the archive. */
-  readonly folder: string;
+  readonly directory: string;
   /** Query parameters of every request: `user.name` and `delegation`. */
-  readonly login: Readonly<Record<string, string>>;
-  readonly target: HttpTarget;
+  readonly authParams: Readonly<Record<string, string>>;
+  readonly endpoint: HttpEndpoint;
 }
 
 interface Operation {
@@ -113,13 +113,13 @@ export class WebHdfsStore implements FileStore {
       'manual',
     );
     if (redirect.status !== 307 || typeof redirect.location !== 'string') throw this.#error(redirect, path);
-    const response = await sendFile(this.#options.target, redirect.location, content);
+    const response = await sendFile(this.#options.endpoint, redirect.location, content);
     this.#check({ status: response.status, body: Buffer.from(await response.arrayBuffer()) }, path);
     checkSize(this.#absolute(path), (await this.#length(path)) ?? 0, content.size);
   }
 
   #absolute(path: string): string {
-    return `${this.#options.folder.replace(/\/$/, '')}/${path}`;
+    return `${this.#options.directory.replace(/\/$/, '')}/${path}`;
   }
 
   /** Returns undefined for status 404. */
@@ -138,14 +138,14 @@ export class WebHdfsStore implements FileStore {
     { method, path, op, query = {} }: Operation,
     redirect: 'follow' | 'manual' = 'follow',
   ): Promise<Reply> {
-    const { url, login, target } = this.#options;
-    const search = new URLSearchParams({ op, ...login, ...query }).toString();
+    const { url, authParams, endpoint } = this.#options;
+    const search = new URLSearchParams({ op, ...authParams, ...query }).toString();
     const encoded = this.#absolute(path).split('/').map(encodeURIComponent).join('/');
-    const response = await request(target, `${url}${encoded}?${search}`, { method, redirect });
+    const response = await request(endpoint, `${url}${encoded}?${search}`, { method, redirect });
     if (response.status === 401)
-      refuseLogin(target, response, '"hadoop.user", "delegation.token" or "connection.password"');
+      throwIfUnauthorized(endpoint, response, '"hadoop.user", "delegation.token" or "connection.password"');
     const body = await response.arrayBuffer().catch((error: unknown) => {
-      throw unreachable(target, url, false, error);
+      throw unreachableError(endpoint, url, false, error);
     });
     return { status: response.status, location: response.headers.get('location'), body: Buffer.from(body) };
   }

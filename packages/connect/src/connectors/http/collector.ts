@@ -15,7 +15,7 @@ import type { Clock } from '@moldau/runtime';
 import { limitConnections } from '../../connection-limit.ts';
 import { parseJsonBytes } from '../../data/json.ts';
 import { isPlainObject } from '../../data/schema.ts';
-import { recordFault } from '../../source/record-fault.ts';
+import { classifyRecordError } from '../../source/record-fault.ts';
 
 export interface CollectorOptions {
   readonly path: string;
@@ -80,7 +80,7 @@ export function createCollector(options: CollectorOptions): Server {
     const status = route(request, options.path) ?? admit(request);
     if (status !== undefined) return respond(request, response, status);
     void collect(request, options)
-      .catch((error: unknown) => FAULT_STATUS[recordFault(error) ?? 'ours'])
+      .catch((error: unknown) => FAULT_STATUS[classifyRecordError(error) ?? 'ours'])
       .then((result) => respond(request, response, result))
       .finally(() => release(request));
   });

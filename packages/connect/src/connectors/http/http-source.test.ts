@@ -6,9 +6,9 @@ import { connect } from '@moldau/client';
 import { startBroker, type TestBroker } from '@moldau/testing';
 import { runConnectors, type RunningConnectors } from '../../run-connectors.ts';
 
-function collector(broker: TestBroker, more: object = {}): Promise<RunningConnectors> {
-  const settings = { 'connector.class': 'http', topic: 'clicks', port: 0, ...more };
-  return runConnectors({ kafka: { brokers: broker.brokers }, connectors: { collect: settings } });
+function startCollector(broker: TestBroker, overrides: object = {}): Promise<RunningConnectors> {
+  const config = { 'connector.class': 'http', topic: 'clicks', port: 0, ...overrides };
+  return runConnectors({ kafka: { brokers: broker.brokers }, connectors: { collect: config } });
 }
 
 async function post(running: RunningConnectors, body: string, headers = {}): Promise<Response> {
@@ -17,7 +17,7 @@ async function post(running: RunningConnectors, body: string, headers = {}): Pro
 
 void test('responds once the records are stored, and uses key.field as the key', async () => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
-  await using running = await collector(broker, { 'key.field': 'visitor' });
+  await using running = await startCollector(broker, { 'key.field': 'visitor' });
   assert.equal((await post(running, '{"visitor":"a","page":"/"}')).status, 204);
   assert.equal((await post(running, '[{"visitor":"b"},{"page":"/x"}]')).status, 204);
   await using kafka = connect({ brokers: broker.brokers });
@@ -38,7 +38,7 @@ void test('responds once the records are stored, and uses key.field as the key',
 
 void test('rejects invalid requests with the matching status', async () => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
-  await using running = await collector(broker, { 'max.body.bytes': 100 });
+  await using running = await startCollector(broker, { 'max.body.bytes': 100 });
   const address = running.status[0]!.address!;
   assert.equal((await post(running, '{')).status, 400);
   assert.equal((await post(running, '"text"')).status, 400);
@@ -50,31 +50,31 @@ void test('rejects invalid requests with the matching status', async () => {
 
 void test('rejects a request with over 1000 records, and limits each client address separately', async () => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
-  await using running = await collector(broker, { 'max.requests': 10, 'address.header': 'X-Forwarded-For' });
+  await using running = await startCollector(broker, { 'max.requests': 10, 'address.header': 'X-Forwarded-For' });
   const from = async (...addresses: string[]): Promise<number> =>
     (await post(running, '{}', { 'x-forwarded-for': addresses.join(', ') })).status;
   assert.equal((await post(running, `[${'{},'.repeat(1000)}{}]`)).status, 413);
   // This client announces a body and never sends it. That uses up its address's limit of one request.
   const url = new URL(running.status[0]!.address!);
-  const silent = createConnection(Number(url.port), url.hostname);
-  silent.on('error', () => {});
-  await once(silent, 'connect');
-  silent.write(
+  const stalled = createConnection(Number(url.port), url.hostname);
+  stalled.on('error', () => {});
+  await once(stalled, 'connect');
+  stalled.write(
     'POST /collect HTTP/1.1\r\nhost: x\r\nx-forwarded-for: 9.9.9.9, 1.1.1.1\r\ncontent-length: 9\r\n\r\n',
   );
   while ((await from('8.8.8.8', '1.1.1.1')) !== 429);
   assert.equal(await from('1.1.1.1', '2.2.2.2'), 204);
-  silent.destroy();
+  stalled.destroy();
 });
 
 void test('allows only the configured origins, and rate-limits each address', async () => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
-  await using running = await collector(broker, { 'cors.origins': 'https://shop.example', 'max.rate': 1 });
+  await using running = await startCollector(broker, { 'cors.origins': 'https://shop.example', 'max.rate': 1 });
   const address = running.status[0]!.address!;
-  const asked = (origin: string): Promise<Response> =>
+  const preflight = (origin: string): Promise<Response> =>
     fetch(address, { method: 'OPTIONS', headers: { origin, 'access-control-request-method': 'POST' } });
   const allowed = async (origin: string): Promise<string | null> =>
-    (await asked(origin)).headers.get('access-control-allow-origin');
+    (await preflight(origin)).headers.get('access-control-allow-origin');
   assert.equal(await allowed('https://shop.example'), 'https://shop.example');
   assert.equal(await allowed('https://other.example'), null);
   // The four requests span at most two one-second windows.
@@ -84,7 +84,7 @@ void test('allows only the configured origins, and rate-limits each address', as
 
 void test('stores numbers and field names exactly as they were sent', async () => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
-  await using running = await collector(broker, { 'key.field': 'constructor' });
+  await using running = await startCollector(broker, { 'key.field': 'constructor' });
   const body = '{"id":9007199254740993123,"price":10.0,"rate":1.12345678901234567890,"__proto__":{"a":1}}';
   assert.equal((await post(running, body)).status, 204);
   assert.equal((await post(running, '[10.0]')).status, 400);
@@ -101,14 +101,14 @@ void test('stores numbers and field names exactly as they were sent', async () =
 
 void test('responds with 413, not with a retriable 503, to a record that the broker cannot store', async () => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
-  await using running = await collector(broker, { 'max.body.bytes': 4_000_000 });
+  await using running = await startCollector(broker, { 'max.body.bytes': 4_000_000 });
   assert.equal((await post(running, JSON.stringify({ text: 'x'.repeat(3_000_000) }))).status, 413);
 });
 
 void test('serves a client while idle connections and slow uploads hold every slot', async (t) => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
   const limits = { 'max.connections': 6, 'max.requests': 2, 'address.header': 'x-client' };
-  await using running = await collector(broker, limits);
+  await using running = await startCollector(broker, limits);
   const url = new URL(running.status[0]!.address!);
   for (let index = 0; index < 12; index++) {
     const socket = createConnection(Number(url.port), url.hostname).on('error', () => {});

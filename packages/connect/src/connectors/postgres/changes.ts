@@ -4,8 +4,8 @@
 // Every name in a change is a valid identifier that PostgreSQL does not truncate.
 
 import { RecordError, type SinkRecord } from '../../connector.ts';
-import { defaultOf, hasDefault } from '../../data/conform.ts';
-import { type Data, type DataSchema, getField, isPlainObject, remembered } from '../../data/schema.ts';
+import { getDefault, hasDefault } from '../../data/conform.ts';
+import { type Data, type DataSchema, getField, isPlainObject, memoizeBySchema } from '../../data/schema.ts';
 import { checkIdentifier } from './table-definition.ts';
 
 export interface Change {
@@ -107,7 +107,7 @@ function valueFields({ value, valueSchema }: SinkRecord, rules: ChangeRules): re
   throw new RecordError('The value must be a struct or a JSON object, because its fields become columns.');
 }
 
-const fieldSchemas = remembered(({ fields = [] }) => new Map(fields.map((field) => [field.field, field])));
+const fieldSchemas = memoizeBySchema(({ fields = [] }) => new Map(fields.map((field) => [field.field, field])));
 
 function structFields(struct: object, schema: DataSchema | undefined, rules: ChangeRules): readonly Field[] {
   if (schema?.type !== 'struct')
@@ -119,7 +119,7 @@ function structFields(struct: object, schema: DataSchema | undefined, rules: Cha
     const field = schemas.get(name);
     const value = getField(struct, name) ?? null;
     const replaced = value === null && rules.replacesNull && field !== undefined && hasDefault(field);
-    return [name, { schema: field, value: replaced ? defaultOf(field) : value }];
+    return [name, { schema: field, value: replaced ? getDefault(field) : value }];
   });
 }
 

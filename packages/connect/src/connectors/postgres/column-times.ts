@@ -15,7 +15,7 @@ import {
   parseTime,
   parseTimestamp,
 } from '../../data/iso-time.ts';
-import { temporalCount, temporalTypeOf } from '../../data/logical-type.ts';
+import { temporalCount, getTemporalType } from '../../data/logical-type.ts';
 import type { DataSchema } from '../../data/schema.ts';
 import type { ColumnType } from './table-definition.ts';
 
@@ -85,7 +85,7 @@ export function encodeMoment(
 }
 
 function toMoment(value: unknown, schema: DataSchema | undefined): Moment {
-  const type = temporalTypeOf(schema);
+  const type = getTemporalType(schema);
   if (type?.kind === 'date') return { nanos: temporalCount(schema!, value) * NANOS_PER_DAY, zoned: false };
   if (type?.kind === 'timestamp') return { nanos: temporalCount(schema!, value, 'nanos'), zoned: type.zoned };
   if (type !== undefined) throw new DataError(`A ${type.kind} has no date.`);
@@ -118,7 +118,7 @@ function toInstant(local: bigint, zone: TimeZone): bigint {
 export function encodeTime(value: unknown, schema: DataSchema | undefined, column: ColumnType): string {
   let nanos: bigint;
   let offset = 'Z';
-  if (temporalTypeOf(schema)?.kind === 'time') nanos = temporalCount(schema!, value, 'nanos');
+  if (getTemporalType(schema)?.kind === 'time') nanos = temporalCount(schema!, value, 'nanos');
   else if (typeof value === 'string') {
     const at = value.search(/[Z+-]/);
     if (at > 0) offset = value.slice(at);
@@ -140,7 +140,7 @@ export function encodeInterval(value: unknown, schema: DataSchema | undefined, c
   if (modifier >= 0 && modifier >> 16 !== ALL_INTERVAL_FIELDS)
     throw new DataError('An interval column with restricted fields truncates values. Use a plain interval.');
   const precision = modifier < 0 ? -1 : modifier & 0xffff;
-  const kind = temporalTypeOf(schema)?.kind;
+  const kind = getTemporalType(schema)?.kind;
   if (kind === 'duration' || kind === 'time') {
     const nanos = temporalCount(schema!, value, 'nanos');
     checkPrecision(nanos, precision, value);

@@ -9,7 +9,7 @@ import { atField, DataError, describeValue, mismatch } from '../../data/data-err
 import {
   canonicalDigits,
   decimalParts,
-  digitsOf,
+  toDigits,
   exactDouble,
   ExactNumber,
   isIntegerLiteral,
@@ -24,10 +24,10 @@ import { parseJson } from '../../data/json.ts';
 import { checkDepth } from '../../data/limits.ts';
 import {
   decimalValue,
-  logicalTypeOf,
+  getLogicalType,
   temporalCount,
   temporalText,
-  temporalTypeOf,
+  getTemporalType,
 } from '../../data/logical-type.ts';
 import { stringifyJson } from '../../data/payload.ts';
 import type { Data, DataSchema, SchemaType } from '../../data/schema.ts';
@@ -73,7 +73,7 @@ export function newColumn(
 }
 
 function typeName(schema: DataSchema, instants: InstantType): string {
-  const type = logicalTypeOf(schema);
+  const type = getLogicalType(schema);
   if (type === undefined) return PHYSICAL_TYPES[schema.type];
   if (type.kind === 'timestamp') {
     if (!type.zoned) return 'timestamp';
@@ -206,8 +206,8 @@ function encodeScalar(
 
 /** A temporal value becomes its count, for the bigint columns that the JDBC sinks create for Debezium. */
 function toNumber(value: unknown, schema: DataSchema | undefined): Numeric {
-  if (logicalTypeOf(schema)?.kind === 'decimal') return decimalValue(schema!, value);
-  if (temporalTypeOf(schema) !== undefined) return temporalCount(schema!, value);
+  if (getLogicalType(schema)?.kind === 'decimal') return decimalValue(schema!, value);
+  if (getTemporalType(schema) !== undefined) return temporalCount(schema!, value);
   if (isNumeric(value)) return value;
   if (typeof value === 'string') {
     if (value === 'NaN' || value === 'Infinity' || value === '-Infinity') return Number(value);
@@ -220,12 +220,12 @@ function encodeNumeric(number: Numeric, modifier: number): string {
   if (typeof number === 'number' && !Number.isFinite(number)) return String(number);
   // The scale is an 11-bit signed integer. PostgreSQL checks the precision itself.
   if (modifier >= 0) toUnscaled(number, (((modifier - MODIFIER_OFFSET) & 0x7ff) ^ 1024) - 1024);
-  return digitsOf(number);
+  return toDigits(number);
 }
 
 function encodeMoney(number: Numeric): string {
   toUnscaled(number, 2);
-  return digitsOf(number);
+  return toDigits(number);
 }
 
 /** A decimal such as 0.1 fits if the nearest float prints as the same decimal. */
@@ -249,8 +249,8 @@ function isExactBinary(number: Numeric): boolean {
 
 function toText(value: unknown, schema: DataSchema | undefined): string {
   if (typeof value === 'string') return value;
-  if (logicalTypeOf(schema)?.kind === 'decimal') return decimalValue(schema!, value).digits;
-  if (temporalTypeOf(schema) !== undefined) return temporalText(schema!, value);
+  if (getLogicalType(schema)?.kind === 'decimal') return decimalValue(schema!, value).digits;
+  if (getTemporalType(schema) !== undefined) return temporalText(schema!, value);
   if (value instanceof Uint8Array) throw new DataError('A text column cannot hold bytes. Use bytea.');
   if (value instanceof Date) return value.toJSON();
   return typeof value === 'number' && !Number.isFinite(value) ? String(value) : stringifyJson(value, schema);

@@ -113,8 +113,8 @@ export function parseConnectionUrl(url: string): ConnectionUrl {
 
 function parseSsl(parameters: Parameters): ConnectionUrl['ssl'] {
   const enabled = parameters.takeBoolean('ssl') ?? false;
-  const given = parameters.take('sslmode')?.toLowerCase() ?? (enabled ? 'verify-full' : 'prefer');
-  const mode = SSL_MODES.find((each) => each === given);
+  const requestedMode = parameters.take('sslmode')?.toLowerCase() ?? (enabled ? 'verify-full' : 'prefer');
+  const mode = SSL_MODES.find((item) => item === requestedMode);
   if (mode === undefined)
     throw new RangeError(`The parameter sslmode must be one of ${SSL_MODES.join(', ')}.`);
   const factory = parameters.take('sslfactory');

@@ -5,16 +5,16 @@
 
 import { defineSink, RecordError, type SinkRecord } from '../../connector.ts';
 import { getField, isPlainObject } from '../../data/schema.ts';
-import { choice, flag, list, optional, type SettingsOf, text, whole } from '../../settings/setting.ts';
+import { oneOf, boolean, list, optional, type ParsedConfig, nonEmptyString, integer } from '../../settings/setting.ts';
 import { type Change, type ChangeRules, tableFor, toChange } from './changes.ts';
 import { UTC } from './column-times.ts';
 import { parseConnectionUrl } from './connection-url.ts';
 import { PostgresDatabase } from './postgres-database.ts';
 import {
-  COMMON_SETTINGS,
+  COMMON_CONFIG_DEF,
   openPostgresSink,
-  timeZoneSetting,
-  urlProblems,
+  timeZoneConfig,
+  validateUrl,
   urlWarnings,
 } from './postgres-sink.ts';
 import { deleteOffsets } from './postgres-writer.ts';
@@ -22,30 +22,30 @@ import { deleteOffsets } from './postgres-writer.ts';
 const DEFAULT_TABLE_NAMING = 'io.debezium.sink.naming.DefaultCollectionNamingStrategy';
 const DEFAULT_COLUMN_NAMING = 'io.debezium.connector.jdbc.naming.DefaultColumnNamingStrategy';
 const TABLE_NAMING = optional(
-  choice('how tables are named', [
+  oneOf('how tables are named', [
     DEFAULT_TABLE_NAMING,
     'io.debezium.connector.jdbc.naming.DefaultTableNamingStrategy',
   ]),
 );
 
-const SETTINGS = {
-  ...COMMON_SETTINGS,
-  'connection.username': optional(text('the user')),
-  'connection.pool.max_size': whole('maximum number of connections', { default: 32, min: 1 }),
-  'connection.pool.timeout': whole('seconds after which an idle connection is closed', {
+const CONFIG_DEF = {
+  ...COMMON_CONFIG_DEF,
+  'connection.username': optional(nonEmptyString('the user')),
+  'connection.pool.max_size': integer('maximum number of connections', { default: 32, min: 1 }),
+  'connection.pool.timeout': integer('seconds after which an idle connection is closed', {
     default: 1800,
     max: 2_000_000,
   }),
-  'insert.mode': choice('the statement that writes a row', ['insert', 'upsert', 'update'], {
+  'insert.mode': oneOf('the statement that writes a row', ['insert', 'upsert', 'update'], {
     default: 'insert',
   }),
-  'delete.enabled': flag('whether delete events and null values delete the row; otherwise they are skipped', {
+  'delete.enabled': boolean('whether delete events and null values delete the row; otherwise they are skipped', {
     default: false,
   }),
-  'truncate.enabled': flag('whether truncate events delete all rows; otherwise they are skipped', {
+  'truncate.enabled': boolean('whether truncate events delete all rows; otherwise they are skipped', {
     default: false,
   }),
-  'primary.key.mode': choice(
+  'primary.key.mode': oneOf(
     "the source of the primary key: nothing, the record's topic, partition and offset, its key, or its value",
     ['none', 'kafka', 'record_key', 'record_value'],
     { default: 'none' },
@@ -54,44 +54,44 @@ const SETTINGS = {
     list('the primary key fields; by default all fields of the key or the value'),
   ),
   'collection.name.format': optional(
-    text(
+    nonEmptyString(
       'the table name; ${topic}, the default, is the topic with _ for dots, and ${source.table} is a field of the event source',
     ),
   ),
-  'table.name.format': optional(text('the former name of collection.name.format')),
+  'table.name.format': optional(nonEmptyString('the former name of collection.name.format')),
   'collection.naming.strategy': TABLE_NAMING,
   'table.naming.strategy': TABLE_NAMING,
-  'column.naming.strategy': optional(choice('how columns are named', [DEFAULT_COLUMN_NAMING])),
-  'schema.evolution': choice('basic: missing tables and columns are created', ['none', 'basic'], {
+  'column.naming.strategy': optional(oneOf('how columns are named', [DEFAULT_COLUMN_NAMING])),
+  'schema.evolution': oneOf('basic: missing tables and columns are created', ['none', 'basic'], {
     default: 'none',
   }),
-  'quote.identifiers': flag('false: table and column names are folded to lower case', { default: false }),
+  'quote.identifiers': boolean('false: table and column names are folded to lower case', { default: false }),
   'field.include.list': optional(list('the fields of the value that are written, as field or topic:field')),
   'field.exclude.list': optional(
     list('the fields of the value that are not written, as field or topic:field'),
   ),
-  'use.time.zone': timeZoneSetting(
+  'use.time.zone': timeZoneConfig(
     'the time zone of timestamp columns and of times without a zone; UTC by default',
   ),
-  'database.time_zone': timeZoneSetting('the former name of use.time.zone'),
-  'batch.size': whole('maximum number of records in one transaction', { default: 500, min: 1 }),
+  'database.time_zone': timeZoneConfig('the former name of use.time.zone'),
+  'batch.size': integer('maximum number of records in one transaction', { default: 500, min: 1 }),
   'flush.max.retries': optional(
-    whole('maximum number of retries after a database failure, before the task fails; unlimited by default'),
+    integer('maximum number of retries after a database failure, before the task fails; unlimited by default'),
   ),
-  'flush.retry.delay.ms': whole('delay before the first retry', { default: 1000 }),
+  'flush.retry.delay.ms': integer('delay before the first retry', { default: 1000 }),
 };
 
-type Settings = SettingsOf<typeof SETTINGS>;
+type DebeziumConfig = ParsedConfig<typeof CONFIG_DEF>;
 
 const PLACEHOLDER = /\$\{(?:topic|source\.(\w+))\}/g;
 
 export const debeziumPostgres = defineSink({
   name: 'debezium-postgres',
-  knowsOffsets: true,
+  storesOffsets: true,
   doc: 'applies Debezium change events to PostgreSQL tables, exactly once',
-  otherNames: ['io.debezium.connector.jdbc.JdbcSinkConnector'],
-  settings: SETTINGS,
-  withoutEffect: {
+  aliases: ['io.debezium.connector.jdbc.JdbcSinkConnector'],
+  config: CONFIG_DEF,
+  ignoredConfigs: {
     'connection.provider': 'the sink has its own connection pool',
     'connection.pool.min_size': 'connections are opened on demand',
     'connection.pool.acquire_increment': 'connections are opened on demand',
@@ -104,106 +104,106 @@ export const debeziumPostgres = defineSink({
     'dialect.postgres.postgis.schema': 'geometry structs are stored as jsonb',
     'hibernate.default_schema': 'add currentSchema to "connection.url"',
   },
-  batchSize: (settings) => settings['batch.size'],
-  retryPolicy: (settings) => ({
-    maxRetries: settings['flush.max.retries'],
-    initialBackoffMs: settings['flush.retry.delay.ms'],
+  batchSize: (config) => config['batch.size'],
+  retryPolicy: (config) => ({
+    maxRetries: config['flush.max.retries'],
+    initialBackoffMs: config['flush.retry.delay.ms'],
   }),
-  check(settings) {
-    const { 'primary.key.mode': keyMode, 'insert.mode': mode } = settings;
-    const problems = [...urlProblems(settings['connection.url'])];
+  check(config) {
+    const { 'primary.key.mode': keyMode, 'insert.mode': mode } = config;
+    const errors = [...validateUrl(config['connection.url'])];
     if (mode !== 'insert' && keyMode === 'none')
-      problems.push(`"insert.mode" is ${mode}, which needs a primary key. Set "primary.key.mode".`);
-    if (settings['delete.enabled'] && keyMode !== 'record_key')
-      problems.push('"delete.enabled" needs "primary.key.mode" to be record_key.');
-    if (settings['field.include.list'] !== undefined && settings['field.exclude.list'] !== undefined)
-      problems.push('"field.include.list" and "field.exclude.list" are mutually exclusive. Remove one.');
-    if (tableFormat(settings).replaceAll(PLACEHOLDER, '').includes('${'))
-      problems.push('"collection.name.format" supports only the placeholders ${topic} and ${source.FIELD}.');
-    return problems;
+      errors.push(`"insert.mode" is ${mode}, which needs a primary key. Set "primary.key.mode".`);
+    if (config['delete.enabled'] && keyMode !== 'record_key')
+      errors.push('"delete.enabled" needs "primary.key.mode" to be record_key.');
+    if (config['field.include.list'] !== undefined && config['field.exclude.list'] !== undefined)
+      errors.push('"field.include.list" and "field.exclude.list" are mutually exclusive. Remove one.');
+    if (tableFormat(config).replaceAll(PLACEHOLDER, '').includes('${'))
+      errors.push('"collection.name.format" supports only the placeholders ${topic} and ${source.FIELD}.');
+    return errors;
   },
-  warnings: (settings) => [
-    ...urlWarnings(settings['connection.url']),
-    ...(keyNames(settings) === undefined && settings['primary.key.fields'] !== undefined
-      ? [`"primary.key.fields" has no effect: "primary.key.mode" is ${settings['primary.key.mode']}.`]
+  warnings: (config) => [
+    ...urlWarnings(config['connection.url']),
+    ...(keyNames(config) === undefined && config['primary.key.fields'] !== undefined
+      ? [`"primary.key.fields" has no effect: "primary.key.mode" is ${config['primary.key.mode']}.`]
       : []),
   ],
-  async forgetOffsets({ name, settings }, partitions) {
-    const database = await openDatabase(settings);
+  async resetOffsets({ name, config }, partitions) {
+    const database = await openDatabase(config);
     try {
-      await deleteOffsets(database, settings['offsets.table'], name, partitions);
+      await deleteOffsets(database, config['offsets.table'], name, partitions);
     } finally {
       await database.close();
     }
   },
-  async open({ name, settings, tell }) {
-    const rules = changeRules(settings);
-    const evolves = settings['schema.evolution'] === 'basic';
+  async open({ name, config, log }) {
+    const rules = changeRules(config);
+    const evolves = config['schema.evolution'] === 'basic';
     const hint = evolves ? undefined : 'Create it, or set "schema.evolution" to basic.';
     return openPostgresSink(
       {
         connector: name,
-        database: await openDatabase(settings),
-        offsetsTable: settings['offsets.table'],
-        mode: settings['insert.mode'],
-        toChange: (record) => eventToChange(record, rules, settings),
-        zone: settings['use.time.zone'] ?? settings['database.time_zone'] ?? UTC,
+        database: await openDatabase(config),
+        offsetsTable: config['offsets.table'],
+        mode: config['insert.mode'],
+        toChange: (record) => eventToChange(record, rules, config),
+        zone: config['use.time.zone'] ?? config['database.time_zone'] ?? UTC,
         instants: 'timestamp',
         creationHint: hint,
         evolutionHint: hint,
       },
-      tell,
+      log,
     );
   },
 });
 
-function openDatabase(settings: Settings): Promise<PostgresDatabase> {
+function openDatabase(config: DebeziumConfig): Promise<PostgresDatabase> {
   return PostgresDatabase.open({
-    url: parseConnectionUrl(settings['connection.url']),
-    user: settings['connection.username'],
-    password: settings['connection.password'],
-    maxConnections: settings['connection.pool.max_size'],
-    idleTimeoutMs: settings['connection.pool.timeout'] * 1000,
+    url: parseConnectionUrl(config['connection.url']),
+    user: config['connection.username'],
+    password: config['connection.password'],
+    maxConnections: config['connection.pool.max_size'],
+    idleTimeoutMs: config['connection.pool.timeout'] * 1000,
   });
 }
 
-function tableFormat(settings: Settings): string {
-  return settings['collection.name.format'] ?? settings['table.name.format'] ?? '${topic}';
+function tableFormat(config: DebeziumConfig): string {
+  return config['collection.name.format'] ?? config['table.name.format'] ?? '${topic}';
 }
 
-function keyNames(settings: Settings): readonly string[] | undefined {
-  return settings['primary.key.mode'].startsWith('record') ? settings['primary.key.fields'] : undefined;
+function keyNames(config: DebeziumConfig): readonly string[] | undefined {
+  return config['primary.key.mode'].startsWith('record') ? config['primary.key.fields'] : undefined;
 }
 
-function changeRules(settings: Settings): ChangeRules {
-  const included = settings['field.include.list'];
-  const listed = new Set(included ?? settings['field.exclude.list']);
+function changeRules(config: DebeziumConfig): ChangeRules {
+  const included = config['field.include.list'];
+  const listed = new Set(included ?? config['field.exclude.list']);
   return {
     tableName: ({ topic, value }) =>
-      tableFormat(settings).replaceAll(PLACEHOLDER, (placeholder, field: string | undefined) => {
+      tableFormat(config).replaceAll(PLACEHOLDER, (placeholder, field: string | undefined) => {
         if (field === undefined) return topic.replaceAll('.', '_');
         const source = isPlainObject(value) ? getField(value, 'source') : undefined;
         const name = isPlainObject(source) ? getField(source, field) : undefined;
         if (typeof name === 'string') return name;
         throw new RecordError(`The record has no value for ${placeholder} in "collection.name.format".`);
       }),
-    keyMode: settings['primary.key.mode'],
-    keyNames: keyNames(settings) ?? [],
+    keyMode: config['primary.key.mode'],
+    keyNames: keyNames(config) ?? [],
     keyNamesConfig: 'primary.key.fields',
     includes: (field, topic) =>
       (listed.has(field) || listed.has(`${topic}:${field}`)) === (included !== undefined),
-    deletes: settings['delete.enabled'],
-    foldsCase: !settings['quote.identifiers'],
+    deletes: config['delete.enabled'],
+    foldsCase: !config['quote.identifiers'],
     replacesNull: false,
   };
 }
 
 /** Returns undefined for an event that the configuration skips. */
-function eventToChange(record: SinkRecord, rules: ChangeRules, settings: Settings): Change | undefined {
+function eventToChange(record: SinkRecord, rules: ChangeRules, config: DebeziumConfig): Change | undefined {
   const { value, valueSchema } = record;
   // A tombstone has no source. The delete event before it has already named the table.
   if (value === null)
-    return rules.deletes && !tableFormat(settings).includes('${source.')
+    return rules.deletes && !tableFormat(config).includes('${source.')
       ? toChange(record, rules)
       : undefined;
   if (valueSchema?.name?.endsWith('SchemaChangeValue') === true)
@@ -213,7 +213,7 @@ function eventToChange(record: SinkRecord, rules: ChangeRules, settings: Setting
   const forTable = { ...rules, tableName: () => table };
   const operation = getField(value as object, 'op');
   if (operation === 't')
-    return settings['truncate.enabled']
+    return config['truncate.enabled']
       ? { table, action: 'truncate', key: new Map(), fields: new Map() }
       : undefined;
   if (operation === 'd') return rules.deletes ? toChange({ ...record, value: null }, forTable) : undefined;

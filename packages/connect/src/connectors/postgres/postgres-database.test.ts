@@ -7,15 +7,15 @@ import { RetriableError } from '../../connector.ts';
 import { parseConnectionUrl } from './connection-url.ts';
 import { PostgresDatabase } from './postgres-database.ts';
 
-const place = await testDatabase('sink_database');
-after(() => place.drop());
+const testDb = await testDatabase('sink_database');
+after(() => testDb.drop());
 
 test(
   'a connection that breaks between two statements of a transaction fails only the next statement',
-  { skip: place.missing },
+  { skip: testDb.missing },
   async () => {
     const database = await PostgresDatabase.open({
-      url: parseConnectionUrl(place.url.replace('postgres@', '')),
+      url: parseConnectionUrl(testDb.url.replace('postgres@', '')),
       user: 'postgres',
     });
     const broken = database.use(async (query) => {

@@ -8,7 +8,7 @@ import { readFile } from 'node:fs/promises';
 import type { ConnectionOptions } from 'node:tls';
 import type { Pool, PoolClient, QueryResult, QueryResultRow } from 'pg';
 import { ConnectorFailure, RecordError, RetriableError } from '../../connector.ts';
-import { messageOf } from '../../sink/patience.ts';
+import { errorMessage } from '../../sink/patience.ts';
 import type { ConnectionUrl } from './connection-url.ts';
 import { classifyError, sqlState } from './postgres-failure.ts';
 
@@ -155,12 +155,12 @@ async function connectToServer(routes: Route[]): Promise<{ connection: PoolClien
   try {
     return { connection: await preferred.pool.connect(), address: preferred.address };
   } catch (error) {
-    const noTls = /does not support SSL/.test(messageOf(error));
+    const noTls = /does not support SSL/.test(errorMessage(error));
     // 28000: pg_hba.conf has no entry for this kind of connection.
     if (fallback === undefined || !(noTls || sqlState(error) === '28000'))
       throw classifyError(error, preferred.address, 'connect');
     const connection = await fallback.pool.connect().catch((second: unknown) => {
-      const relevant = /does not support SSL/.test(messageOf(second)) ? error : second;
+      const relevant = /does not support SSL/.test(errorMessage(second)) ? error : second;
       throw classifyError(relevant, fallback.address, 'connect');
     });
     routes.splice(0, 2, fallback, preferred);
@@ -174,7 +174,7 @@ async function connectToServer(routes: Route[]): Promise<{ connection: PoolClien
  */
 export function notRecordError(error: unknown): never {
   if (error instanceof RecordError)
-    throw new ConnectorFailure(messageOf(error.cause), { cause: error.cause });
+    throw new ConnectorFailure(errorMessage(error.cause), { cause: error.cause });
   throw error;
 }
 
@@ -195,7 +195,7 @@ async function loadTlsOptions(ssl: ConnectionUrl['ssl']): Promise<ConnectionOpti
     return { ...options, key: parsed.export({ format: 'pem', type: 'pkcs8' }) };
   } catch (error) {
     throw new ConnectorFailure(
-      `Cannot load sslrootcert, sslcert or sslkey of "connection.url": ${messageOf(error)}`,
+      `Cannot load sslrootcert, sslcert or sslkey of "connection.url": ${errorMessage(error)}`,
       { cause: error },
     );
   }

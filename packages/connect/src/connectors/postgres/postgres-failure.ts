@@ -5,7 +5,7 @@
 //     ConnectorFailure   credentials, privileges, the table's definition, and every unknown SQLSTATE
 
 import { ConnectorFailure, RecordError, RetriableError } from '../../connector.ts';
-import { messageOf } from '../../sink/patience.ts';
+import { errorMessage } from '../../sink/patience.ts';
 
 /**
  * SQLSTATEs that a record causes: cardinality, data exception, integrity constraint, view check option,
@@ -42,7 +42,7 @@ export function sqlState(error: unknown): string | undefined {
  */
 export function classifyError(error: unknown, address: string, phase: 'connect' | 'query'): Error {
   const state = sqlState(error);
-  const reason = messageOf(error);
+  const reason = errorMessage(error);
   const options = { cause: error };
   if (state !== undefined && phase === 'query' && RECORD_STATES.test(state))
     return new RecordError(`PostgreSQL rejected the row: ${reason}`, options);

@@ -14,14 +14,14 @@ import type { TopicPartition } from '@moldau/client';
 import {
   ConnectorFailure,
   type PartitionWriter,
-  ReadAgain,
+  RewindError,
   RecordError,
-  type Refuse,
+  type RejectRecord,
   RetriableError,
   type SinkRecord,
 } from '../../connector.ts';
 import { DataError } from '../../data/data-error.ts';
-import { inHalves } from '../../sink/in-halves.ts';
+import { bisectBatch } from '../../sink/in-halves.ts';
 import type { Change } from './changes.ts';
 import { notRecordError, type PostgresDatabase, type Query } from './postgres-database.ts';
 import { sqlState } from './postgres-failure.ts';
@@ -67,7 +67,7 @@ export class PostgresWriter implements PartitionWriter {
   #next = 0;
   #pending: readonly Pending[] = [];
   #dirty = false;
-  #reject: Refuse = () => {};
+  #reject: RejectRecord = () => {};
   #flushDeadLetters: () => Promise<void> = () => Promise.resolve();
 
   constructor(options: WriterOptions, { topic, partition }: TopicPartition) {
@@ -98,10 +98,10 @@ export class PostgresWriter implements PartitionWriter {
     return this.#position;
   }
 
-  async take(
+  async put(
     records: readonly SinkRecord[],
     next: number,
-    reject: Refuse,
+    reject: RejectRecord,
     flushDeadLetters: () => Promise<void>,
   ): Promise<void> {
     this.#reject = reject;
@@ -119,7 +119,7 @@ export class PostgresWriter implements PartitionWriter {
     });
   }
 
-  async settle(): Promise<number> {
+  async flush(): Promise<number> {
     if (this.#dirty) {
       await this.#options.database
         .use(async (query) => this.#commit(query, await this.#prepare(query)))
@@ -142,7 +142,7 @@ export class PostgresWriter implements PartitionWriter {
     for (let round = 0; ; round++) {
       const batch = await this.#encode(
         query,
-        this.#pending.filter((each) => !failed.has(each)),
+        this.#pending.filter((item) => !failed.has(item)),
       );
       for (const [pending, error] of failed) batch.rejected.set(pending, error);
       const incomplete = [...batch.plans].find(([table, plan]) => ddlStatement(table, plan) !== undefined);
@@ -152,7 +152,7 @@ export class PostgresWriter implements PartitionWriter {
           `The table ${incomplete[0]} or some of its columns are still missing after they were created. Check for event triggers, and check the search path.`,
         );
       // A DDL statement can exceed a limit because of one record, such as a key with more than 32 fields.
-      await inHalves(
+      await bisectBatch(
         batch.rows.map(({ pending }) => pending),
         async (part) => {
           const { plans } = part.length === batch.rows.length ? batch : await this.#encode(query, part);
@@ -195,7 +195,7 @@ export class PostgresWriter implements PartitionWriter {
     // A deferred constraint would fail at commit, where the record that violates it cannot be identified.
     await query('begin; set constraints all immediate');
     if (!(await this.#advanceOffset(query))) return;
-    await inHalves(
+    await bisectBatch(
       batch.rows,
       (part) => this.#write(query, part, batch.plans),
       ({ pending }, error) => batch.rejected.set(pending, error),
@@ -222,7 +222,7 @@ export class PostgresWriter implements PartitionWriter {
     const { rows } = await query<{ next: string }>(`select next from ${this.#offsets} ${where}`, this.#id);
     await query('rollback');
     if (Number(rows[0]?.next) === this.#next) return false;
-    throw new ReadAgain('Another worker has written records of this partition.');
+    throw new RewindError('Another worker has written records of this partition.');
   }
 
   /**

@@ -6,23 +6,23 @@ import { Client } from 'pg';
 import {
   ConnectorFailure,
   type PartitionWriter,
-  ReadAgain,
+  RewindError,
   RetriableError,
   type SinkRecord,
 } from '../../connector.ts';
 import { parseJson } from '../../data/json.ts';
 import type { DataSchema } from '../../data/schema.ts';
-import { startCuttingProxy } from '../../testing/cutting-proxy.ts';
-import { bring, openSink, type OpenSink, sinkRecord } from '../../testing/open-sink.ts';
+import { startDisconnectingProxy } from '../../testing/cutting-proxy.ts';
+import { writeAndFlush, openSink, type TestSink, sinkRecord } from '../../testing/open-sink.ts';
 
-const place = await testDatabase('sink');
-after(() => place.drop());
+const testDb = await testDatabase('sink');
+after(() => testDb.drop());
 const PARTITION = { topic: 'clicks', partition: 0 };
 const CREATES = { 'auto.create': true, 'auto.evolve': true };
 const UPSERT = { 'insert.mode': 'upsert', 'pk.mode': 'record_value', 'pk.fields': 'id' };
 
-async function sink(table: string, settings: Readonly<Record<string, unknown>> = CREATES): Promise<OpenSink> {
-  const url = new URL(place.url);
+async function sink(table: string, config: Readonly<Record<string, unknown>> = CREATES): Promise<TestSink> {
+  const url = new URL(testDb.url);
   const user = url.username;
   url.username = '';
   return openSink({
@@ -31,15 +31,15 @@ async function sink(table: string, settings: Readonly<Record<string, unknown>> =
     'connection.user': user,
     'table.name.format': table,
     'offsets.table': `${table}_offsets`,
-    ...settings,
+    ...config,
   });
 }
 
-const open = (target: OpenSink): Promise<PartitionWriter> =>
-  target.openPartition(PARTITION, new AbortController().signal);
+const open = (sinkWriter: TestSink): Promise<PartitionWriter> =>
+  sinkWriter.openPartition(PARTITION, new AbortController().signal);
 
 async function rows(text: string): Promise<unknown[]> {
-  const client = new Client({ connectionString: place.url });
+  const client = new Client({ connectionString: testDb.url });
   await client.connect();
   try {
     return (await client.query({ text, rowMode: 'array' })).rows;
@@ -51,105 +51,105 @@ async function rows(text: string): Promise<unknown[]> {
 /** Returns the rejections, each as `offset: message`. */
 async function writeRecords(
   table: string,
-  settings: Readonly<Record<string, unknown>>,
+  config: Readonly<Record<string, unknown>>,
   records: readonly SinkRecord[],
 ): Promise<readonly string[]> {
-  const target = await sink(table, settings);
+  const sinkWriter = await sink(table, config);
   try {
-    return await bring(await open(target), records);
+    return await writeAndFlush(await open(sinkWriter), records);
   } finally {
-    await target.close?.();
+    await sinkWriter.close?.();
   }
 }
 
 const write = (
   table: string,
-  settings: Readonly<Record<string, unknown>>,
+  config: Readonly<Record<string, unknown>>,
   values: readonly unknown[],
 ): Promise<readonly string[]> =>
   writeRecords(
     table,
-    settings,
-    values.map((value, at) => sinkRecord(at, null, value)),
+    config,
+    values.map((value, index) => sinkRecord(index, null, value)),
   );
 
-describe('the PostgreSQL sink', { skip: place.missing }, () => {
+describe('the PostgreSQL sink', { skip: testDb.missing }, () => {
   void test('creates the table and adds columns with the types of the fields', async () => {
-    const target = await sink('made');
-    const writer = await open(target);
-    assert.deepEqual(await bring(writer, [sinkRecord(0, null, { page: '/', n: 1, gone: null })]), []);
-    const more = [
+    const sinkWriter = await sink('made');
+    const writer = await open(sinkWriter);
+    assert.deepEqual(await writeAndFlush(writer, [sinkRecord(0, null, { page: '/', n: 1, gone: null })]), []);
+    const secondBatch = [
       sinkRecord(1, null, { page: '/a', n: 0.1, who: { name: 'Ann' }, bytes: new Uint8Array([1, 255]) }),
     ];
-    assert.deepEqual(await bring(writer, more), []);
+    assert.deepEqual(await writeAndFlush(writer, secondBatch), []);
     assert.deepEqual(await rows('select page, n, who, bytes from made order by page'), [
       ['/', '1', null, null],
       ['/a', '0.1', { name: 'Ann' }, Buffer.from([1, 255])],
     ]);
-    await target.close?.();
+    await sinkWriter.close?.();
   });
 
   void test('stores each record once if two workers write the same partition', async () => {
-    const target = await sink('once');
-    const [first, second] = [await open(target), await open(target)];
+    const sinkWriter = await sink('once');
+    const [first, second] = [await open(sinkWriter), await open(sinkWriter)];
     const records = [0, 1, 2].map((n) => sinkRecord(n, null, { n }));
-    await bring(first, records);
+    await writeAndFlush(first, records);
     // The database already has these records, as after a commit whose response was lost.
-    await bring(second, records);
-    await bring(second, [sinkRecord(3, null, { n: 3 })]);
+    await writeAndFlush(second, records);
+    await writeAndFlush(second, [sinkRecord(3, null, { n: 3 })]);
     await assert.rejects(
-      bring(
+      writeAndFlush(
         first,
         [3, 4].map((n) => sinkRecord(n, null, { n })),
       ),
-      ReadAgain,
+      RewindError,
     );
-    assert.equal((await open(target)).position, 4);
+    assert.equal((await open(sinkWriter)).position, 4);
     assert.deepEqual(await rows('select n::int from once order by n'), [[0], [1], [2], [3]]);
-    await target.close?.();
+    await sinkWriter.close?.();
   });
 
   void test('rejects only the records that PostgreSQL rejects', async () => {
     await rows('create table strict (n int check (n <> 3), at timestamptz)');
-    const target = await sink('strict', {});
-    const records = [1, 'x', 3, 4, 5].map((n, at) => sinkRecord(at, null, { n, at: '2026-12-20T12:00:00Z' }));
-    const refused = await bring(await open(target), [...records, sinkRecord(5, null, 'text')]);
+    const sinkWriter = await sink('strict', {});
+    const records = [1, 'x', 3, 4, 5].map((n, index) => sinkRecord(index, null, { n, index: '2026-12-20T12:00:00Z' }));
+    const rejected = await writeAndFlush(await open(sinkWriter), [...records, sinkRecord(5, null, 'text')]);
     assert.deepEqual(
-      refused.map((each) => each.slice(0, 24)),
+      rejected.map((item) => item.slice(0, 24)),
       ['5: The value must be a s', '1: Cannot store field "n', '2: PostgreSQL rejected t'],
     );
     assert.deepEqual(await rows('select n from strict order by n'), [[1], [4], [5]]);
-    await target.close?.();
+    await sinkWriter.close?.();
   });
 
   void test('rolls the batch back if a rejected record may not be skipped', async () => {
     await rows('create table careful (n int)');
-    const target = await sink('careful', {});
-    const records = [1, 'x', 3].map((n, at) => sinkRecord(at, null, { n }));
-    const writer = await open(target);
-    const refused: number[] = [];
-    await writer.take(
+    const sinkWriter = await sink('careful', {});
+    const records = [1, 'x', 3].map((n, index) => sinkRecord(index, null, { n }));
+    const writer = await open(sinkWriter);
+    const rejected: number[] = [];
+    await writer.put(
       records,
       3,
-      ({ offset }) => void refused.push(offset),
+      ({ offset }) => void rejected.push(offset),
       () => Promise.reject(new ConnectorFailure('the record may not be skipped')),
     );
-    await assert.rejects(writer.settle(true), /may not be skipped/);
-    assert.deepEqual([refused, await rows('select n from careful')], [[1], []]);
-    assert.equal((await open(target)).position, 0);
-    await target.close?.();
+    await assert.rejects(writer.flush(true), /may not be skipped/);
+    assert.deepEqual([rejected, await rows('select n from careful')], [[1], []]);
+    assert.equal((await open(sinkWriter)).position, 0);
+    await sinkWriter.close?.();
   });
 
   void test('applies upserts and tombstone deletes in record order', async () => {
-    const settings = {
+    const config = {
       ...CREATES,
       'insert.mode': 'upsert',
       'pk.mode': 'record_key',
       'pk.fields': 'id',
       'delete.enabled': true,
     };
-    const target = await sink('stock', settings);
-    const writer = await open(target);
+    const sinkWriter = await sink('stock', config);
+    const writer = await open(sinkWriter);
     const values: readonly (readonly [string, unknown])[] = [
       ['cup', { left: 3 }],
       ['pot', { left: 1, note: 'last' }],
@@ -160,9 +160,9 @@ describe('the PostgreSQL sink', { skip: place.missing }, () => {
       ['jar', null],
     ];
     assert.deepEqual(
-      await bring(
+      await writeAndFlush(
         writer,
-        values.map(([key, value], at) => sinkRecord(at, key, value)),
+        values.map(([key, value], index) => sinkRecord(index, key, value)),
       ),
       [],
     );
@@ -171,35 +171,35 @@ describe('the PostgreSQL sink', { skip: place.missing }, () => {
       ['cup', 9, null],
       ['pot', 0, 'last'],
     ]);
-    await target.close?.();
+    await sinkWriter.close?.();
   });
 
   void test('deletes the stored offsets of some or all partitions', async () => {
-    const target = await sink('forgotten');
-    await target.forgetOffsets();
+    const sinkWriter = await sink('forgotten');
+    await sinkWriter.resetOffsets();
     const partitions = [0, 1].map((partition) => ({ topic: 'clicks', partition }));
     const positions = (): Promise<readonly number[]> =>
       Promise.all(
         partitions.map(
-          async (each) => (await target.openPartition(each, new AbortController().signal)).position,
+          async (item) => (await sinkWriter.openPartition(item, new AbortController().signal)).position,
         ),
       );
-    for (const each of partitions)
-      await bring(await target.openPartition(each, new AbortController().signal), [
+    for (const item of partitions)
+      await writeAndFlush(await sinkWriter.openPartition(item, new AbortController().signal), [
         sinkRecord(4, null, { n: 1 }),
       ]);
     assert.deepEqual(await positions(), [5, 5]);
-    await target.forgetOffsets(partitions.slice(1));
+    await sinkWriter.resetOffsets(partitions.slice(1));
     assert.deepEqual(await positions(), [5, 0]);
-    await target.forgetOffsets();
+    await sinkWriter.resetOffsets();
     assert.deepEqual(await positions(), [0, 0]);
-    await target.close?.();
+    await sinkWriter.close?.();
   });
 
   void test('fails with the config to change if the credentials, database or table are wrong', async () => {
-    const fails = (settings: Readonly<Record<string, unknown>>, message: RegExp): Promise<void> =>
+    const fails = (config: Readonly<Record<string, unknown>>, message: RegExp): Promise<void> =>
       assert.rejects(
-        sink('x', settings),
+        sink('x', config),
         (error) => error instanceof ConnectorFailure && message.test(error.message),
       );
     await fails(
@@ -207,11 +207,11 @@ describe('the PostgreSQL sink', { skip: place.missing }, () => {
       /"connection.password"\.$/,
     );
     await fails(
-      { 'connection.url': `postgres://127.0.0.1:${place.port}/nowhere` },
+      { 'connection.url': `postgres://127.0.0.1:${testDb.port}/nowhere` },
       /"nowhere" does not exist.*"connection.url"/,
     );
     const down = await sink('x', { 'connection.url': 'postgres://127.0.0.1:1/x' });
-    assert.match(down.told[0]!, /127\.0\.0\.1:1\/x \("connection.url"\) is unreachable: .*ECONNREFUSED/);
+    assert.match(down.logged[0]!, /127\.0\.0\.1:1\/x \("connection.url"\) is unreachable: .*ECONNREFUSED/);
     await assert.rejects(write('missing', {}, [{ n: 1 }]), /missing does not exist.*"auto.create"/);
   });
 
@@ -296,19 +296,19 @@ describe('the PostgreSQL sink', { skip: place.missing }, () => {
       ['inet', '192.0.2.1/24', '192.0.2.1/24'],
       ['int generated always as (1) stored', 2, /generated/],
     ];
-    await rows(`create table exact (id int, ${cases.map(([type], at) => `c${at} ${type}`).join()})`);
-    const records = cases.map(([, value, , schema], at) => ({
-      ...sinkRecord(at, null, { id: at, [`c${at}`]: value }),
-      valueSchema: schema && ({ type: 'struct', fields: [{ ...schema, field: `c${at}` }] } as const),
+    await rows(`create table exact (id int, ${cases.map(([type], index) => `c${index} ${type}`).join()})`);
+    const records = cases.map(([, value, , schema], index) => ({
+      ...sinkRecord(index, null, { id: index, [`c${index}`]: value }),
+      valueSchema: schema && ({ type: 'struct', fields: [{ ...schema, field: `c${index}` }] } as const),
     }));
     const rejected = await writeRecords('exact', {}, records);
-    const texts = cases.map((_, at) => `when ${at} then c${at}::text`).join(' ');
+    const texts = cases.map((_, index) => `when ${index} then c${index}::text`).join(' ');
     const stored = new Map((await rows(`select id, case id ${texts} end from exact`)) as [number, string][]);
-    for (const [at, [type, , expected]] of cases.entries()) {
-      const error = rejected.find((each) => each.startsWith(`${at}: `));
+    for (const [index, [type, , expected]] of cases.entries()) {
+      const error = rejected.find((item) => item.startsWith(`${index}: `));
       if (typeof expected === 'string')
-        assert.deepEqual([type, stored.get(at), error], [type, expected, undefined]);
-      else assert.match(`${type} ${stored.get(at) ?? error}`, expected);
+        assert.deepEqual([type, stored.get(index), error], [type, expected, undefined]);
+      else assert.match(`${type} ${stored.get(index) ?? error}`, expected);
     }
   });
 
@@ -318,7 +318,7 @@ describe('the PostgreSQL sink', { skip: place.missing }, () => {
     const hostile = parseJson('{"x\\" text); --":"\');--","__proto__":1,"constructor":2}');
     const rejected = await write('poison', CREATES, [...poison, {}, hostile]);
     assert.deepEqual(
-      rejected.map((each) => Number.parseInt(each)).sort((a, b) => a - b),
+      rejected.map((item) => Number.parseInt(item)).sort((a, b) => a - b),
       [0, 1, 2, 3, 4, 5],
     );
     assert.deepEqual(await rows('select * from poison'), [
@@ -366,19 +366,19 @@ describe('the PostgreSQL sink', { skip: place.missing }, () => {
 
   void test('does not commit rows that were encoded for a column that has changed since', async () => {
     await rows('create table altered (n numeric)');
-    const target = await sink('altered', {});
-    const writer = await open(target);
+    const sinkWriter = await sink('altered', {});
+    const writer = await open(sinkWriter);
     await rows(`create function narrow() returns trigger language plpgsql as $$ begin
         alter table altered alter n type numeric(5,1); return new; end $$;
       create trigger narrow after update on altered_offsets execute function narrow()`);
-    await assert.rejects(bring(writer, [sinkRecord(0, null, { n: 1.25 })]), RetriableError);
+    await assert.rejects(writeAndFlush(writer, [sinkRecord(0, null, { n: 1.25 })]), RetriableError);
     assert.deepEqual(await rows('select n from altered'), []);
-    await target.close?.();
+    await sinkWriter.close?.();
   });
 
   void test('applies currentSchema, credentials and a list of servers from the JDBC URL', async () => {
     await rows('create schema sales; create table sales.routed (id int)');
-    const url = `jdbc:postgresql://127.0.0.1:1,${place.url.split('@')[1]}?currentSchema=sales&user=postgres&ssl=false`;
+    const url = `jdbc:postgresql://127.0.0.1:1,${testDb.url.split('@')[1]}?currentSchema=sales&user=postgres&ssl=false`;
     await write('routed', { ...CREATES, 'connection.url': url, 'connection.user': 'unknown' }, [{ id: 1 }]);
     assert.deepEqual(await rows("select id, to_regclass('public.routed') from sales.routed"), [[1, null]]);
   });
@@ -395,15 +395,15 @@ describe('the PostgreSQL sink', { skip: place.missing }, () => {
 
   void test("applies db.timezone and timestamp.fields.list under Confluent's class name", async () => {
     await rows('create table zoned (local timestamptz, day date)');
-    const settings = {
+    const config = {
       ...CREATES,
       'connector.class': 'io.confluent.connect.jdbc.JdbcSinkConnector',
       'db.timezone': 'America/New_York',
       'timestamp.fields.list': 'micros',
     };
-    const value = { local: '2026-07-01T12:00:00', day: '2026-07-01', at: new Date(0), micros: 7 };
+    const value = { local: '2026-07-01T12:00:00', day: '2026-07-01', index: new Date(0), micros: 7 };
     assert.match(
-      (await write('zoned', settings, [value, { local: '2026-03-08T02:30:00' }])).join(),
+      (await write('zoned', config, [value, { local: '2026-03-08T02:30:00' }])).join(),
       /^1: .*does not exist/,
     );
     assert.deepEqual(
@@ -422,9 +422,9 @@ describe('the PostgreSQL sink', { skip: place.missing }, () => {
   });
 
   void test("applies change events under Debezium's class name", async () => {
-    const target = await openSink({
+    const sinkWriter = await openSink({
       'connector.class': 'io.debezium.connector.jdbc.JdbcSinkConnector',
-      'connection.url': `jdbc:postgresql://${place.url.split('@')[1]}`,
+      'connection.url': `jdbc:postgresql://${testDb.url.split('@')[1]}`,
       'connection.username': 'postgres',
       'insert.mode': 'upsert',
       'primary.key.mode': 'record_key',
@@ -442,37 +442,37 @@ describe('the PostgreSQL sink', { skip: place.missing }, () => {
       ['d', 3],
       [null, 3],
     ] as const;
-    const records = events.map(([op, id], at) => ({
+    const records = events.map(([op, id], index) => ({
       ...sinkRecord(
-        at,
+        index,
         { id },
         op && { op, source: {}, after: 'dt'.includes(op) ? null : { id, lastOp: op, secret: 1 } },
       ),
       topic: 'shop.public.Orders',
     }));
-    assert.deepEqual(await bring(await open(target), records), []);
+    assert.deepEqual(await writeAndFlush(await open(sinkWriter), records), []);
     assert.deepEqual(await rows('select to_jsonb(t) from shop_public_orders t'), [[{ id: 2, lastop: 'u' }]]);
-    await target.close?.();
+    await sinkWriter.close?.();
   });
 
   void test('keeps rows and offsets in agreement when the connection breaks at any step', async (t) => {
-    const proxy = await startCuttingProxy(place.port);
+    const proxy = await startDisconnectingProxy(testDb.port);
     t.after(() => proxy.close());
-    const url = `postgres://127.0.0.1:${proxy.port}${new URL(place.url).pathname}?sslmode=disable`;
-    const records = [{ n: 1 }, { n: 2, m: 'x' }, { n: 1 }, { n: 'x' }].map((value, at) =>
-      sinkRecord(at, null, value),
+    const url = `postgres://127.0.0.1:${proxy.port}${new URL(testDb.url).pathname}?sslmode=disable`;
+    const records = [{ n: 1 }, { n: 2, m: 'x' }, { n: 1 }, { n: 'x' }].map((value, index) =>
+      sinkRecord(index, null, value),
     );
     const steps = await proxy.atEveryStep(async (arm, name) => {
       const table = `cut_${name}`;
-      const target = await sink(table, {
+      const sinkWriter = await sink(table, {
         ...CREATES,
         'connection.url': url,
         'pk.mode': 'record_value',
         'pk.fields': 'n',
       });
-      const writer = await open(target);
+      const writer = await open(sinkWriter);
       const rejected: number[] = [];
-      await writer.take(
+      await writer.put(
         records,
         4,
         ({ offset }) => void rejected.push(offset),
@@ -483,13 +483,13 @@ describe('the PostgreSQL sink', { skip: place.missing }, () => {
           [0, 0],
         ]);
       arm();
-      await writer.settle(true).catch(async (error: unknown) => {
+      await writer.flush(true).catch(async (error: unknown) => {
         assert.ok(error instanceof RetriableError, String(error));
         assert.ok(['0,0', '4,2'].includes(String(await state())));
-        assert.equal(await writer.settle(true), 4);
+        assert.equal(await writer.flush(true), 4);
       });
       assert.deepEqual([await state(), rejected], [[[4, 2]], [2, 3]]);
-      await target.close?.();
+      await sinkWriter.close?.();
     });
     assert.ok(steps >= 10);
   });

@@ -67,16 +67,16 @@ export class TablePlan {
         this.#checkNewColumn(table, name, added.size, part === key, mayAdd);
         added.set(name, column);
       }
-    const columnOf = (name: string): Column | undefined => this.#column(name) ?? added.get(name);
+    const findColumn = (name: string): Column | undefined => this.#column(name) ?? added.get(name);
     const keys = [...key.keys()].sort();
-    const columns = [...keys, ...[...fields.keys()].filter((name) => columnOf(name) !== undefined).sort()];
+    const columns = [...keys, ...[...fields.keys()].filter((name) => findColumn(name) !== undefined).sort()];
     const values = columns.map((name) =>
-      this.#encode(table, name, key.get(name) ?? fields.get(name)!, columnOf(name)!, key.has(name)),
+      this.#encode(table, name, key.get(name) ?? fields.get(name)!, findColumn(name)!, key.has(name)),
     );
     const identity =
       keys.length === 0
         ? undefined
-        : JSON.stringify([table, ...keys.map((name, at) => comparableKey(values[at]!, columnOf(name)!))]);
+        : JSON.stringify([table, ...keys.map((name, index) => comparableKey(values[index]!, findColumn(name)!))]);
     for (const [name, column] of added) this.added.set(name, column);
     if (this.existing === undefined) this.primaryKey ??= [...key.keys()];
     return { table, action, columns, keyCount: keys.length, values, identity };

@@ -50,13 +50,13 @@ export function writeStatement(
   if (action === 'truncate') return { text: `delete from ${table}`, values: [] };
   if (columns.length === 0)
     return { text: `insert into ${table} select from generate_series(1, $1::int)`, values: [rows.length] };
-  const values = columns.map((_, at) => rows.map((row) => row.values[at]));
+  const values = columns.map((_, index) => rows.map((row) => row.values[index]));
   const names = columns.map(quoteIdentifier);
   const [keys, fields] = [names.slice(0, keyCount), names.slice(keyCount)];
-  const casts = columns.map((name, at) => `u.c${at}::${definition.columns.get(name)!.cast}`);
+  const casts = columns.map((name, index) => `u.c${index}::${definition.columns.get(name)!.cast}`);
   const keyCasts = casts.slice(0, keyCount).join(', ');
-  const selected = casts.map((cast, at) => `${cast} as ${names[at]}`).join(', ');
-  const from = `from unnest(${columns.map((_, at) => `$${at + 1}::text[]`).join(', ')}) with ordinality as u(${columns.map((_, at) => `c${at}`).join(', ')}, position)`;
+  const selected = casts.map((cast, index) => `${cast} as ${names[index]}`).join(', ');
+  const from = `from unnest(${columns.map((_, index) => `$${index + 1}::text[]`).join(', ')}) with ordinality as u(${columns.map((_, index) => `c${index}`).join(', ')}, position)`;
   const all = `select ${selected} ${from}`;
   // The last row of each key wins. PostgreSQL compares the keys, with the equality of the column's type.
   const newest = `select distinct on (${keyCasts}) ${selected} ${from} order by ${keyCasts}, u.position desc`;

@@ -76,11 +76,11 @@ export function quoteIdentifier(name: string): string {
 
 /** Throws a RecordError if PostgreSQL would reject or alter the identifier. */
 export function checkIdentifier(kind: 'column' | 'table', name: string): void {
-  let problem: string | undefined;
-  if (name === '') problem = 'is empty';
-  else if (name.includes('\0') || !name.isWellFormed()) problem = 'contains NUL or an unpaired surrogate';
+  let reason: string | undefined;
+  if (name === '') reason = 'is empty';
+  else if (name.includes('\0') || !name.isWellFormed()) reason = 'contains NUL or an unpaired surrogate';
   else if (name.length > MAX_IDENTIFIER_BYTES / 3 && Buffer.byteLength(name) > MAX_IDENTIFIER_BYTES)
-    problem = `is longer than PostgreSQL's limit of ${MAX_IDENTIFIER_BYTES} bytes`;
-  if (problem !== undefined)
-    throw new RecordError(`The ${kind} name ${JSON.stringify(name.slice(0, 100))} ${problem}. Rename it.`);
+    reason = `is longer than PostgreSQL's limit of ${MAX_IDENTIFIER_BYTES} bytes`;
+  if (reason !== undefined)
+    throw new RecordError(`The ${kind} name ${JSON.stringify(name.slice(0, 100))} ${reason}. Rename it.`);
 }

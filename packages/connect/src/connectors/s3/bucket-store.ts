@@ -36,8 +36,8 @@ export class BucketStore implements FileStore {
       content = await this.#bucket.get(from);
     } catch (error) {
       // An earlier attempt, or the partition's next owner, may have moved it.
-      const gone = error instanceof ObjectStoreError && error.code === 'NOT_FOUND';
-      if (gone && (await this.#bucket.list(to)).some(({ key }) => key === to)) return;
+      const isMissing = error instanceof ObjectStoreError && error.code === 'NOT_FOUND';
+      if (isMissing && (await this.#bucket.list(to)).some(({ key }) => key === to)) return;
       throw error;
     }
     await this.#bucket.put(to, [content]);
@@ -46,7 +46,7 @@ export class BucketStore implements FileStore {
 
   async claim(path: string, content: Uint8Array): Promise<boolean> {
     try {
-      await this.#bucket.put(path, [content], { onlyNew: true });
+      await this.#bucket.put(path, [content], { ifAbsent: true });
       return true;
     } catch (error) {
       if (error instanceof ObjectStoreError && error.code === 'EXISTS') return false;

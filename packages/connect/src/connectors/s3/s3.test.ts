@@ -11,20 +11,20 @@ import { openBucket } from '@moldau/runtime/node/open-bucket.ts';
 import { testBucket } from '@moldau/runtime/testing/test-bucket.ts';
 import { startBroker } from '@moldau/testing';
 import { runConnectors } from '../../run-connectors.ts';
-import { bring, openSink, sinkRecord } from '../../testing/open-sink.ts';
+import { writeAndFlush, openSink, sinkRecord } from '../../testing/open-sink.ts';
 
-const place = await testBucket('sink');
+const testStore = await testBucket('sink');
 const staging = mkdtempSync(join(tmpdir(), 'moldau-s3-'));
 after(async () => {
   rmSync(staging, { recursive: true, force: true });
-  if (place.missing === false) await place.drop();
+  if (testStore.missing === false) await testStore.drop();
 });
 
-void test('stores each record once across two runs, in hourly directories', { skip: place.missing }, async () => {
+void test('stores each record once across two runs, in hourly directories', { skip: testStore.missing }, async () => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
   await using kafka = connect({ brokers: broker.brokers });
-  const { bucket, endpoint, credentials } = place.options;
-  const [, name, folder] = /^s3:\/\/([^/]+)\/(.*)$/.exec(bucket)!;
+  const { bucket, endpoint, credentials } = testStore.options;
+  const [, name, prefix] = /^s3:\/\/([^/]+)\/(.*)$/.exec(bucket)!;
   for (const group of ['one', 'other']) {
     const records = Array.from({ length: 7 }, (_, n) => ({
       value: Buffer.from(`"${group} ${n}"`),
@@ -39,7 +39,7 @@ void test('stores each record once across two runs, in hourly directories', { sk
           topics: 'clicks',
           'group.id': group,
           's3.bucket.name': name,
-          'topics.dir': folder,
+          'topics.dir': prefix,
           'store.url': endpoint,
           'aws.access.key.id': credentials!.accessKeyId,
           'aws.secret.access.key': credentials!.secretAccessKey,
@@ -48,11 +48,11 @@ void test('stores each record once across two runs, in hourly directories', { sk
         },
       },
     });
-    const all = group === 'one' ? 7 : 14;
-    while (running.status[0]!.records < all) await new Promise((resolve) => setTimeout(resolve, 10));
+    const expectedCount = group === 'one' ? 7 : 14;
+    while (running.status[0]!.records < expectedCount) await new Promise((resolve) => setTimeout(resolve, 10));
     await running.close();
   }
-  const store = await openBucket({ ...place.options, clock: new NodeClock(), random: new NodeRandom() });
+  const store = await openBucket({ ...testStore.options, clock: new NodeClock(), random: new NodeRandom() });
   const keys = (await store.list('clicks/')).map(({ key }) => key);
   assert.deepEqual(keys, [
     'clicks/year=2026/month=12/day=20/hour=09/clicks+0+0000000000+0000000006.jsonl',
@@ -62,8 +62,8 @@ void test('stores each record once across two runs, in hourly directories', { sk
   store.close();
 });
 
-void test('stores partition values with spaces and other characters', { skip: place.missing }, async (t) => {
-  const { bucket, endpoint, credentials } = place.options;
+void test('stores partition values with spaces and other characters', { skip: testStore.missing }, async (t) => {
+  const { bucket, endpoint, credentials } = testStore.options;
   const [, name, prefix] = /^s3:\/\/([^/]+)\/(.*)$/.exec(bucket)!;
   const sink = await openSink({
     'connector.class': 'io.confluent.connect.s3.S3SinkConnector',
@@ -78,13 +78,13 @@ void test('stores partition values with spaces and other characters', { skip: pl
   });
   const cities = ['../x', 'New York', 'a&b (<c>)!+~', '서울', 'x'.repeat(300)];
   const records = cities.map((city, offset) => sinkRecord(offset, null, { city }));
-  const rejected = await bring(
+  const rejected = await writeAndFlush(
     await sink.openPartition({ topic: 'clicks', partition: 0 }, t.signal),
     records,
   );
   await sink.close?.();
   assert.match(rejected.join('\n'), /^4: .*longer than 255 bytes\.$/);
-  const store = await openBucket({ ...place.options, clock: new NodeClock(), random: new NodeRandom() });
+  const store = await openBucket({ ...testStore.options, clock: new NodeClock(), random: new NodeRandom() });
   t.after(() => store.close());
   const keys = (await store.list('fields/clicks/')).map(({ key }) => key);
   assert.deepEqual(

@@ -6,61 +6,61 @@ import { join } from 'node:path';
 import { type ObjectStore, ObjectStoreError } from '@moldau/runtime';
 import { NodeDisk } from '@moldau/runtime/node/node-disk.ts';
 import { Archive } from '../../archive/archive.ts';
-import { archivePlan } from '../../archive/archive-plan.ts';
-import { ARCHIVE_SETTINGS, ARCHIVE_SINK } from '../../archive/archive-settings.ts';
+import { createArchivePlan } from '../../archive/archive-plan.ts';
+import { ARCHIVE_CONFIG_DEF, ARCHIVE_SINK } from '../../archive/archive-settings.ts';
 import { ConnectorFailure, defineSink, RetriableError } from '../../connector.ts';
-import { anyText, choice, optional, secret, text, url, whole, writablePath } from '../../settings/setting.ts';
-import { firstLook } from '../../sink/first-look.ts';
-import { sentence } from '../../sink/patience.ts';
+import { string, oneOf, optional, secret, nonEmptyString, url, integer, writablePath } from '../../settings/setting.ts';
+import { probeDestination } from '../../sink/first-look.ts';
+import { asSentence } from '../../sink/patience.ts';
 import { BucketStore } from './bucket-store.ts';
 
-const CURE = 'Check "s3.bucket.name", "store.url", "aws.access.key.id" and "aws.secret.access.key".';
+const CONFIG_HINT = 'Check "s3.bucket.name", "store.url", "aws.access.key.id" and "aws.secret.access.key".';
 
 export const s3 = defineSink({
   name: 's3',
   ...ARCHIVE_SINK,
   doc: 'writes records to objects in a bucket, exactly once',
-  otherNames: ['io.confluent.connect.s3.S3SinkConnector'],
-  settings: {
-    's3.bucket.name': text('the bucket. It is created if it is missing, unless connector.class is Confluent\'s class name'),
-    'topics.dir': anyText('the key prefix of the archive', { default: 'topics' }),
-    's3.credentials.provider.class': choice(
+  aliases: ['io.confluent.connect.s3.S3SinkConnector'],
+  config: {
+    's3.bucket.name': nonEmptyString('the bucket. It is created if it is missing, unless connector.class is Confluent\'s class name'),
+    'topics.dir': string('the key prefix of the archive', { default: 'topics' }),
+    's3.credentials.provider.class': oneOf(
       'the source of credentials if aws.access.key.id is not set',
       ['default'],
       {
         default: 'default',
-        others: {
+        aliases: {
           'com.amazonaws.auth.DefaultAWSCredentialsProviderChain': 'default',
           'software.amazon.awssdk.auth.credentials.DefaultCredentialsProvider': 'default',
         },
       },
     ),
-    's3.region': optional(text('the region of the bucket. Default: discovered')),
+    's3.region': optional(nonEmptyString('the region of the bucket. Default: discovered')),
     'store.url': optional(url('the endpoint of an S3-compatible store')),
-    'aws.access.key.id': optional(text('the access key id. Default: the AWS credential provider chain')),
-    'aws.secret.access.key': optional(secret(text('the secret access key'))),
+    'aws.access.key.id': optional(nonEmptyString('the access key id. Default: the AWS credential provider chain')),
+    'aws.secret.access.key': optional(secret(nonEmptyString('the secret access key'))),
     'staging.dir': writablePath(
-      text('the local directory for files that are still being written', {
+      nonEmptyString('the local directory for files that are still being written', {
         default: join(tmpdir(), 'moldau-connect'),
       }),
     ),
-    ...ARCHIVE_SETTINGS,
-    's3.compression.type': choice('gzip has the same effect as gzip=true', ['none', 'gzip'], {
+    ...ARCHIVE_CONFIG_DEF,
+    's3.compression.type': oneOf('gzip has the same effect as gzip=true', ['none', 'gzip'], {
       default: 'none',
     }),
-    's3.compression.level': whole('the gzip level; -1 is the default of zlib', {
+    's3.compression.level': integer('the gzip level; -1 is the default of zlib', {
       default: -1,
       min: -1,
       max: 9,
     }),
     // An object is uploaded from memory.
-    'flush.bytes': whole('object size at which the objects are published, in bytes', {
+    'flush.bytes': integer('object size at which the objects are published, in bytes', {
       default: 33_554_432,
       min: 1,
     }),
   },
-  withoutEffect: {
-    ...ARCHIVE_SINK.withoutEffect,
+  ignoredConfigs: {
+    ...ARCHIVE_SINK.ignoredConfigs,
     's3.part.size': 'an object is uploaded in one request. See "flush.bytes"',
     's3.part.retries': 'see "errors.retry.timeout"',
     's3.retry.backoff.ms': 'see "retry.backoff.ms"',
@@ -85,24 +85,24 @@ export const s3 = defineSink({
     's3.wan.mode': 'set "store.url" to the accelerated endpoint instead',
     's3.schema.partition.affix.type': 'paths do not include the schema name',
   },
-  warnings: (settings) =>
-    ARCHIVE_SINK.warnings({ ...settings, gzip: settings.gzip || settings['s3.compression.type'] === 'gzip' }),
-  check(settings, given) {
-    const problems = [...ARCHIVE_SINK.check(settings, given)];
-    if ((settings['aws.access.key.id'] === undefined) !== (settings['aws.secret.access.key'] === undefined))
-      problems.push('Set both "aws.access.key.id" and "aws.secret.access.key", or neither.');
-    return problems;
+  warnings: (config) =>
+    ARCHIVE_SINK.warnings({ ...config, gzip: config.gzip || config['s3.compression.type'] === 'gzip' }),
+  check(config, raw) {
+    const errors = [...ARCHIVE_SINK.check(config, raw)];
+    if ((config['aws.access.key.id'] === undefined) !== (config['aws.secret.access.key'] === undefined))
+      errors.push('Set both "aws.access.key.id" and "aws.secret.access.key", or neither.');
+    return errors;
   },
-  async open({ settings, clock, random, tell }) {
+  async open({ config, clock, random, log }) {
     const { openBucket } = await import('@moldau/runtime/node/open-bucket.ts');
-    const [accessKeyId, secretAccessKey] = [settings['aws.access.key.id'], settings['aws.secret.access.key']];
-    const folder = settings['topics.dir'].replaceAll(/^\/+|\/+$/g, '');
-    const find = (): Promise<ObjectStore> =>
+    const [accessKeyId, secretAccessKey] = [config['aws.access.key.id'], config['aws.secret.access.key']];
+    const prefix = config['topics.dir'].replaceAll(/^\/+|\/+$/g, '');
+    const connectToBucket = (): Promise<ObjectStore> =>
       openBucket({
-        bucket: `s3://${settings['s3.bucket.name']}/${folder}`,
-        endpoint: settings['store.url'],
-        region: settings['s3.region'],
-        isInUse: settings['file.conventions'] === 'confluent-s3',
+        bucket: `s3://${config['s3.bucket.name']}/${prefix}`,
+        endpoint: config['store.url'],
+        region: config['s3.region'],
+        mustExist: config['file.conventions'] === 'confluent-s3',
         clock,
         random,
         ...(accessKeyId === undefined
@@ -113,20 +113,20 @@ export const s3 = defineSink({
         if (!(error instanceof ObjectStoreError)) throw error;
         if (error.code === 'UNAVAILABLE')
           throw new RetriableError(`${error.message} ("store.url")`, { cause: error });
-        throw new ConnectorFailure(`${sentence(error.message)} ${CURE}`, { cause: error });
+        throw new ConnectorFailure(`${asSentence(error.message)} ${CONFIG_HINT}`, { cause: error });
       });
     let bucket: Promise<ObjectStore> | undefined;
-    await firstLook(() => (bucket ??= find()), tell);
+    await probeDestination(() => (bucket ??= connectToBucket()), log);
     const disk = new NodeDisk();
-    const gzip = settings.gzip || settings['s3.compression.type'] === 'gzip';
+    const gzip = config.gzip || config['s3.compression.type'] === 'gzip';
     return new Archive({
-      store: async () => new BucketStore(disk, await (bucket ??= find())),
+      store: async () => new BucketStore(disk, await (bucket ??= connectToBucket())),
       closeStore: async () => (await bucket?.catch(() => undefined))?.close(),
-      stagingParent: settings['staging.dir'],
+      stagingParent: config['staging.dir'],
       disk,
       clock,
       newId: randomUUID,
-      ...(await archivePlan({ ...settings, gzip }, { clock, random }, settings['s3.compression.level'])),
+      ...(await createArchivePlan({ ...config, gzip }, { clock, random }, config['s3.compression.level'])),
     });
   },
 });

@@ -83,7 +83,7 @@ export function toAction(record: SinkRecord, options: BulkOptions): BulkAction |
     type,
     id,
     index: indexName(record, options),
-    version: versioned ? versionOf(record, options) : undefined,
+    version: versioned ? getVersion(record, options) : undefined,
   };
 }
 
@@ -110,7 +110,7 @@ function sortFields(value: unknown, schemaless: boolean): unknown {
   );
 }
 
-function versionOf({ offset, headers }: SinkRecord, { versionHeader }: BulkOptions): bigint {
+function getVersion({ offset, headers }: SinkRecord, { versionHeader }: BulkOptions): bigint {
   if (versionHeader === undefined) return BigInt(offset);
   const text = headers.text(versionHeader) ?? '';
   if (/^\d{1,19}$/.test(text) && BigInt(text) <= 9_200_000_000_000_000_000n) return BigInt(text);
@@ -189,8 +189,8 @@ const MISCONFIGURED = /no write index|op_type of create|pipeline with id|routing
  */
 export function readResponse(response: unknown, sent: readonly BulkAction[]): readonly ItemResult[] {
   const { items } = (response ?? {}) as { items?: readonly Record<string, ItemResponse | undefined>[] };
-  return sent.map(({ type, version }, at) => {
-    const item = items?.length === sent.length ? items[at]?.[type] : undefined;
+  return sent.map(({ type, version }, index) => {
+    const item = items?.length === sent.length ? items[index]?.[type] : undefined;
     if (typeof item?.status !== 'number')
       throw new ConnectorFailure(
         'The response to a bulk request does not match its items. Check "connection.url".',

@@ -16,9 +16,9 @@ import {
   toBigInt,
 } from '../../data/exact-number.ts';
 import { checkDepth } from '../../data/limits.ts';
-import { logicalTypeOf, temporalCount, temporalTypeOf } from '../../data/logical-type.ts';
+import { getLogicalType, temporalCount, getTemporalType } from '../../data/logical-type.ts';
 import { READABLE, toPayload } from '../../data/payload.ts';
-import { type DataSchema, isPlainObject, remembered, type SchemaType, setField } from '../../data/schema.ts';
+import { type DataSchema, isPlainObject, memoizeBySchema, type SchemaType, setField } from '../../data/schema.ts';
 
 /** A field or an index, as the mapping API describes it. */
 export interface MappingNode {
@@ -73,7 +73,7 @@ const FIELD_TYPES: Readonly<Partial<Record<SchemaType, string>>> = {
   bytes: 'binary',
 };
 
-const fieldSchemas = remembered(({ fields = [] }) => new Map(fields.map((field) => [field.field, field])));
+const fieldSchemas = memoizeBySchema(({ fields = [] }) => new Map(fields.map((field) => [field.field, field])));
 
 /**
  * Encodes a record value as a document.
@@ -125,7 +125,7 @@ class Encoder {
 
   encode(value: unknown, schema: DataSchema | undefined, position: Position): unknown {
     if (value === null || value === undefined) return null;
-    if (logicalTypeOf(schema) !== undefined) return this.#scalar(value, schema, position);
+    if (getLogicalType(schema) !== undefined) return this.#scalar(value, schema, position);
     if (Array.isArray(value)) {
       const inner = { ...position, depth: position.depth + 1 };
       checkDepth(inner.depth);
@@ -134,9 +134,9 @@ class Encoder {
     const listsEntries = schema?.type === 'map' && !this.#options.compactMaps && position.depth > 0;
     if (value instanceof Map || (listsEntries && isPlainObject(value)))
       return [...(value instanceof Map ? value : Object.entries(value))].map(
-        ([key, each]: [unknown, unknown]) => ({
+        ([key, item]: [unknown, unknown]) => ({
           key: this.encode(key, schema?.keys, child(position, 'key')),
-          value: this.encode(each, schema?.values, child(position, 'value')),
+          value: this.encode(item, schema?.values, child(position, 'value')),
         }),
       );
     if (!isPlainObject(value)) return this.#scalar(value, schema, position);
@@ -162,7 +162,7 @@ class Encoder {
     const integerField = INTEGER_TYPES.has(node?.type ?? '');
     // Kafka Connect's sinks write times as integers, so their indexes have integer fields for them.
     const payload =
-      integerField && temporalTypeOf(schema) !== undefined
+      integerField && getTemporalType(schema) !== undefined
         ? toPayload(undefined, temporalCount(schema!, value))
         : toPayload(schema, value, READABLE);
     if (integerField && hasFraction(payload))
@@ -206,7 +206,7 @@ function child(parent: Position, name: string): Position {
 }
 
 function fieldType(schema: DataSchema): string | undefined {
-  const kind = logicalTypeOf(schema)?.kind;
+  const kind = getLogicalType(schema)?.kind;
   if (kind === undefined || kind === 'jsonText') return FIELD_TYPES[schema.type];
   if (kind === 'decimal') return 'double';
   return kind === 'date' || kind === 'timestamp' ? 'date' : 'keyword';

@@ -3,7 +3,7 @@
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import { ConnectorFailure, RetriableError } from '../../connector.ts';
-import { exchange, type HttpResponse, type HttpTarget } from '../http-request.ts';
+import { exchange, type HttpResponse, type HttpEndpoint } from '../http-request.ts';
 
 export interface SearchRequest {
   readonly method: 'GET' | 'POST' | 'PUT';
@@ -13,14 +13,14 @@ export interface SearchRequest {
 }
 
 export class SearchEngine {
-  readonly #target: HttpTarget;
+  readonly #endpoint: HttpEndpoint;
   readonly #urls: readonly string[];
   readonly #compressed: boolean;
   #current = 0;
 
   /** @param compressed whether request bodies are compressed with gzip */
-  constructor(target: HttpTarget, urls: readonly string[], compressed: boolean) {
-    this.#target = target;
+  constructor(endpoint: HttpEndpoint, urls: readonly string[], compressed: boolean) {
+    this.#endpoint = endpoint;
     this.#urls = urls;
     this.#compressed = compressed;
   }
@@ -53,7 +53,7 @@ export class SearchEngine {
     const url = this.#urls[current]!;
     try {
       const response = await exchange(
-        this.#target,
+        this.#endpoint,
         `${url}${path}`,
         { method, headers, body: payload },
         signal,

@@ -7,13 +7,13 @@
 
 import {
   RecordError,
-  type RecordTarget,
-  type Refuse,
+  type SinkWriter,
+  type RejectRecord,
   type SinkRecord,
   type WriteContext,
 } from '../../connector.ts';
 import { DataError } from '../../data/data-error.ts';
-import { inHalves } from '../../sink/in-halves.ts';
+import { bisectBatch } from '../../sink/in-halves.ts';
 import {
   type BulkAction,
   type BulkItem,
@@ -46,7 +46,7 @@ export interface SearchWriterOptions {
   /** Whether a record replaces a document with a higher version. */
   readonly overwrites: boolean;
   /** Rejects, logs or ignores a record. */
-  readonly reject: (kind: Rejection, record: SinkRecord, error: Error, refuse: Refuse) => void;
+  readonly reject: (kind: Rejection, record: SinkRecord, error: Error, rejectRecord: RejectRecord) => void;
 }
 
 interface Encoded {
@@ -54,22 +54,22 @@ interface Encoded {
   readonly document: EncodedDocument | undefined;
 }
 
-type Reject = (kind: Rejection, record: SinkRecord, error: unknown) => void;
+type RejectHandler = (kind: Rejection, record: SinkRecord, error: unknown) => void;
 
 /** The default of `index.mapping.depth.limit`. */
 const MAX_COMPARED_DEPTH = 20;
 
-export class SearchWriter implements RecordTarget {
+export class SearchWriter implements SinkWriter {
   readonly #options: SearchWriterOptions;
 
   constructor(options: SearchWriterOptions) {
     this.#options = options;
   }
 
-  async write(records: readonly SinkRecord[], { refuse, signal }: WriteContext): Promise<void> {
-    const reject: Reject = (kind, record, error) => {
+  async write(records: readonly SinkRecord[], { reject: rejectRecord, signal }: WriteContext): Promise<void> {
+    const reject: RejectHandler = (kind, record, error) => {
       if (!(error instanceof RecordError || error instanceof DataError)) throw error;
-      this.#options.reject(kind, record, error, refuse);
+      this.#options.reject(kind, record, error, rejectRecord);
     };
     const actions = records.flatMap((record) => {
       try {
@@ -79,15 +79,15 @@ export class SearchWriter implements RecordTarget {
         return [];
       }
     });
-    for (const [index, ofIndex] of Map.groupBy(actions, (action) => action.index)) {
-      for (let remaining: readonly BulkAction[] = ofIndex; remaining.length > 0;) {
+    for (const [index, indexActions] of Map.groupBy(actions, (action) => action.index)) {
+      for (let remaining: readonly BulkAction[] = indexActions; remaining.length > 0;) {
         const encoded = await this.#prepare(index, remaining, reject, signal);
         const count = safePrefix(encoded);
         const items = encoded.map(({ item }) => item);
         for (const part of splitBySize(items.slice(0, count), this.#options.maxRequestBytes))
-          await inHalves(
+          await bisectBatch(
             part,
-            (some) => this.#store(some, reject, signal),
+            (batch) => this.#store(batch, reject, signal),
             ({ record }, error) => reject('malformed', record, error),
           );
         remaining = items.slice(count);
@@ -99,7 +99,7 @@ export class SearchWriter implements RecordTarget {
   async #prepare(
     index: string,
     actions: readonly BulkAction[],
-    reject: Reject,
+    reject: RejectHandler,
     signal: AbortSignal,
   ): Promise<readonly Encoded[]> {
     const { catalog } = this.#options;
@@ -111,11 +111,11 @@ export class SearchWriter implements RecordTarget {
       return [];
     }
     const encoded = this.#encode(actions, mapping, reject);
-    const introducing = firstWithEachField(encoded);
-    if (introducing.length === 0) return encoded;
+    const withNewFields = firstWithEachField(encoded);
+    if (withNewFields.length === 0) return encoded;
     // One document can make the update fail, for example by exceeding the field limit. Its own item then fails.
-    await inHalves(
-      introducing,
+    await bisectBatch(
+      withNewFields,
       async (part) => {
         if (!(await catalog.addFields(index, mappingUpdate(part)!, signal)))
           throw new RecordError('mapping rejected');
@@ -129,7 +129,7 @@ export class SearchWriter implements RecordTarget {
     );
   }
 
-  #encode(actions: readonly BulkAction[], mapping: MappingNode, reject: Reject): readonly Encoded[] {
+  #encode(actions: readonly BulkAction[], mapping: MappingNode, reject: RejectHandler): readonly Encoded[] {
     const { bulk, documents } = this.#options;
     return actions.flatMap((action): Encoded[] => {
       const { record } = action;
@@ -147,14 +147,14 @@ export class SearchWriter implements RecordTarget {
     });
   }
 
-  async #store(items: readonly BulkItem[], reject: Reject, signal: AbortSignal): Promise<void> {
+  async #store(items: readonly BulkItem[], reject: RejectHandler, signal: AbortSignal): Promise<void> {
     const results = await this.#send(items, signal);
     const failures: (readonly [Rejection, SinkRecord, Error])[] = [];
     // Offsets of different partitions are not comparable, so a higher version does not prove that the stored
     // document is newer. If this is a replay instead, the newer record follows again and restores the document.
     const overwrites = new Map<string | undefined, BulkItem>();
-    for (const [at, result] of results.entries()) {
-      const item = items[at]!;
+    for (const [position, result] of results.entries()) {
+      const item = items[position]!;
       if (result.outcome === 'stored') overwrites.delete(item.id);
       else if (result.outcome === 'rejected') failures.push(['malformed', item.record, result.error]);
       else if (this.#options.overwrites) overwrites.set(item.id, { ...item, version: result.storedVersion });
@@ -163,10 +163,10 @@ export class SearchWriter implements RecordTarget {
     if (overwrites.size > 0) {
       // A worker that has lost the partition must not replace what the new owner has written.
       signal.throwIfAborted();
-      const again = [...overwrites.values()];
+      const retries = [...overwrites.values()];
       // A second conflict means that another partition has just written the document, so that one is newer.
-      for (const [at, result] of (await this.#send(again, signal)).entries())
-        if (result.outcome === 'rejected') failures.push(['malformed', again[at]!.record, result.error]);
+      for (const [position, result] of (await this.#send(retries, signal)).entries())
+        if (result.outcome === 'rejected') failures.push(['malformed', retries[position]!.record, result.error]);
     }
     for (const failure of failures) reject(...failure);
   }
@@ -212,7 +212,7 @@ function firstWithEachField(encoded: readonly Encoded[]): readonly EncodedDocume
 /** Returns `a` and `a.b` for `a.b.c`. The limit bounds the work for a field name with many dots. */
 function parentPaths(path: string): readonly string[] {
   const names = path.split('.', MAX_COMPARED_DEPTH);
-  return names.slice(1).map((_, at) => names.slice(0, at + 1).join('.'));
+  return names.slice(1).map((_, position) => names.slice(0, position + 1).join('.'));
 }
 
 /**
@@ -221,9 +221,9 @@ function parentPaths(path: string): readonly string[] {
  */
 function safePrefix(encoded: readonly Encoded[]): number {
   const integers = new Set<string>();
-  for (const [at, { document }] of encoded.entries()) {
+  for (const [position, { document }] of encoded.entries()) {
     for (const [path, { number }] of document?.newFields ?? []) {
-      if (number === 'fraction' && integers.has(path)) return at;
+      if (number === 'fraction' && integers.has(path)) return position;
       if (number === 'integer') integers.add(path);
     }
   }

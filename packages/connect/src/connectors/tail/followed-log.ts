@@ -72,15 +72,15 @@ export class FollowedLog {
     this.#reader = reader;
     const { position, mark, midLine, rotated } = state;
     this.#skipsExistingLines = fromEnd && position === undefined && rotated === undefined;
-    const track = (at: LogPosition): TrackedFile => ({ ...at, file: undefined, grewAt: reader.now() });
+    const track = (logPosition: LogPosition): TrackedFile => ({ ...logPosition, file: undefined, grewAt: reader.now() });
     this.#current = position === undefined ? undefined : track({ position, mark, midLine });
     this.#rotated = (rotated ?? []).map(track);
   }
 
   get state(): LogState {
     return {
-      ...(this.#current === undefined ? {} : positionOf(this.#current)),
-      ...(this.#rotated.length === 0 ? {} : { rotated: this.#rotated.map(positionOf) }),
+      ...(this.#current === undefined ? {} : toLogPosition(this.#current)),
+      ...(this.#rotated.length === 0 ? {} : { rotated: this.#rotated.map(toLogPosition) }),
     };
   }
 
@@ -117,22 +117,22 @@ export class FollowedLog {
 
   /** Step 3: reads one buffer from each file. Resolves to true if more may be available. */
   async read(): Promise<boolean> {
-    let more = false;
+    let hasMore = false;
     for (const tracked of this.#rotated) {
       const found = await this.#locate(tracked);
       this.#replaceRotated(tracked, found);
       if (found === undefined) continue;
       const isIdle = this.#reader.now() - found.grewAt >= ROTATED_MS;
       const { next, full } = await this.#readLines(found, isIdle);
-      more ||= full;
+      hasMore ||= full;
       const isDone = isIdle && next === found;
       this.#replaceRotated(found, isDone ? undefined : next);
       if (isDone) await found.file?.close();
     }
-    if (this.#current === undefined) return more;
+    if (this.#current === undefined) return hasMore;
     const { next, full } = await this.#readLines(this.#current, false);
     this.#current = next;
-    return more || full;
+    return hasMore || full;
   }
 
   async close(): Promise<void> {
@@ -154,7 +154,7 @@ export class FollowedLog {
   }
 
   #replaceRotated(old: TrackedFile, next: TrackedFile | undefined): void {
-    this.#rotated = this.#rotated.flatMap((each) => (each === old ? (next ?? []) : each));
+    this.#rotated = this.#rotated.flatMap((item) => (item === old ? (next ?? []) : item));
   }
 
   /**
@@ -173,24 +173,24 @@ export class FollowedLog {
     return undefined;
   }
 
-  async #findCopy(at: LogPosition): Promise<LogFile | undefined> {
+  async #findCopy(logPosition: LogPosition): Promise<LogFile | undefined> {
     const { files } = this.#reader;
     const path = await files.realPath(this.path);
     const slash = path.lastIndexOf('/');
     const [directory, name] = [path.slice(0, slash) || '/', path.slice(slash + 1)];
     for (const entry of (await files.exists(directory)) ? await files.list(directory) : []) {
       if (entry.kind !== 'file' || entry.name === name || !entry.name.startsWith(name)) continue;
-      const file = await this.#openIfSame(`${directory}/${entry.name}`, at);
+      const file = await this.#openIfSame(`${directory}/${entry.name}`, logPosition);
       if (file !== undefined) return file;
     }
     return undefined;
   }
 
-  async #openIfSame(path: string, at: LogPosition): Promise<LogFile | undefined> {
+  async #openIfSame(path: string, logPosition: LogPosition): Promise<LogFile | undefined> {
     const file = await this.#reader.files.open(path);
     let isSame = false;
     try {
-      isSame = file !== undefined && (await matches(file, at));
+      isSame = file !== undefined && (await matches(file, logPosition));
     } finally {
       if (!isSame) await file?.close();
     }
@@ -221,7 +221,7 @@ export class FollowedLog {
   }
 }
 
-function positionOf({ position, mark, midLine }: LogPosition): LogPosition {
+function toLogPosition({ position, mark, midLine }: LogPosition): LogPosition {
   return { position, mark, midLine };
 }
 

@@ -9,7 +9,7 @@
 
 import type { Clock } from '@moldau/runtime';
 import { ConnectorFailure } from '../../connector.ts';
-import { messageOf, pauseFor, sentence } from '../../sink/patience.ts';
+import { errorMessage, sleep, asSentence } from '../../sink/patience.ts';
 import type { SourceOffsets } from '../../source/source-offsets.ts';
 import { FollowedLog, type LogReader, type LogState } from './followed-log.ts';
 import { findFiles } from './log-files.ts';
@@ -41,7 +41,7 @@ export class LogFollower {
    */
   async follow(intervalMs: number, clock: Clock, signal: AbortSignal): Promise<void> {
     try {
-      while (!signal.aborted) if (!(await this.poll(signal))) await pauseFor(clock, intervalMs, signal);
+      while (!signal.aborted) if (!(await this.poll(signal))) await sleep(clock, intervalMs, signal);
     } finally {
       for (const log of this.#logs.values()) await log.close();
     }
@@ -53,9 +53,9 @@ export class LogFollower {
     const errors = new Map<string, string>();
     const onError = (path: string, error: unknown): void => {
       if (error instanceof ConnectorFailure) throw error;
-      const message = messageOf(error);
+      const message = errorMessage(error);
       if (signal?.aborted !== true && message !== this.#errors.get(path))
-        reader.log(`${sentence(message)} The connector will retry.`);
+        reader.log(`${asSentence(message)} The connector will retry.`);
       errors.set(path, message);
     };
     for (const path of await findFiles(reader.files, patterns, onError))
@@ -70,15 +70,15 @@ export class LogFollower {
         if (!errors.has(log.path) && signal?.aborted !== true)
           await step(log).catch((error: unknown) => onError(log.path, error));
     };
-    let more = false;
+    let hasMore = false;
     await forEachLog((log) => log.detectRotation());
     await forEachLog((log) => log.openNewFile(logs));
     await forEachLog(async (log) => {
-      if (await log.read()) more = true;
+      if (await log.read()) hasMore = true;
       await this.#storeOffset(log);
     });
     this.#errors = errors;
-    return more;
+    return hasMore;
   }
 
   async #storeOffset(log: FollowedLog): Promise<void> {

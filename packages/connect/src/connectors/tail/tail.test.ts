@@ -10,13 +10,13 @@ import { startBroker, type TestBroker } from '@moldau/testing';
 import { runConnectors, type RunningConnectors } from '../../run-connectors.ts';
 
 function logFile(t: TestContext): string {
-  const folder = mkdtempSync(join(tmpdir(), 'moldau-tail-'));
-  t.after(() => rmSync(folder, { recursive: true }));
-  return join(folder, 'shop.log');
+  const directory = mkdtempSync(join(tmpdir(), 'moldau-tail-'));
+  t.after(() => rmSync(directory, { recursive: true }));
+  return join(directory, 'shop.log');
 }
 
-function tailing(broker: TestBroker, file: string, more: object = {}): Promise<RunningConnectors> {
-  const log = { 'connector.class': 'tail', topic: 'lines', file, 'poll.interval.ms': 10, ...more };
+function startTail(broker: TestBroker, file: string, overrides: object = {}): Promise<RunningConnectors> {
+  const log = { 'connector.class': 'tail', topic: 'lines', file, 'poll.interval.ms': 10, ...overrides };
   return runConnectors({ kafka: { brokers: broker.brokers }, connectors: { log } });
 }
 
@@ -37,13 +37,13 @@ void test('resumes from the stored offset if the log was rotated during a restar
   await using broker = await startBroker({ topics: { lines: 1 } });
   const file = logFile(t);
   appendFileSync(file, 'one\ntwo\n');
-  const first = await tailing(broker, file);
+  const first = await startTail(broker, file);
   assert.deepEqual(await read(broker, 2), ['one', 'two']);
   await first.close();
   appendFileSync(file, 'three\n');
   renameSync(file, `${file}.1`);
   appendFileSync(file, 'four\n');
-  await using _second = await tailing(broker, file);
+  await using _second = await startTail(broker, file);
   assert.deepEqual(await read(broker, 4), ['one', 'two', 'three', 'four']);
 });
 
@@ -51,14 +51,14 @@ void test('fails with a remedy at a malformed line, or skips it with errors.tole
   await using broker = await startBroker({ topics: { lines: 1 } });
   const file = logFile(t);
   appendFileSync(file, '{"n":1}\nstarted\n{"n":2}\n');
-  await using strict = await tailing(broker, file, { format: 'json' });
+  await using strict = await startTail(broker, file, { format: 'json' });
   await strict.ended();
   assert.equal(strict.status[0]!.state, 'failed');
   assert.match(
-    strict.status[0]!.trouble!,
+    strict.status[0]!.lastError!,
     /Cannot send a line of .*shop.log: .*started.*errors.tolerance=all/,
   );
-  await using _tolerant = await tailing(broker, file, { format: 'json', 'errors.tolerance': 'all' });
+  await using _tolerant = await startTail(broker, file, { format: 'json', 'errors.tolerance': 'all' });
   assert.deepEqual(await read(broker, 2), ['{"n":1}', '{"n":2}']);
 });
 
@@ -74,7 +74,7 @@ void test('skips a line that the broker rejects, and keeps the lines around it',
     line(2020, '/b'),
   ];
   appendFileSync(file, lines.join(''));
-  await using _running = await tailing(broker, file, { format: 'common', 'errors.tolerance': 'all' });
+  await using _running = await startTail(broker, file, { format: 'common', 'errors.tolerance': 'all' });
   const paths = (await read(broker, 2)).map((value) => (JSON.parse(value) as { path: string }).path);
   assert.deepEqual(paths.sort(), ['/a', '/b']);
 });
@@ -91,9 +91,9 @@ void test('reads each regular file once, despite FIFOs, link loops and links tha
   symlinkSync(file, join(directory, 'current.log'));
   symlinkSync(outside, join(directory, 'd.log'));
   symlinkSync('/dev/zero', join(directory, 'e.log'));
-  const confined = await tailing(broker, join(directory, '*.log'));
+  const confined = await startTail(broker, join(directory, '*.log'));
   assert.deepEqual(await read(broker, 2), ['one', 'last']);
   await confined.close();
-  await using _following = await tailing(broker, join(directory, '*.log'), { 'follow.symlinks': true });
+  await using _following = await startTail(broker, join(directory, '*.log'), { 'follow.symlinks': true });
   assert.deepEqual(await read(broker, 3), ['one', 'last', 'outside']);
 });

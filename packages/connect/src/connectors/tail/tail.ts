@@ -4,68 +4,68 @@
 
 import { dirname, resolve } from 'node:path';
 import { canonicalPath } from '@moldau/primitives/allowed-paths.ts';
-import { ConnectorFailure, defineSource, type OpenedSource, type SourceRecord } from '../../connector.ts';
-import { choice, flag, list, readablePath, whole } from '../../settings/setting.ts';
-import { messageOf, sentence } from '../../sink/patience.ts';
-import { recordFault } from '../../source/record-fault.ts';
+import { ConnectorFailure, defineSource, type SourceContext, type SourceRecord } from '../../connector.ts';
+import { oneOf, boolean, list, readablePath, integer } from '../../settings/setting.ts';
+import { errorMessage, asSentence } from '../../sink/patience.ts';
+import { classifyRecordError } from '../../source/record-fault.ts';
 import type { LogReader } from './followed-log.ts';
 import { nodeLogFiles, patternRoot } from './log-files.ts';
 import { LogFollower } from './log-follower.ts';
 import { LOG_FORMATS, readLine } from './log-formats.ts';
 
-const SETTINGS = {
+const CONFIG_DEF = {
   file: readablePath(list('the files to read: paths, or patterns such as /var/log/nginx/*.log'), (patterns) =>
     patterns.map((pattern) => patternRoot(resolve(pattern))),
   ),
-  format: choice("the format of a line: text, JSON, or a web server's access log", LOG_FORMATS, {
+  format: oneOf("the format of a line: text, JSON, or a web server's access log", LOG_FORMATS, {
     default: 'text',
   }),
-  'start.at': choice('where to start in files that exist at the first startup', ['beginning', 'end'], {
+  'start.at': oneOf('where to start in files that exist at the first startup', ['beginning', 'end'], {
     default: 'beginning',
   }),
-  'errors.tolerance': choice(
+  'errors.tolerance': oneOf(
     'whether a line that cannot be parsed or stored fails the connector (none) or is logged and skipped (all)',
     ['none', 'all'],
     { default: 'none' },
   ),
-  'follow.symlinks': flag(
+  'follow.symlinks': boolean(
     "read a symbolic link that matches a pattern even if it leads out of the pattern's directory, as in Kubernetes",
     { default: false },
   ),
-  'max.line.bytes': whole('the maximum size of a line with its newline; a longer line is an error', {
+  'max.line.bytes': integer('the maximum size of a line with its newline; a longer line is an error', {
     default: 1_048_576,
     min: 1024,
     max: 67_108_864,
   }),
-  'poll.interval.ms': whole('how often to check the files for new lines', { default: 1000, min: 1 }),
+  'poll.interval.ms': integer('how often to check the files for new lines', { default: 1000, min: 1 }),
 };
 
 export const tail = defineSource({
   name: 'tail',
   doc: 'sends the lines of log files as they are written, and follows their rotation',
-  otherNames: ['org.apache.kafka.connect.file.FileStreamSourceConnector'],
-  withoutEffect: { 'batch.size': 'max.line.bytes limits one read' },
-  settings: SETTINGS,
+  aliases: ['org.apache.kafka.connect.file.FileStreamSourceConnector'],
+  ignoredConfigs: { 'batch.size': 'max.line.bytes limits one read' },
+  config: CONFIG_DEF,
   async open(context) {
-    const { settings, clock, signal, allowedPaths } = context;
-    const patterns = settings.file.map((path) => resolve(path));
+    const { config, clock, signal, allowedPaths } = context;
+    const patterns = config.file.map((path) => resolve(path));
     // If a file is named without a wildcard, also allow its directory, which holds the rotated copies.
     const roots = patterns
       .map((pattern) => patternRoot(pattern))
       .flatMap((root) => (root.endsWith('/') ? root : [root, dirname(canonicalPath(root))]));
     const follower = new LogFollower({
       reader: {
-        files: nodeLogFiles({ roots: settings['follow.symlinks'] ? undefined : roots, allowedPaths }),
+        files: nodeLogFiles({ roots: config['follow.symlinks'] ? undefined : roots, allowedPaths }),
         now: () => clock.monotonic(),
-        buffer: new Uint8Array(settings['max.line.bytes']),
-        log: context.tell,
+        buffer: new Uint8Array(config['max.line.bytes']),
+        log: context.log,
         ...lineSender(context),
       },
       offsets: await context.offsets(),
       patterns,
-      fromEnd: settings['start.at'] === 'end',
+      fromEnd: config['start.at'] === 'end',
     });
-    const ended = follower.follow(settings['poll.interval.ms'], clock, signal);
+    const ended = follower.follow(config['poll.interval.ms'], clock, signal);
     return { ended, close: () => ended.catch(() => {}) };
   },
 });
@@ -76,16 +76,16 @@ const MAX_SHOWN = 200;
 const MAX_PENDING_SENDS = 10_000;
 
 function lineSender({
-  settings,
+  config,
   send,
-  tell,
-}: OpenedSource<typeof SETTINGS>): Pick<LogReader, 'store' | 'rejectLongLine'> {
+  log,
+}: SourceContext<typeof CONFIG_DEF>): Pick<LogReader, 'store' | 'rejectLongLine'> {
   const reject = (path: string, line: string, error: unknown): void => {
     // JSON escapes the control characters with which a line could forge log entries or drive a terminal.
     const message = JSON.stringify(
-      `${sentence(messageOf(error))} The line starts with: ${line.slice(0, MAX_SHOWN)}`,
+      `${asSentence(errorMessage(error))} The line starts with: ${line.slice(0, MAX_SHOWN)}`,
     );
-    if (settings['errors.tolerance'] === 'all') return tell(`skipped a line of ${path}: ${message}`);
+    if (config['errors.tolerance'] === 'all') return log(`skipped a line of ${path}: ${message}`);
     throw new ConnectorFailure(
       `Cannot send a line of ${path}: ${message}. To skip such lines, set errors.tolerance=all.`,
       { cause: error },
@@ -95,7 +95,7 @@ function lineSender({
   const sendLines = async (path: string, lines: readonly string[]): Promise<void> => {
     const parsed = lines.flatMap((line): { line: string; record: SourceRecord }[] => {
       try {
-        return [{ line, record: readLine(line, settings.format) }];
+        return [{ line, record: readLine(line, config.format) }];
       } catch (error) {
         reject(path, line, error);
         return [];
@@ -104,12 +104,12 @@ function lineSender({
     const results = await Promise.allSettled(parsed.map(({ record }) => send(record)));
     for (const [index, result] of results.entries()) {
       if (result.status === 'fulfilled') continue;
-      if (recordFault(result.reason) === undefined) throw result.reason;
+      if (classifyRecordError(result.reason) === undefined) throw result.reason;
       // A broker rejects an entire batch for one invalid record. Resending each record alone identifies the
       // invalid one.
       const { line, record } = parsed[index]!;
       await send(record).catch((error: unknown) => {
-        if (recordFault(error) === undefined) throw error;
+        if (classifyRecordError(error) === undefined) throw error;
         reject(path, line, error);
       });
     }
@@ -122,7 +122,7 @@ function lineSender({
         await sendLines(path, lines.slice(start, start + MAX_PENDING_SENDS));
     },
     rejectLongLine(path, start) {
-      const reason = `The line is longer than max.line.bytes (${settings['max.line.bytes']}).`;
+      const reason = `The line is longer than max.line.bytes (${config['max.line.bytes']}).`;
       reject(path, Buffer.from(start.subarray(0, MAX_SHOWN)).toString(), new Error(reason));
     },
   };

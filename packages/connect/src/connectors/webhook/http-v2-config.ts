@@ -2,7 +2,7 @@
 //
 // Invariants: an `apiN.*` config is translated or rejected, never ignored. Only one API is supported.
 
-import { type GivenSettings, settingText } from '../../settings/check-settings.ts';
+import { type RawConfig, toConfigString } from '../../settings/check-settings.ts';
 
 export const HTTP_V2_CLASS = 'io.confluent.connect.http.sink.GenericHttpSinkConnector';
 
@@ -39,39 +39,39 @@ const V2_DEFAULTS = { 'request.body.format': 'json', 'batch.json.as.array': fals
  * Translates an HTTP Sink V2 config, and returns any other config unchanged. Appends validation errors to
  * `errors`.
  */
-export function translateHttpV2(given: GivenSettings, problems: string[]): GivenSettings {
-  if (!`.${HTTP_V2_CLASS}`.endsWith(`.${settingText(given['connector.class'])}`)) return given;
+export function translateHttpV2(raw: RawConfig, errors: string[]): RawConfig {
+  if (!`.${HTTP_V2_CLASS}`.endsWith(`.${toConfigString(raw['connector.class'])}`)) return raw;
   const {
     'http.api.base.url': base,
     'api1.http.api.path': path,
     'apis.num': count = 1,
-    'api1.topics': topics = given.topics,
+    'api1.topics': topics = raw.topics,
     'api1.test.api': testsApi = false,
     ...rest
-  } = given;
-  if (base === undefined) problems.push('"http.api.base.url" is missing. Set it to the URL of the API.');
-  if (settingText(count) !== '1') problems.push('"apis.num" must be 1. Create one connector for each API.');
-  if (sortedTopics(topics) !== sortedTopics(given.topics))
-    problems.push('"api1.topics" must list the same topics as "topics".');
-  if (settingText(testsApi)?.toLowerCase() !== 'false')
-    problems.push('"api1.test.api" is not supported: no test record is sent. Set it to false.');
+  } = raw;
+  if (base === undefined) errors.push('"http.api.base.url" is missing. Set it to the URL of the API.');
+  if (toConfigString(count) !== '1') errors.push('"apis.num" must be 1. Create one connector for each API.');
+  if (sortedTopics(topics) !== sortedTopics(raw.topics))
+    errors.push('"api1.topics" must list the same topics as "topics".');
+  if (toConfigString(testsApi)?.toLowerCase() !== 'false')
+    errors.push('"api1.test.api" is not supported: no test record is sent. Set it to false.');
   const translated = Object.entries(rest).flatMap(([name, value]) => {
     if (!/^api\d+\./.test(name)) return [[name, value] as const];
     // Web forms send every config, and leave the unused ones empty.
     if (value === '') return [];
     const v1Name = V1_NAMES.get(name);
-    if (v1Name === undefined) problems.push(`"${name}" is not supported. Remove it.`);
-    else if (name.endsWith('headers') && /\$\{[^:}]*\}/.test(settingText(value) ?? ''))
-      problems.push(`"${name}" contains a template variable. Only the URL can have one.`);
+    if (v1Name === undefined) errors.push(`"${name}" is not supported. Remove it.`);
+    else if (name.endsWith('headers') && /\$\{[^:}]*\}/.test(toConfigString(value) ?? ''))
+      errors.push(`"${name}" contains a template variable. Only the URL can have one.`);
     else return [[v1Name, value] as const];
     return [];
   });
-  const url = `${settingText(base) ?? ''}${settingText(path) ?? ''}`;
+  const url = `${toConfigString(base) ?? ''}${toConfigString(path) ?? ''}`;
   return { ...V2_DEFAULTS, ...Object.fromEntries(translated), 'http.api.url': url };
 }
 
 function sortedTopics(topics: unknown): string {
-  return (settingText(topics) ?? '')
+  return (toConfigString(topics) ?? '')
     .split(',')
     .map((topic) => topic.trim())
     .toSorted()

@@ -3,7 +3,7 @@
 // Invariants: a token is reused until the receiver rejects it. No error message contains a token or a secret.
 
 import { ConnectorFailure, RetriableError } from '../../connector.ts';
-import { basicLogin, exchange } from '../http-request.ts';
+import { basicAuthHeader, exchange } from '../http-request.ts';
 import type { Transport } from '../http-transport.ts';
 
 export interface OAuthOptions {
@@ -44,24 +44,24 @@ export class OAuthClient {
       ...(scope === undefined ? {} : { scope }),
       ...(mode === 'url' ? { client_id: clientId, client_secret: clientSecret } : {}),
     });
-    const headers = mode === 'header' ? basicLogin(clientId, clientSecret) : {};
-    const target = {
-      called: 'The token endpoint',
-      setting: 'oauth2.token.url',
-      timeout: timeoutMs,
+    const headers = mode === 'header' ? basicAuthHeader(clientId, clientSecret) : {};
+    const endpoint = {
+      displayName: 'The token endpoint',
+      configKey: 'oauth2.token.url',
+      timeoutMs,
       headers,
       transport,
     };
     const { status, text } = await exchange(
-      target,
+      endpoint,
       tokenUrl,
       { method: 'POST', body, redirect: 'manual' },
       signal,
     );
-    const problem = `The token endpoint at ${new URL(tokenUrl).origin} responded with ${status}`;
-    if (status >= 500 || status === 408 || status === 429) throw new RetriableError(`${problem}.`);
+    const summary = `The token endpoint at ${new URL(tokenUrl).origin} responded with ${status}`;
+    if (status >= 500 || status === 408 || status === 429) throw new RetriableError(`${summary}.`);
     if (status >= 300)
-      throw new ConnectorFailure(`${problem}. Check "oauth2.client.id" and "oauth2.client.secret".`);
+      throw new ConnectorFailure(`${summary}. Check "oauth2.client.id" and "oauth2.client.secret".`);
     let token: unknown;
     try {
       token = (JSON.parse(text) as Record<string, unknown>)[tokenField];
@@ -70,7 +70,7 @@ export class OAuthClient {
     }
     if (typeof token === 'string' && /^[!-~]+$/.test(token)) return token;
     throw new ConnectorFailure(
-      `${problem}, but without a token in "${tokenField}". Check "oauth2.token.property".`,
+      `${summary}, but without a token in "${tokenField}". Check "oauth2.token.property".`,
     );
   }
 }

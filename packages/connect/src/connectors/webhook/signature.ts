@@ -7,7 +7,7 @@
 
 import { createHmac } from 'node:crypto';
 
-const LEAST = 16;
+const MIN_KEY_BYTES = 16;
 
 /**
  * Decodes the key in a secret such as `whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw`. Returns undefined if the
@@ -16,7 +16,7 @@ const LEAST = 16;
 export function signingKey(secret: string): Buffer | undefined {
   const text = secret.replace(/^whsec_/, '');
   const key = Buffer.from(text, 'base64');
-  return /^[A-Za-z0-9+/]+=*$/.test(text) && key.length >= LEAST ? key : undefined;
+  return /^[A-Za-z0-9+/]+=*$/.test(text) && key.length >= MIN_KEY_BYTES ? key : undefined;
 }
 
 /**

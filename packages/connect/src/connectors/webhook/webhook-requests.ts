@@ -7,7 +7,7 @@ import { RecordError, type SinkRecord } from '../../connector.ts';
 import { READABLE, stringifyJson, toPayload } from '../../data/payload.ts';
 import { getField, isPlainObject } from '../../data/schema.ts';
 import { replaceFirst } from '../../transforms/java-pattern.ts';
-import { batchSize, replacements, type WebhookSettings } from './webhook-settings.ts';
+import { batchSize, replacements, type WebhookConfig } from './webhook-settings.ts';
 
 /** One record's part of a request. */
 export interface Message {
@@ -24,19 +24,19 @@ const PLACEHOLDER = /\$\{([^}]+)\}/g;
 export class WebhookRequests {
   /** The configured URL, which can have placeholders. */
   readonly url: string;
-  readonly #settings: WebhookSettings;
+  readonly #config: WebhookConfig;
   readonly #replacements: NonNullable<ReturnType<typeof replacements>>;
   readonly #framing: readonly [prefix: Buffer, separator: Buffer, suffix: Buffer];
 
-  constructor(settings: WebhookSettings) {
-    this.url = (settings['http.url'] ?? settings['http.api.url'])!;
-    this.#settings = settings;
-    this.#replacements = replacements(settings)!;
+  constructor(config: WebhookConfig) {
+    this.url = (config['http.url'] ?? config['http.api.url'])!;
+    this.#config = config;
+    this.#replacements = replacements(config)!;
     let framing = ['', '', ''];
-    if (settings['request.body.format'] === 'json') {
-      if (settings['batch.json.as.array']) framing = ['[', ',', ']'];
-    } else if (settings['batching.enabled'])
-      framing = [settings['batch.prefix'], settings['batch.separator'], settings['batch.suffix']];
+    if (config['request.body.format'] === 'json') {
+      if (config['batch.json.as.array']) framing = ['[', ',', ']'];
+    } else if (config['batching.enabled'])
+      framing = [config['batch.prefix'], config['batch.separator'], config['batch.suffix']];
     this.#framing = framing.map((text) => Buffer.from(text)) as [Buffer, Buffer, Buffer];
   }
 
@@ -51,12 +51,12 @@ export class WebhookRequests {
    * @throws RecordError or DataError if the URL or the body cannot be built from the record
    */
   toMessage(record: SinkRecord): Message {
-    const deletes = record.value === null && this.#settings['behavior.on.null.values'] === 'delete';
+    const deletes = record.value === null && this.#config['behavior.on.null.values'] === 'delete';
     return {
       record,
-      method: deletes ? 'DELETE' : this.#settings['request.method'],
+      method: deletes ? 'DELETE' : this.#config['request.method'],
       url: this.url.replaceAll(PLACEHOLDER, (_, name: string) => urlPart(name, lookUp(name, record))),
-      batchKey: this.#settings['batch.key.pattern'].replaceAll(
+      batchKey: this.#config['batch.key.pattern'].replaceAll(
         PLACEHOLDER,
         (_, name: string) => lookUp(name, record) ?? '',
       ),
@@ -75,7 +75,7 @@ export class WebhookRequests {
         message.body !== undefined &&
         first.url === message.url &&
         first.batchKey === message.batchKey &&
-        batch!.length < batchSize(this.#settings);
+        batch!.length < batchSize(this.#config);
       if (fits) batch!.push(message);
       else batches.push([message]);
     }
@@ -87,13 +87,13 @@ export class WebhookRequests {
     if (batch[0]!.body === undefined) return null;
     const [prefix, separator, suffix] = this.#framing;
     return Buffer.concat([
-      ...batch.flatMap(({ body }, at) => [at === 0 ? prefix : separator, body!]),
+      ...batch.flatMap(({ body }, index) => [index === 0 ? prefix : separator, body!]),
       suffix,
     ]);
   }
 
   #encode({ value, valueSchema }: SinkRecord): Uint8Array {
-    const raw = this.#settings['request.body.format'] === 'string';
+    const raw = this.#config['request.body.format'] === 'string';
     if (raw && value instanceof Uint8Array) {
       if (this.#replacements.length > 0)
         throw new RecordError('"regex.patterns" cannot be applied to bytes.');

@@ -12,25 +12,25 @@
 import type { Clock } from '@moldau/runtime';
 import {
   ConnectorFailure,
-  type OpenedSink,
+  type SinkContext,
   RecordError,
-  type RecordTarget,
+  type SinkWriter,
   RetriableError,
   type SinkRecord,
   type WriteContext,
 } from '../../connector.ts';
 import { DataError } from '../../data/data-error.ts';
-import { inHalves } from '../../sink/in-halves.ts';
-import { exchange, type HttpResponse, type HttpTarget } from '../http-request.ts';
+import { bisectBatch } from '../../sink/in-halves.ts';
+import { exchange, type HttpResponse, type HttpEndpoint } from '../http-request.ts';
 import type { OAuthClient } from './oauth-client.ts';
 import { signatureHeaders } from './signature.ts';
 import type { Message, WebhookRequests } from './webhook-requests.ts';
-import type { WebhookSettings } from './webhook-settings.ts';
+import type { WebhookConfig } from './webhook-settings.ts';
 
-export interface WebhookWriterOptions extends Pick<OpenedSink<never>, 'name' | 'produce' | 'tell'> {
-  readonly settings: WebhookSettings;
+export interface WebhookWriterOptions extends Pick<SinkContext<never>, 'name' | 'produce' | 'log'> {
+  readonly config: WebhookConfig;
   readonly clock: Clock;
-  readonly target: HttpTarget;
+  readonly endpoint: HttpEndpoint;
   readonly requests: WebhookRequests;
   readonly oauth: OAuthClient | undefined;
 }
@@ -51,7 +51,7 @@ class DeliveryError extends RecordError {
  */
 const DEFAULT_RECORD_RETRIES = 10;
 
-export class WebhookWriter implements RecordTarget {
+export class WebhookWriter implements SinkWriter {
   readonly #options: WebhookWriterOptions;
   /** The response to a delivered record, or the error of a rejected one. Null if the record is skipped. */
   readonly #outcomes = new WeakMap<SinkRecord, HttpResponse | Error | null>();
@@ -63,13 +63,13 @@ export class WebhookWriter implements RecordTarget {
     this.#options = options;
   }
 
-  async write(records: readonly SinkRecord[], { refuse, signal }: WriteContext): Promise<void> {
-    const { requests, settings, tell } = this.#options;
+  async write(records: readonly SinkRecord[], { reject, signal }: WriteContext): Promise<void> {
+    const { requests, config, log } = this.#options;
     const messages = records.flatMap((record) =>
       this.#outcomes.has(record) ? [] : (this.#toMessage(record) ?? []),
     );
     for (const batch of requests.toBatches(messages))
-      await inHalves(
+      await bisectBatch(
         batch,
         (part) => this.#deliver(part, signal),
         ({ record }, error) => this.#outcomes.set(record, error as Error),
@@ -78,20 +78,20 @@ export class WebhookWriter implements RecordTarget {
     for (const record of records) {
       const outcome = this.#outcomes.get(record);
       if (!(outcome instanceof Error)) continue;
-      if (settings['behavior.on.error'] === 'fail') refuse(record, outcome);
-      else if (settings['behavior.on.error'] === 'log')
-        tell(`Skipped ${describe(record)}: ${outcome.message}`, 'warn');
+      if (config['behavior.on.error'] === 'fail') reject(record, outcome);
+      else if (config['behavior.on.error'] === 'log')
+        log(`Skipped ${describe(record)}: ${outcome.message}`, 'warn');
     }
   }
 
   #toMessage(record: SinkRecord): Message | undefined {
-    const { requests, settings, tell } = this.#options;
-    const nulls = record.value === null ? settings['behavior.on.null.values'] : undefined;
+    const { requests, config, log } = this.#options;
+    const nulls = record.value === null ? config['behavior.on.null.values'] : undefined;
     try {
       if (nulls === 'fail')
         throw new RecordError('The value is null. Set "behavior.on.null.values" to ignore or delete.');
       if (nulls !== 'ignore' && nulls !== 'log') return requests.toMessage(record);
-      if (nulls === 'log') tell(`Skipped ${describe(record)}: the value is null.`);
+      if (nulls === 'log') log(`Skipped ${describe(record)}: the value is null.`);
       this.#outcomes.set(record, null);
     } catch (error) {
       if (!(error instanceof RecordError || error instanceof DataError)) throw error;
@@ -106,7 +106,7 @@ export class WebhookWriter implements RecordTarget {
    * @throws RecordError if a record of the batch is at fault
    */
   async #deliver(batch: readonly Message[], signal: AbortSignal): Promise<void> {
-    const { settings, oauth } = this.#options;
+    const { config, oauth } = this.#options;
     let response: HttpResponse | undefined;
     let failure: RetriableError;
     try {
@@ -117,7 +117,7 @@ export class WebhookWriter implements RecordTarget {
         for (const { record } of batch) this.#outcomes.set(record, response);
         return;
       }
-      const retried = settings['retry.on.status.codes']?.(status) ?? isTransient(status);
+      const retried = config['retry.on.status.codes']?.(status) ?? isTransient(status);
       throw retried ? new RetriableError(this.#describe(response)) : this.#permanentError(response);
     } catch (error) {
       if (!(error instanceof RetriableError)) throw error;
@@ -127,16 +127,16 @@ export class WebhookWriter implements RecordTarget {
     const failures = (this.#failures.get(record) ?? 0) + 1;
     this.#failures.set(record, failures);
     const transient = response === undefined || isTransient(response.status);
-    if (failures <= (settings['max.retries'] ?? (transient ? Infinity : DEFAULT_RECORD_RETRIES)))
+    if (failures <= (config['max.retries'] ?? (transient ? Infinity : DEFAULT_RECORD_RETRIES)))
       throw failure;
     if (!transient) throw this.#permanentError(response!);
     const message = `${failure.message} The request failed ${failures} times ("max.retries").`;
-    if (settings['behavior.on.error'] === 'fail') throw new ConnectorFailure(message, { cause: failure });
-    for (const each of batch) this.#outcomes.set(each.record, new DeliveryError(message, response));
+    if (config['behavior.on.error'] === 'fail') throw new ConnectorFailure(message, { cause: failure });
+    for (const item of batch) this.#outcomes.set(item.record, new DeliveryError(message, response));
   }
 
   async #send(batch: readonly Message[], refreshToken: boolean, signal: AbortSignal): Promise<HttpResponse> {
-    const { settings, requests, oauth, target, clock } = this.#options;
+    const { config, requests, oauth, endpoint, clock } = this.#options;
     const { record, method, url } = batch[0]!;
     // The same records always have the same id. It has no dots, because dots separate the signed parts.
     const topic = record.originalTopic ?? record.topic;
@@ -145,23 +145,23 @@ export class WebhookWriter implements RecordTarget {
       '~',
     );
     const body = requests.body(batch);
-    const key = settings['signature.secret'];
+    const key = config['signature.secret'];
     const headers = {
       'webhook-id': id,
       ...(key === undefined ? {} : signatureHeaders(key, id, body ?? '', clock.now())),
       ...(oauth === undefined ? {} : { authorization: await oauth.authorization(refreshToken, signal) }),
     };
-    return exchange(target, url, { method, body, headers, redirect: 'manual' }, signal, MAX_RESPONSE_BYTES);
+    return exchange(endpoint, url, { method, body, headers, redirect: 'manual' }, signal, MAX_RESPONSE_BYTES);
   }
 
   #permanentError(response: HttpResponse): Error {
-    const { requests, settings, target } = this.#options;
+    const { requests, config, endpoint } = this.#options;
     const { status } = response;
     const message = this.#describe(response);
-    if (settings['behavior.on.error'] === 'fail') {
+    if (config['behavior.on.error'] === 'fail') {
       if (status === 401 || status === 403) return new ConnectorFailure(`${message} Check the credentials.`);
       if (status < 400 || status === 405 || (!requests.isTemplate && (status === 404 || status === 410)))
-        return new ConnectorFailure(`${message} Check "${target.setting}".`);
+        return new ConnectorFailure(`${message} Check "${endpoint.configKey}".`);
     }
     return new DeliveryError(message, response);
   }
@@ -173,10 +173,10 @@ export class WebhookWriter implements RecordTarget {
 
   /** Produces the outcome to the result or error topic, with the headers of Confluent's Connect Reporter. */
   async #report(record: SinkRecord): Promise<void> {
-    const { settings, name, produce } = this.#options;
+    const { config, name, produce } = this.#options;
     const outcome = this.#outcomes.get(record) ?? null;
     const topic =
-      settings[outcome instanceof Error ? 'reporter.error.topic.name' : 'reporter.result.topic.name'];
+      config[outcome instanceof Error ? 'reporter.error.topic.name' : 'reporter.result.topic.name'];
     if (outcome === null || topic === undefined || this.#reported.has(record)) return;
     const headers: Record<string, string> = {
       input_record_topic: record.originalTopic ?? record.topic,
@@ -188,7 +188,7 @@ export class WebhookWriter implements RecordTarget {
     if (outcome instanceof Error) {
       const response = outcome instanceof DeliveryError ? outcome.response : undefined;
       if (response !== undefined) headers['status_code'] = String(response.status);
-      const asResponse = settings['report.errors.as'] === 'http_response';
+      const asResponse = config['report.errors.as'] === 'http_response';
       value = asResponse
         ? JSON.stringify({
             statusCode: response?.status,

@@ -6,8 +6,8 @@ import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 import { ConnectorFailure, RetriableError, type SinkRecord } from '../../connector.ts';
 import { parseJson } from '../../data/json.ts';
-import { startCuttingProxy } from '../../testing/cutting-proxy.ts';
-import { bring, openSink, type OpenSink, sinkRecord } from '../../testing/open-sink.ts';
+import { startDisconnectingProxy } from '../../testing/cutting-proxy.ts';
+import { writeAndFlush, openSink, type TestSink, sinkRecord } from '../../testing/open-sink.ts';
 import { signatureHeaders, signingKey } from './signature.ts';
 
 interface Received {
@@ -38,11 +38,11 @@ const SECRET = 'whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw';
 
 async function post(
   url: string,
-  settings: Readonly<Record<string, unknown>> = {},
+  config: Readonly<Record<string, unknown>> = {},
 ): Promise<readonly string[]> {
-  const target = await openSink({ 'connector.class': 'webhook', 'http.url': url, ...settings });
-  const writer = await target.openPartition({ topic: 'clicks', partition: 0 }, new AbortController().signal);
-  return bring(
+  const sink = await openSink({ 'connector.class': 'webhook', 'http.url': url, ...config });
+  const writer = await sink.openPartition({ topic: 'clicks', partition: 0 }, new AbortController().signal);
+  return writeAndFlush(
     writer,
     [1, 2, 3, 4].map((n) => sinkRecord(n, null, { n })),
   );
@@ -86,18 +86,18 @@ void test('classifies responses as record errors, config errors or retriable err
     (await post(url, { 'batching.enabled': true })).join(),
     /^3: The receiver at http.* responded with 422/,
   );
-  for (const [status, why] of [
+  for (const [status, expected] of [
     [401, /401.*Check the credentials/],
     [404, /Check "http.url"/],
     [302, /Check "http.url"/],
     [503, /responded with 503/],
     [429, /responded with 429/],
   ] as const) {
-    const { url: place } = await receiver(t, () => status);
+    const { url: receiverUrl } = await receiver(t, () => status);
     const final = status < 429;
     await assert.rejects(
-      post(place),
-      (error: Error) => why.test(error.message) && error instanceof ConnectorFailure === final,
+      post(receiverUrl),
+      (error: Error) => expected.test(error.message) && error instanceof ConnectorFailure === final,
     );
   }
 });
@@ -105,18 +105,18 @@ void test('classifies responses as record errors, config errors or retriable err
 /** Runs the sink under Confluent's class name, and retries as the runtime does. */
 async function deliver(
   url: string,
-  settings: Readonly<Record<string, unknown>>,
+  config: Readonly<Record<string, unknown>>,
   records: readonly SinkRecord[],
   beforeFlush = (): void => {},
-): Promise<OpenSink & { rejected: readonly number[] }> {
+): Promise<TestSink & { rejected: readonly number[] }> {
   const sink = await openSink({
     'connector.class': 'io.confluent.connect.http.HttpSinkConnector',
     'http.api.url': url,
-    ...settings,
+    ...config,
   });
   const writer = await sink.openPartition({ topic: 'clicks', partition: 0 }, new AbortController().signal);
   const rejected: number[] = [];
-  await writer.take(
+  await writer.put(
     records,
     records.length,
     ({ offset }) => void rejected.push(offset),
@@ -125,7 +125,7 @@ async function deliver(
   beforeFlush();
   for (let attempt = 0; ; attempt++) {
     try {
-      await writer.settle(true);
+      await writer.flush(true);
       return { ...sink, rejected };
     } catch (error) {
       if (!(error instanceof RetriableError) || attempt > 100) throw error;
@@ -134,7 +134,7 @@ async function deliver(
 }
 
 const numbered = (...values: readonly unknown[]): readonly SinkRecord[] =>
-  values.map((value, at) => sinkRecord(at, `k${at}`, value));
+  values.map((value, index) => sinkRecord(index, `k${index}`, value));
 
 void test("follows the defaults and body formats of Confluent's HTTP sink", async (t) => {
   const { url, received } = await receiver(t, () => 200);
@@ -148,8 +148,8 @@ void test("follows the defaults and body formats of Confluent's HTTP sink", asyn
     [{ 'request.body.format': 'json', 'batch.json.as.array': false }, ['"a"', exact]],
     [{ 'regex.patterns': '\\d+~^(a)', 'regex.replacements': 'N~$1$1' }, ['aa', '{"id":N,"price":N.N}']],
   ];
-  for (const [settings, bodies] of cases) {
-    await deliver(url, settings, records);
+  for (const [config, bodies] of cases) {
+    await deliver(url, config, records);
     assert.deepEqual(
       received.splice(0).map(({ body }) => body),
       bodies,
@@ -159,7 +159,7 @@ void test("follows the defaults and body formats of Confluent's HTTP sink", asyn
 
 void test('builds the URL from the record, and keeps record data inside its path segment', async (t) => {
   const { url, received } = await receiver(t, () => 200);
-  const settings = {
+  const config = {
     'request.method': 'put',
     'behavior.on.null.values': 'delete',
     headers: 'Content-Type: text/plain|X-Url:http://a',
@@ -173,7 +173,7 @@ void test('builds the URL from the record, and keeps record data inside its path
     sinkRecord(2, null, 'x'),
     sinkRecord(3, 7, null),
   ];
-  assert.deepEqual((await deliver(`${url}/\${topic}/\${key}/`, settings, records)).rejected, [1, 2]);
+  assert.deepEqual((await deliver(`${url}/\${topic}/\${key}/`, config, records)).rejected, [1, 2]);
   assert.deepEqual(
     received.map(({ line }) => line),
     ['PUT /clicks/..%2Fa%3Fb/', 'DELETE /clicks/7/'],
@@ -189,20 +189,20 @@ void test('builds the URL from the record, and keeps record data inside its path
 void test('applies max.retries, retry.on.status.codes and behavior.on.error to each request', async (t) => {
   const { url, received } = await receiver(t, Number);
   const records = numbered('200', '400', '503', '201');
-  const settings = { 'max.retries': 1, 'retry.on.status.codes': '400-' };
-  await assert.rejects(deliver(url, settings, records), /503.* failed 2 times/);
+  const config = { 'max.retries': 1, 'retry.on.status.codes': '400-' };
+  await assert.rejects(deliver(url, config, records), /503.* failed 2 times/);
   received.length = 0;
   const reporter = { 'reporter.result.topic.name': '${connector}-ok', 'reporter.error.topic.name': 'errors' };
-  const { rejected, told, produced } = await deliver(
+  const { rejected, logged, produced } = await deliver(
     url,
-    { ...settings, ...reporter, 'behavior.on.error': 'log' },
+    { ...config, ...reporter, 'behavior.on.error': 'log' },
     records,
   );
   assert.deepEqual(
     received.map(({ body }) => body),
     ['200', '400', '400', '503', '503', '201'],
   );
-  assert.deepEqual([rejected, told.length], [[], 2]);
+  assert.deepEqual([rejected, logged.length], [[], 2]);
   assert.deepEqual(
     produced.map(({ topic }) => topic),
     ['sink-ok', 'errors', 'errors', 'sink-ok'],
@@ -228,7 +228,7 @@ void test('requests a new OAuth token when the receiver rejects the current one'
 
 void test('delivers every record in order when the connection breaks at any step', async (t) => {
   const { url, received } = await receiver(t, (body) => (body.includes('bad') ? 422 : 200));
-  const proxy = await startCuttingProxy(Number(new URL(url).port));
+  const proxy = await startDisconnectingProxy(Number(new URL(url).port));
   t.after(() => proxy.close());
   const steps = await proxy.atEveryStep(async (arm) => {
     const records = numbered('a', 'bad', 'b', 'c');

@@ -1,8 +1,8 @@
 // The `webhook` sink: sends records to an HTTP endpoint, at least once.
 
 import { defineSink } from '../../connector.ts';
-import { firstLook } from '../../sink/first-look.ts';
-import { exchange, type HttpTarget } from '../http-request.ts';
+import { probeDestination } from '../../sink/first-look.ts';
+import { exchange, type HttpEndpoint } from '../http-request.ts';
 import { createTransport } from '../http-transport.ts';
 import { HTTP_V2_CLASS, translateHttpV2 } from './http-v2-config.ts';
 import { OAuthClient } from './oauth-client.ts';
@@ -11,11 +11,11 @@ import {
   authType,
   requestHeaders,
   tokenUrl,
-  WEBHOOK_SETTINGS,
+  WEBHOOK_CONFIG_DEF,
   WEBHOOK_TRANSPORT,
   webhookDefaults,
-  webhookProblems,
-  type WebhookSettings,
+  validateWebhookConfig,
+  type WebhookConfig,
   webhookWarnings,
 } from './webhook-settings.ts';
 import { WebhookWriter } from './webhook-writer.ts';
@@ -26,15 +26,15 @@ const MIN_RECORDS_PER_WRITE = 100;
 export const webhook = defineSink({
   name: 'webhook',
   doc: 'sends records to an HTTP endpoint, one by one or in batches',
-  otherNames: [
+  aliases: [
     'io.aiven.kafka.connect.http.HttpSinkConnector',
     'io.confluent.connect.http.HttpSinkConnector',
     HTTP_V2_CLASS,
   ],
   translate: translateHttpV2,
-  settings: WEBHOOK_SETTINGS,
+  config: WEBHOOK_CONFIG_DEF,
   defaults: webhookDefaults,
-  withoutEffect: {
+  ignoredConfigs: {
     'kafka.retry.backoff.ms': 'retry.backoff.ms is the only backoff',
     'max.outstanding.records': 'buffer.memory is the limit, in bytes',
     'http.connect.timeout.ms': 'http.request.timeout.ms also limits connecting',
@@ -55,37 +55,37 @@ export const webhook = defineSink({
     'oauth2.request.': 'the token request has the parameter names of RFC 6749',
     'oauth2.grant.type': 'only the client credentials grant is supported',
   },
-  check: webhookProblems,
+  check: validateWebhookConfig,
   warnings: webhookWarnings,
   batchSize: ({ 'batch.max.size': size }) => size * Math.ceil(MIN_RECORDS_PER_WRITE / size),
   // The writer applies max.retries to each request, because behavior.on.error decides what follows.
-  retryPolicy: (settings) => ({ initialBackoffMs: settings['retry.backoff.ms'] }),
-  async open({ name, settings, clock, tell, produce }) {
-    const requests = new WebhookRequests(settings);
-    const target = {
-      called: 'The receiver',
-      setting: settings['http.url'] === undefined ? 'http.api.url' : 'http.url',
-      timeout: settings['http.request.timeout.ms'] ?? settings['http.timeout'] * 1000,
-      headers: requestHeaders(settings),
-      transport: createTransport(WEBHOOK_TRANSPORT, settings),
+  retryPolicy: (config) => ({ initialBackoffMs: config['retry.backoff.ms'] }),
+  async open({ name, config, clock, log, produce }) {
+    const requests = new WebhookRequests(config);
+    const endpoint = {
+      displayName: 'The receiver',
+      configKey: config['http.url'] === undefined ? 'http.api.url' : 'http.url',
+      timeoutMs: config['http.request.timeout.ms'] ?? config['http.timeout'] * 1000,
+      headers: requestHeaders(config),
+      transport: createTransport(WEBHOOK_TRANSPORT, config),
     };
     // Any response shows that the receiver is reachable.
     const probed = requests.isTemplate ? new URL(requests.url).origin : requests.url;
-    await firstLook(() => exchange(target, probed, { method: 'HEAD', redirect: 'manual' }), tell);
-    const oauth = authType(settings) === 'oauth2' ? createOAuthClient(settings, target) : undefined;
-    return new WebhookWriter({ name, settings, clock, tell, produce, target, requests, oauth });
+    await probeDestination(() => exchange(endpoint, probed, { method: 'HEAD', redirect: 'manual' }), log);
+    const oauth = authType(config) === 'oauth2' ? createOAuthClient(config, endpoint) : undefined;
+    return new WebhookWriter({ name, config, clock, log, produce, endpoint, requests, oauth });
   },
 });
 
-function createOAuthClient(settings: WebhookSettings, { timeout, transport }: HttpTarget): OAuthClient {
+function createOAuthClient(config: WebhookConfig, { timeoutMs, transport }: HttpEndpoint): OAuthClient {
   return new OAuthClient({
-    tokenUrl: tokenUrl(settings)!,
-    clientId: settings['oauth2.client.id']!,
-    clientSecret: settings['oauth2.client.secret']!,
-    scope: settings['oauth2.client.scope'],
-    mode: settings['oauth2.client.authorization.mode'] ?? settings['oauth2.client.auth.mode'],
-    tokenField: settings['oauth2.response.token.property'] ?? settings['oauth2.token.property'],
-    timeoutMs: timeout,
+    tokenUrl: tokenUrl(config)!,
+    clientId: config['oauth2.client.id']!,
+    clientSecret: config['oauth2.client.secret']!,
+    scope: config['oauth2.client.scope'],
+    mode: config['oauth2.client.authorization.mode'] ?? config['oauth2.client.auth.mode'],
+    tokenField: config['oauth2.response.token.property'] ?? config['oauth2.token.property'],
+    timeoutMs,
     transport,
   });
 }

@@ -10,18 +10,18 @@ import { AvroWriter } from './avro-binary.ts';
 import { avroFormat } from './avro-codec.ts';
 import type { Codec } from './registry-converter.ts';
 
-const codecOf = (schema: unknown): Codec =>
-  avroFormat().codecOf({ text: JSON.stringify(schema), references: [] });
-const record = (fields: readonly object[], more: object = {}): object => ({
+const createCodec = (schema: unknown): Codec =>
+  avroFormat().createCodec({ text: JSON.stringify(schema), references: [] });
+const record = (fields: readonly object[], attributes: object = {}): object => ({
   type: 'record',
   name: 'R',
   fields,
-  ...more,
+  ...attributes,
 });
 const read = (schema: unknown, ...bytes: number[]): unknown =>
-  codecOf(schema).read(Uint8Array.from(bytes)).value;
+  createCodec(schema).read(Uint8Array.from(bytes)).value;
 const write = (schema: unknown, value: unknown): number[] => [
-  ...codecOf(schema).write({ schema: undefined, value }),
+  ...createCodec(schema).write({ schema: undefined, value }),
 ];
 
 function long(value: number | bigint): number[] {
@@ -48,7 +48,7 @@ const EVERYTHING = record([
 
 void test('re-encodes what avsc writes to the same bytes', () => {
   const type = avsc.Type.forSchema(EVERYTHING as avsc.Schema, { wrapUnions: true });
-  const codec = codecOf(EVERYTHING);
+  const codec = createCodec(EVERYTHING);
   const node = fc.record({
     a_boolean: fc.boolean(),
     a_int: fc.integer(),
@@ -91,12 +91,12 @@ void test('accepts a union default of either branch, and ignores an invalid defa
 
 void test('accepts names that older versions of Avro did not check', () => {
   const schema = record([{ name: 'order-id', type: 'int' }], { namespace: 'shop.order-service' });
-  assert.equal(codecOf(schema).read(Uint8Array.of(2)).schema?.name, 'shop.order-service.R');
+  assert.equal(createCodec(schema).read(Uint8Array.of(2)).schema?.name, 'shop.order-service.R');
   assert.deepEqual(read(schema, 2), { 'order-id': 1 });
 });
 
 void test('decodes a recursive record as nested JSON', () => {
-  const { schema, value } = codecOf(TREE).read(Uint8Array.of(2, 2, 4, 2, 6, 0));
+  const { schema, value } = createCodec(TREE).read(Uint8Array.of(2, 2, 4, 2, 6, 0));
   assert.equal(schema?.fields?.[1]?.type, 'json');
   assert.equal(stringifyJson(value, schema), '{"id":1,"parent":{"id":2,"parent":{"id":3,"parent":null}}}');
 });
@@ -121,15 +121,15 @@ void test("keeps the unit of Avro's and Debezium's timestamps", () => {
     [{ logicalType: 'local-timestamp-micros' }, '1971-06-15T00:00:00.000001'],
     [{ 'connect.name': 'io.debezium.time.MicroTimestamp' }, '1971-06-15T00:00:00.000001'],
   ] as const) {
-    const data = codecOf({ type: 'long', ...attributes }).read(bytes);
+    const data = createCodec({ type: 'long', ...attributes }).read(bytes);
     assert.equal(temporalText(data.schema!, data.value), text);
-    const nanos = codecOf({ type: 'long', logicalType: 'timestamp-nanos' });
+    const nanos = createCodec({ type: 'long', logicalType: 'timestamp-nanos' });
     assert.equal(
       temporalText(nanos.read(nanos.write(data)).schema!, nanos.read(nanos.write(data)).value),
       '1971-06-15T00:00:00.000001Z',
     );
     assert.throws(
-      () => codecOf({ type: 'long', logicalType: 'timestamp-millis' }).write(data),
+      () => createCodec({ type: 'long', logicalType: 'timestamp-millis' }).write(data),
       /losing precision/,
     );
   }
@@ -151,13 +151,13 @@ void test('rejects a few bytes that declare a huge value', () => {
   assert.throws(() => read(TREE, ...Array.from({ length: 1000 }, () => 2)), /nested more than/);
   assert.throws(() => read(record([{ name: 'self', type: 'R' }])), /nested more than/);
   assert.throws(
-    () => codecOf({ type: 'bytes', logicalType: 'decimal', precision: 2e9, scale: 2e9 }),
+    () => createCodec({ type: 'bytes', logicalType: 'decimal', precision: 2e9, scale: 2e9 }),
     /scale must be/,
   );
 });
 
 void test('throws only DataError for arbitrary bytes', () => {
-  const codec = codecOf(EVERYTHING);
+  const codec = createCodec(EVERYTHING);
   fc.assert(
     fc.property(fc.uint8Array({ max: 3, minLength: 20, maxLength: 60 }), fc.uint8Array(), (start, rest) => {
       try {

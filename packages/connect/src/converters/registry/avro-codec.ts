@@ -3,7 +3,7 @@
 // Invariants: the decoder reserves a block's items in the ValueBudget before it reads them, because an item can
 // take no bytes at all. The encoder rejects a value that the schema cannot hold exactly.
 
-import { integerOf, mapItems } from '../../data/conform.ts';
+import { conformInteger, mapItems } from '../../data/conform.ts';
 import { atField, DataError, describeValue, mismatch } from '../../data/data-error.ts';
 import {
   bigIntFromBytes,
@@ -15,7 +15,7 @@ import {
   toUnscaled,
 } from '../../data/exact-number.ts';
 import { checkDepth, ValueBudget } from '../../data/limits.ts';
-import { isDecimal, isTime, scaleOf, temporalCount, temporalValue } from '../../data/logical-type.ts';
+import { isDecimal, isTime, getScale, temporalCount, temporalValue } from '../../data/logical-type.ts';
 import { READABLE, toPayload } from '../../data/payload.ts';
 import { type DataSchema, getField, isPlainObject, setField } from '../../data/schema.ts';
 import { decodeUtf8, encodeUtf8 } from '../../data/utf8.ts';
@@ -28,7 +28,7 @@ import {
   AvroSchemaParser,
   type AvroType,
   type AvroUnion,
-  dataSchemaOf,
+  toDataSchema,
   defaultValue,
   hasAvroStringKeys,
   onlyBranch,
@@ -37,7 +37,7 @@ import { expandSchema, RecordNesting } from './record-nesting.ts';
 import type { SchemaFormat } from './registry-converter.ts';
 import {
   adaptScalar,
-  entriesOf,
+  toEntries,
   fieldSource,
   partSource,
   requireFields,
@@ -59,20 +59,20 @@ export function avroFormat(options: AvroOptions = {}): SchemaFormat {
   const { qualifiedUnionFields = false, metadata = true, replaceNull = false } = options;
   return {
     schemaFor: (schema) => JSON.stringify(avroSchemaFor(schema, metadata)),
-    codecOf({ text, references }) {
+    createCodec({ text, references }) {
       const parser = new AvroSchemaParser(qualifiedUnionFields);
       for (const reference of references) parser.parse(reference.text);
       const type = parser.parse(text);
-      const { schema, typedDepth } = expandSchema((nesting) => dataSchemaOf(type, nesting));
+      const { schema, typedDepth } = expandSchema((nesting) => toDataSchema(type, nesting));
       return {
         read(bytes) {
           // Confluent's serializers write a top-level `bytes` without its length.
           if (type.kind === 'bytes')
-            return { schema, value: isDecimal(schema) ? decimalOf(schema, bytes) : bytes };
+            return { schema, value: isDecimal(schema) ? decodeDecimal(schema, bytes) : bytes };
           return { schema, value: new Decoder(bytes, typedDepth).decode(type) };
         },
         write(data) {
-          if (type.kind === 'bytes') return bytesOf(type, adaptScalar(data.value, data.schema, schema));
+          if (type.kind === 'bytes') return encodeBytes(type, adaptScalar(data.value, data.schema, schema));
           return new Encoder(replaceNull).encode(type, data.value, data.schema);
         },
       };
@@ -80,8 +80,8 @@ export function avroFormat(options: AvroOptions = {}): SchemaFormat {
   };
 }
 
-function decimalOf(schema: DataSchema, bytes: Uint8Array): ExactNumber {
-  return fromUnscaled(bigIntFromBytes(bytes), scaleOf(schema));
+function decodeDecimal(schema: DataSchema, bytes: Uint8Array): ExactNumber {
+  return fromUnscaled(bigIntFromBytes(bytes), getScale(schema));
 }
 
 class Decoder {
@@ -148,8 +148,8 @@ class Decoder {
     checkDepth(depth + 1);
     this.#budget.reserve(type.members.size);
     const struct: Record<string, unknown> = {};
-    for (const [name, each] of type.members)
-      setField(struct, name, each === index ? this.#value(branch, depth + 1) : null);
+    for (const [name, item] of type.members)
+      setField(struct, name, item === index ? this.#value(branch, depth + 1) : null);
     return struct;
   }
 
@@ -182,7 +182,7 @@ class Decoder {
         return input.boolean();
       case 'int':
       case 'long': {
-        const value = integerOf(schema.type as 'int64', input.long());
+        const value = conformInteger(schema.type as 'int64', input.long());
         return isTime(schema) ? temporalValue(schema, toBigInt(value)) : value;
       }
       case 'float':
@@ -207,7 +207,7 @@ class Decoder {
         // A view costs about as much memory as four other values.
         this.#budget.reserve(4);
         if (!isDecimal(schema)) return bytes;
-        const decimal = decimalOf(schema, bytes);
+        const decimal = decodeDecimal(schema, bytes);
         this.#budget.reserveText(decimal.digits.length);
         return decimal;
       }
@@ -229,9 +229,9 @@ class Encoder {
     return this.#output.finish();
   }
 
-  #value(type: AvroType, given: unknown, source: DataSchema | undefined, depth: number): void {
+  #value(type: AvroType, input: unknown, source: DataSchema | undefined, depth: number): void {
     checkDepth(depth);
-    const value = withDefault(given, source, this.#replaceNull);
+    const value = withDefault(input, source, this.#replaceNull);
     switch (type.kind) {
       case 'record':
         return this.#record(type, value, source, depth + 1);
@@ -242,10 +242,10 @@ class Encoder {
           this.#value(type.items, item, partSource(source, 'items'), depth + 1),
         );
       case 'map':
-        return this.#block(entriesOf(value), (entry) => {
-          const [key, each] = entry as readonly [unknown, unknown];
+        return this.#block(toEntries(value), (entry) => {
+          const [key, item] = entry as readonly [unknown, unknown];
           this.#value(type.keys, key, partSource(source, 'keys'), depth + 1);
-          this.#value(type.values, each, partSource(source, 'values'), depth + 1);
+          this.#value(type.values, item, partSource(source, 'values'), depth + 1);
         });
       default:
         return this.#scalar(type, adaptScalar(value, source, type.schema));
@@ -256,10 +256,10 @@ class Encoder {
     const struct = requireFields(value, type.fields, type.name);
     for (const [name, field] of type.fields)
       try {
-        const given = getField(struct, name);
-        if (given === undefined)
+        const input = getField(struct, name);
+        if (input === undefined)
           this.#value(field.type, defaultValue(field.type, field.default), undefined, depth);
-        else this.#value(field.type, given, fieldSource(source, name), depth);
+        else this.#value(field.type, input, fieldSource(source, name), depth);
       } catch (error) {
         throw atField(name, error);
       }
@@ -276,7 +276,7 @@ class Encoder {
       return this.#value(only, value, source, depth);
     }
     const set = isPlainObject(value)
-      ? Object.entries(value).filter(([, each]) => (each ?? null) !== null)
+      ? Object.entries(value).filter(([, item]) => (item ?? null) !== null)
       : [];
     const [name = '', member] = set[0] ?? [];
     const index = set.length === 1 ? type.members.get(name) : undefined;
@@ -318,16 +318,16 @@ class Encoder {
         return output.long(index);
       }
       case 'bytes':
-        return output.bytes(bytesOf(type, value));
+        return output.bytes(encodeBytes(type, value));
       default:
-        return output.fixed(bytesOf(type, value));
+        return output.fixed(encodeBytes(type, value));
     }
   }
 }
 
-function bytesOf({ schema, size, precision }: AvroScalar, value: unknown): Uint8Array {
+function encodeBytes({ schema, size, precision }: AvroScalar, value: unknown): Uint8Array {
   if (isDecimal(schema)) {
-    const unscaled = toUnscaled(value, scaleOf(schema));
+    const unscaled = toUnscaled(value, getScale(schema));
     if (precision !== undefined && String(unscaled).replace('-', '').length > precision)
       throw new DataError(`An Avro decimal with precision ${precision} cannot hold ${describeValue(value)}.`);
     return bigIntToBytes(unscaled, size);

@@ -1,8 +1,8 @@
 // Generates the Avro schema for a DataSchema, as Confluent's AvroConverter does. avro-type.ts is the inverse.
 
-import { defaultOf, hasDefault } from '../../data/conform.ts';
+import { getDefault, hasDefault } from '../../data/conform.ts';
 import { DataError } from '../../data/data-error.ts';
-import { AVRO_PREFIX, JSON_TEXT, logicalTypeOf } from '../../data/logical-type.ts';
+import { AVRO_PREFIX, JSON_TEXT, getLogicalType } from '../../data/logical-type.ts';
 import { toPayload } from '../../data/payload.ts';
 import type { DataSchema, FieldSchema, SchemaType } from '../../data/schema.ts';
 import { CONNECT_LOGICAL_TYPES, MAP_ENTRY } from './avro-type.ts';
@@ -27,7 +27,7 @@ const RESERVED_NAME = /^(?:null|boolean|int|long|float|double|bytes|string|recor
  * @throws DataError if a field name is not valid in Avro
  */
 export function avroSchemaFor(schema: DataSchema, metadata = true): unknown {
-  return new AvroSchemaBuilder(metadata).typeOf(schema);
+  return new AvroSchemaBuilder(metadata).buildType(schema);
 }
 
 class AvroSchemaBuilder {
@@ -39,7 +39,7 @@ class AvroSchemaBuilder {
     this.#metadata = metadata;
   }
 
-  typeOf(schema: DataSchema): unknown {
+  buildType(schema: DataSchema): unknown {
     const type = this.#required(schema);
     if (schema.optional !== true) return type;
     // Before Avro 1.12, a default must match the first branch.
@@ -51,10 +51,10 @@ class AvroSchemaBuilder {
     if (type === 'json') return this.#required({ type: 'string', name: JSON_TEXT, version: 1 });
     const attributes = this.#metadata ? toConnectAttributes(schema) : {};
     if (type === 'struct') return this.#record(schema, schema.name ?? DEFAULT_NAME, attributes);
-    if (type === 'array') return { type, items: this.typeOf(schema.items!), ...attributes };
+    if (type === 'array') return { type, items: this.buildType(schema.items!), ...attributes };
     if (type === 'map') {
       const native = keys!.type === 'string' && keys!.optional !== true && keys!.name === undefined;
-      if (native) return { type, values: this.typeOf(values!), ...attributes };
+      if (native) return { type, values: this.buildType(values!), ...attributes };
       const entry: DataSchema = {
         type: 'struct',
         fields: [
@@ -70,7 +70,7 @@ class AvroSchemaBuilder {
     }
     const narrow = type === 'int8' || type === 'int16' ? { 'connect.type': type } : {};
     const all = { type: TYPES[type] ?? type, ...narrow, ...logicalAttributes(schema), ...attributes };
-    return Object.values(all).filter((each) => each !== undefined).length === 1 ? all.type : all;
+    return Object.values(all).filter((item) => item !== undefined).length === 1 ? all.type : all;
   }
 
   #record(schema: DataSchema, wanted: string, attributes: Record<string, unknown>): unknown {
@@ -100,7 +100,7 @@ class AvroSchemaBuilder {
         path: [field.field],
       });
     const fallback = defaultJson(field) ?? (field.optional === true ? null : undefined);
-    return { name: field.field, type: this.typeOf(field), doc: field.doc, default: fallback };
+    return { name: field.field, type: this.buildType(field), doc: field.doc, default: fallback };
   }
 }
 
@@ -111,7 +111,7 @@ function validName(part: string): string {
 }
 
 function logicalAttributes(schema: DataSchema): Record<string, unknown> {
-  const logical = logicalTypeOf(schema);
+  const logical = getLogicalType(schema);
   if (logical === undefined) return {};
   if (logical.kind === 'decimal') {
     const { scale = 0, precision = DEFAULT_PRECISION } = logical;
@@ -126,7 +126,7 @@ function logicalAttributes(schema: DataSchema): Record<string, unknown> {
 /** Returns a scalar's default in Avro's JSON encoding, or undefined. */
 function defaultJson(schema: DataSchema): unknown {
   if (!hasDefault(schema) || ['array', 'map', 'struct', 'json'].includes(schema.type)) return undefined;
-  const payload = toPayload(schema, defaultOf(schema));
+  const payload = toPayload(schema, getDefault(schema));
 
   return schema.type === 'bytes' ? Buffer.from(payload as string, 'base64').toString('latin1') : payload;
 }

@@ -14,7 +14,7 @@ import { DataError, mismatch } from '../../data/data-error.ts';
 import { bigIntFromBytes, checkScale, fromUnscaled, isNumeric } from '../../data/exact-number.ts';
 import { parseJson } from '../../data/json.ts';
 import { checkDepth } from '../../data/limits.ts';
-import { AVRO_PREFIX, isDecimal, LOGICAL_TYPES, logicalTypeOf, scaleOf } from '../../data/logical-type.ts';
+import { AVRO_PREFIX, isDecimal, LOGICAL_TYPES, getLogicalType, getScale } from '../../data/logical-type.ts';
 import { toPayload } from '../../data/payload.ts';
 import {
   DATE,
@@ -189,9 +189,9 @@ export class AvroSchemaParser {
   }
 }
 
-function fullName({ name, namespace: own }: Attributes, enclosing: string): string {
+function fullName({ name, namespace: declared }: Attributes, enclosing: string): string {
   if (typeof name !== 'string') throw mismatch('the name of an Avro type', name);
-  const namespace = typeof own === 'string' ? own : enclosing;
+  const namespace = typeof declared === 'string' ? declared : enclosing;
   return name.includes('.') || namespace === '' ? name.replace(/^\./, '') : `${namespace}.${name}`;
 }
 
@@ -224,23 +224,23 @@ function namedScalar(kind: 'enum' | 'fixed', attributes: Attributes, name: strin
 function scalar(kind: keyof typeof PRIMITIVES, attributes: Attributes): AvroScalar {
   const { logicalType, scale = 0, precision, 'connect.type': narrow } = attributes;
   const type = kind === 'int' && (narrow === 'int8' || narrow === 'int16') ? narrow : PRIMITIVES[kind];
-  const own: DataSchema = { type, ...connectAttributes(attributes) };
+  const declared: DataSchema = { type, ...connectAttributes(attributes) };
   if (type === 'bytes' && logicalType === 'decimal') {
     const digits =
       Number.isSafeInteger(precision) && (precision as number) > 0 ? (precision as number) : undefined;
     // Confluent's converter writes precision 64 if the Connect schema has none, so its parameters take priority.
-    const described = own.name === DECIMAL && own.parameters?.['scale'] === String(scale);
-    const schema = described ? own : decimalSchema(isNumeric(scale) ? Number(scale) : Number.NaN, digits);
-    checkScale(scaleOf(schema));
+    const described = declared.name === DECIMAL && declared.parameters?.['scale'] === String(scale);
+    const schema = described ? declared : decimalSchema(isNumeric(scale) ? Number(scale) : Number.NaN, digits);
+    checkScale(getScale(schema));
     return { kind, name: kind, schema, ...(digits === undefined ? {} : { precision: digits }) };
   }
-  if (typeof logicalType !== 'string' || logicalTypeOf(own) !== undefined)
-    return { kind, name: kind, schema: own };
+  if (typeof logicalType !== 'string' || getLogicalType(declared) !== undefined)
+    return { kind, name: kind, schema: declared };
   const name = CONNECT_LOGICAL_TYPES.get(logicalType) ?? `${AVRO_PREFIX}${logicalType}`;
   return {
     kind,
     name: kind,
-    schema: LOGICAL_TYPES.get(name)?.[0] === type ? { ...own, name, version: 1 } : own,
+    schema: LOGICAL_TYPES.get(name)?.[0] === type ? { ...declared, name, version: 1 } : declared,
   };
 }
 
@@ -256,27 +256,27 @@ export function onlyBranch({ members, branches }: AvroUnion): AvroType | undefin
 }
 
 /** Returns the schema of a type's values. */
-export function dataSchemaOf(type: AvroType, nesting: RecordNesting, depth = 0): DataSchema {
+export function toDataSchema(type: AvroType, nesting: RecordNesting, depth = 0): DataSchema {
   checkDepth(depth);
-  const below = (inner: AvroType): DataSchema => dataSchemaOf(inner, nesting, depth + 1);
+  const recurse = (inner: AvroType): DataSchema => toDataSchema(inner, nesting, depth + 1);
   switch (type.kind) {
     case 'array':
-      return { type: 'array', items: below(type.items), ...connectAttributes(type.attributes) };
+      return { type: 'array', items: recurse(type.items), ...connectAttributes(type.attributes) };
     case 'map':
       return {
         type: 'map',
-        keys: below(type.keys),
-        values: below(type.values),
+        keys: recurse(type.keys),
+        values: recurse(type.values),
         ...connectAttributes(type.attributes),
       };
     case 'union': {
       const optional = type.nullIndex < 0 ? {} : { optional: true };
       const only = onlyBranch(type);
-      if (only !== undefined) return { ...dataSchemaOf(only, nesting, depth), ...optional };
+      if (only !== undefined) return { ...toDataSchema(only, nesting, depth), ...optional };
       if (type.members.size === 0) return NULL.schema;
       nesting.countFields(type.members.size);
       const fields = [...type.members].map(([field, index]) => ({
-        ...below(type.branches[index]!),
+        ...recurse(type.branches[index]!),
         optional: true,
         field,
       }));
@@ -285,10 +285,10 @@ export function dataSchemaOf(type: AvroType, nesting: RecordNesting, depth = 0):
     case 'record': {
       if (!nesting.enter(type)) return { type: 'json' };
       nesting.countFields(type.fields.size);
-      const fields = [...type.fields].map(([field, each]): FieldSchema => ({
-        ...below(each.type),
-        ...(typeof each.doc === 'string' ? { doc: each.doc } : {}),
-        ...defaultPayload(each.type, each.default),
+      const fields = [...type.fields].map(([field, item]): FieldSchema => ({
+        ...recurse(item.type),
+        ...(typeof item.doc === 'string' ? { doc: item.doc } : {}),
+        ...defaultPayload(item.type, item.default),
         field,
       }));
       nesting.leave();
@@ -319,24 +319,24 @@ function defaultPayload(type: AvroType, json: unknown): Pick<DataSchema, 'defaul
 export function defaultValue(type: AvroType, json: unknown, depth = 0): unknown {
   if (json === undefined) return undefined;
   checkDepth(depth);
-  const below = (inner: AvroType, each: unknown): unknown => defaultValue(inner, each, depth + 1);
+  const recurse = (inner: AvroType, item: unknown): unknown => defaultValue(inner, item, depth + 1);
   switch (type.kind) {
     case 'null':
       return json === null ? null : undefined;
     case 'array':
-      return Array.isArray(json) ? json.map((item) => below(type.items, item)) : undefined;
+      return Array.isArray(json) ? json.map((item) => recurse(type.items, item)) : undefined;
     case 'map':
       if (!isPlainObject(json)) return Array.isArray(json) && json.length === 0 ? new Map() : undefined;
-      return Object.fromEntries(Object.entries(json).map(([key, each]) => [key, below(type.values, each)]));
+      return Object.fromEntries(Object.entries(json).map(([key, item]) => [key, recurse(type.values, item)]));
     case 'record':
       if (!isPlainObject(json)) return undefined;
       return Object.fromEntries(
-        [...type.fields].map(([name, field]) => [name, below(field.type, getField(json, name))]),
+        [...type.fields].map(([name, field]) => [name, recurse(field.type, getField(json, name))]),
       );
     case 'union':
       if (json === null) return type.nullIndex < 0 ? undefined : null;
       for (const [name, index] of type.members) {
-        const value = below(type.branches[index]!, json);
+        const value = recurse(type.branches[index]!, json);
         if (value !== undefined) return type.members.size === 1 ? value : { [name]: value };
       }
       return undefined;
@@ -350,7 +350,7 @@ function scalarDefault({ schema, symbols }: AvroScalar, json: unknown): unknown 
   try {
     if (schema.type !== 'bytes' || typeof json !== 'string') return conform(schema, json);
     const bytes = new Uint8Array(Buffer.from(json, 'latin1'));
-    return isDecimal(schema) ? fromUnscaled(bigIntFromBytes(bytes), scaleOf(schema)) : bytes;
+    return isDecimal(schema) ? fromUnscaled(bigIntFromBytes(bytes), getScale(schema)) : bytes;
   } catch (error) {
     if (error instanceof DataError) return undefined;
     throw error;

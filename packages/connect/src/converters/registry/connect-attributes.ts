@@ -9,7 +9,7 @@ type Metadata = Pick<DataSchema, 'name' | 'version' | 'parameters'>;
 export function connectAttributes(attributes: Readonly<Record<string, unknown>>): Metadata {
   const { 'connect.name': name, 'connect.version': version, 'connect.parameters': parameters } = attributes;
   const valid =
-    isPlainObject(parameters) && Object.values(parameters).every((each) => typeof each === 'string');
+    isPlainObject(parameters) && Object.values(parameters).every((item) => typeof item === 'string');
   return {
     ...(typeof name === 'string' ? { name } : {}),
     ...(Number.isSafeInteger(version) ? { version: version as number } : {}),

@@ -5,9 +5,9 @@ import { type Data, DECIMAL, TIMESTAMP } from '../../data/schema.ts';
 import { jsonSchemaFormat } from './json-schema-codec.ts';
 import type { Codec } from './registry-converter.ts';
 
-const codecOf = (schema: object, validateOnRead = false): Codec =>
-  jsonSchemaFormat({ validateOnRead }).codecOf({ text: JSON.stringify(schema), references: [] });
-const typesOf = ({ schema }: Data): unknown => schema?.fields?.map(({ field, type }) => `${field} ${type}`);
+const createCodec = (schema: object, validateOnRead = false): Codec =>
+  jsonSchemaFormat({ validateOnRead }).createCodec({ text: JSON.stringify(schema), references: [] });
+const fieldTypes = ({ schema }: Data): unknown => schema?.fields?.map(({ field, type }) => `${field} ${type}`);
 
 const ORDER = {
   type: 'object',
@@ -16,7 +16,7 @@ const ORDER = {
 };
 
 void test("reads the logical types that Confluent's converter registers", () => {
-  const codec = codecOf({
+  const codec = createCodec({
     type: 'object',
     properties: {
       sum: {
@@ -39,17 +39,17 @@ void test("reads the logical types that Confluent's converter registers", () => 
 });
 
 void test('keeps undeclared properties and numbers that the declared type cannot hold', () => {
-  const codec = codecOf(ORDER);
-  assert.deepEqual(typesOf(codec.read(Buffer.from('{"id":1,"price":10}'))), ['id int64', 'price double']);
+  const codec = createCodec(ORDER);
+  assert.deepEqual(fieldTypes(codec.read(Buffer.from('{"id":1,"price":10}'))), ['id int64', 'price double']);
   const text = '{"id":18446744073709551611,"price":1.123456789012345678,"__proto__":[{"a":1.5},{"a":"x"}]}';
   const data = codec.read(Buffer.from(text));
-  assert.deepEqual(typesOf(data), ['id json', 'price json', '__proto__ array']);
+  assert.deepEqual(fieldTypes(data), ['id json', 'price json', '__proto__ array']);
   assert.equal(stringifyJson(data.value, data.schema), text);
   assert.equal(codec.read(Buffer.from(text)).schema, data.schema);
 });
 
 void test('reads a recursive schema, and references that form a cycle', () => {
-  const tree = codecOf({
+  const tree = createCodec({
     type: 'object',
     properties: { next: { $ref: '#' }, loop: { $ref: '#/properties/loop' } },
   });
@@ -59,18 +59,18 @@ void test('reads a recursive schema, and references that form a cycle', () => {
 void test('validates written values, and read values only on request', () => {
   const invalid = Buffer.from('{"price":1}');
   assert.throws(
-    () => codecOf(ORDER).write({ schema: undefined, value: { price: 1 } }),
+    () => createCodec(ORDER).write({ schema: undefined, value: { price: 1 } }),
     /violates its JSON Schema/,
   );
-  assert.deepEqual(codecOf(ORDER).read(invalid).value, { id: null, price: 1 });
-  assert.throws(() => codecOf(ORDER, true).read(invalid), /violates its JSON Schema/);
+  assert.deepEqual(createCodec(ORDER).read(invalid).value, { id: null, price: 1 });
+  assert.throws(() => createCodec(ORDER, true).read(invalid), /violates its JSON Schema/);
 });
 
 void test('names NaN and the infinities when it rejects them', () => {
   const format = jsonSchemaFormat();
   const field = 'a/b c';
   const schema = { type: 'struct', fields: [{ field, type: 'double', optional: true }] } as const;
-  const codec = format.codecOf({ text: format.schemaFor(schema), references: [] });
+  const codec = format.createCodec({ text: format.schemaFor(schema), references: [] });
   for (const number of [Number.NaN, Infinity, -Infinity])
     assert.throws(() => codec.write({ schema, value: { [field]: number } }), {
       name: 'DataError',

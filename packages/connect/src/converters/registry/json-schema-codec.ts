@@ -38,11 +38,11 @@ export function jsonSchemaFormat(options: JsonSchemaOptions = {}): SchemaFormat 
         $schema: 'http://json-schema.org/draft-07/schema#',
         ...jsonSchemaFor(schema, plainDecimals),
       }),
-    codecOf(registered) {
+    createCodec(registered) {
       const document = parseJson(registered.text);
       const references = new Map(registered.references.map(({ name, text }) => [name, parseJson(text)]));
       const { schema: declared } = expandSchema((nesting) =>
-        new JsonSchemaReader(references, nesting).schemaOf(document, document),
+        new JsonSchemaReader(references, nesting).toDataSchema(document, document),
       );
       const validate = lazyValidator(registered);
       // Schemas that Connect did not generate describe times as text, if at all.
@@ -78,14 +78,14 @@ function lazyValidator({
   const firstError = (json: string): string | undefined => {
     if (validator === undefined) {
       const schema = JSON.parse(text) as Schema;
-      const created = new Validator(schema, draftOf(schema), true);
+      const created = new Validator(schema, detectDraft(schema), true);
       for (const reference of references)
         created.addSchema(JSON.parse(reference.text) as Schema, reference.name);
       validator = created;
     }
     // The validator uses `in`, which would find inherited properties such as `constructor`.
-    const instance: unknown = JSON.parse(json, (_, each: unknown): unknown =>
-      isPlainObject(each) ? Object.setPrototypeOf(each, null) : each,
+    const instance: unknown = JSON.parse(json, (_, item: unknown): unknown =>
+      isPlainObject(item) ? Object.setPrototypeOf(item, null) : item,
     );
     const error = validator.validate(instance).errors.at(-1);
     if (error === undefined) return undefined;
@@ -117,7 +117,7 @@ function valueAt(root: unknown, pointer: string): unknown {
   return names.reduce((parent, name) => (parent as Record<string, unknown> | undefined)?.[name], root);
 }
 
-function draftOf({ $schema }: Schema): SchemaDraft {
+function detectDraft({ $schema }: Schema): SchemaDraft {
   if ($schema?.includes('draft-04') === true) return '4';
   return (['2019-09', '2020-12'] as const).find((draft) => $schema?.includes(draft) === true) ?? '7';
 }

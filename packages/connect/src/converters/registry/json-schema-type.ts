@@ -11,7 +11,7 @@ import { DataError } from '../../data/data-error.ts';
 import { exactDouble, isNumeric } from '../../data/exact-number.ts';
 import { inferSchema } from '../../data/infer-schema.ts';
 import { MAX_DEPTH } from '../../data/limits.ts';
-import { isDecimal, LOGICAL_TYPES, logicalTypeOf } from '../../data/logical-type.ts';
+import { isDecimal, LOGICAL_TYPES, getLogicalType } from '../../data/logical-type.ts';
 import {
   type DataSchema,
   DECIMAL,
@@ -19,7 +19,7 @@ import {
   getField,
   hasStringKeys,
   isPlainObject,
-  remembered,
+  memoizeBySchema,
   type SchemaType,
 } from '../../data/schema.ts';
 import { connectAttributes, toConnectAttributes } from './connect-attributes.ts';
@@ -60,59 +60,59 @@ export class JsonSchemaReader {
    *
    * @param document the schema in which `#/...` references are resolved
    */
-  schemaOf(node: unknown, document: unknown, depth = 0): DataSchema {
+  toDataSchema(node: unknown, document: unknown, depth = 0): DataSchema {
     if (!isPlainObject(node) || depth >= MAX_DEPTH / 2) return ANY;
     if (typeof node.$ref === 'string') {
       const [name = '', pointer = ''] = node.$ref.split('#');
       const target = name === '' ? document : this.#references.get(name);
-      return this.schemaOf(resolvePointer(target, pointer), target, depth + 1);
+      return this.toDataSchema(resolvePointer(target, pointer), target, depth + 1);
     }
     const alternatives = node.oneOf ?? node.anyOf;
     if (Array.isArray(alternatives) && node.properties === undefined) {
-      const others = alternatives.filter((each) => !isPlainObject(each) || each.type !== 'null');
-      return others.length === 1 ? { ...this.schemaOf(others[0], document, depth + 1), optional: true } : ANY;
+      const others = alternatives.filter((item) => !isPlainObject(item) || item.type !== 'null');
+      return others.length === 1 ? { ...this.toDataSchema(others[0], document, depth + 1), optional: true } : ANY;
     }
     const types = [node.type ?? (isPlainObject(node.properties) ? 'object' : [])].flat();
-    const [type, another] = types.filter((each) => each !== 'null');
+    const [type, another] = types.filter((item) => item !== 'null');
     if (another !== undefined) return ANY;
-    const schema = this.#typed(type, node, (inner) => this.schemaOf(inner, document, depth + 1));
+    const schema = this.#typed(type, node, (inner) => this.toDataSchema(inner, document, depth + 1));
     return types.includes('null') ? { ...schema, optional: true } : schema;
   }
 
-  #typed(type: unknown, node: Node, below: (inner: unknown) => DataSchema): DataSchema {
+  #typed(type: unknown, node: Node, recurse: (inner: unknown) => DataSchema): DataSchema {
     const { title, items, properties, additionalProperties, 'connect.type': connectType } = node;
     if (type === 'array') {
       // Maps with non-string keys are [key, value] pairs. Confluent's converter writes { key, value } objects
       // instead, which are read as an array of structs.
       const entry = node[MAP_PAIRS] === true && isPlainObject(items) ? items.items : undefined;
-      if (!Array.isArray(entry)) return { type: 'array', items: below(items) };
+      if (!Array.isArray(entry)) return { type: 'array', items: recurse(items) };
       this.#nesting.countFields(2);
-      return { type: 'map', keys: below(entry[0]), values: below(entry[1]) };
+      return { type: 'map', keys: recurse(entry[0]), values: recurse(entry[1]) };
     }
     if (type === 'object') {
-      if (isPlainObject(properties)) return this.#struct(node, properties, below);
+      if (isPlainObject(properties)) return this.#struct(node, properties, recurse);
       return isPlainObject(additionalProperties)
-        ? { type: 'map', keys: { type: 'string' }, values: below(additionalProperties) }
+        ? { type: 'map', keys: { type: 'string' }, values: recurse(additionalProperties) }
         : ANY;
     }
     const [scalar] =
-      SCALARS.find(([, , each]) => each !== undefined && each === connectType) ??
-      SCALARS.find(([, each]) => each === type) ??
+      SCALARS.find(([, , item]) => item !== undefined && item === connectType) ??
+      SCALARS.find(([, item]) => item === type) ??
       [];
     if (scalar === undefined) return ANY;
     const logical = typeof title === 'string' && (title === DECIMAL || LOGICAL_TYPES.has(title));
     return { type: scalar, ...(logical ? { name: title } : {}), ...connectAttributes(node) };
   }
 
-  #struct(node: Node, properties: Node, below: (inner: unknown) => DataSchema): DataSchema {
+  #struct(node: Node, properties: Node, recurse: (inner: unknown) => DataSchema): DataSchema {
     if (!this.#nesting.enter(node)) return ANY;
     const required = new Set<unknown>(Array.isArray(node.required) ? node.required : []);
-    const indexOf = (property: unknown): number =>
+    const connectIndex = (property: unknown): number =>
       Number((isPlainObject(property) ? property['connect.index'] : undefined) ?? 0);
-    const entries = Object.entries(properties).sort(([, a], [, b]) => indexOf(a) - indexOf(b));
+    const entries = Object.entries(properties).sort(([, a], [, b]) => connectIndex(a) - connectIndex(b));
     this.#nesting.countFields(entries.length);
     const fields = entries.map(([field, property]) => ({
-      ...below(property),
+      ...recurse(property),
       ...(required.has(field) ? {} : { optional: true }),
       field,
     }));
@@ -138,7 +138,7 @@ function resolvePointer(document: unknown, pointer: string): unknown {
   );
 }
 
-const fieldIndexes = remembered(
+const fieldIndexes = memoizeBySchema(
   ({ fields = [] }) => new Map(fields.map(({ field }, index) => [field, index])),
 );
 
@@ -162,7 +162,7 @@ export function widen(schema: DataSchema, value: unknown, changes = { count: 0 }
   }
   if (schema.type === 'map' && hasStringKeys(schema) && isPlainObject(value)) {
     const values = Object.values(value).reduce<DataSchema>(
-      (wider, each) => widen(wider, each, changes),
+      (wider, item) => widen(wider, item, changes),
       schema.values!,
     );
     return values === schema.values ? schema : { ...schema, values };
@@ -175,10 +175,10 @@ export function widen(schema: DataSchema, value: unknown, changes = { count: 0 }
   ];
   for (const name of names) {
     const index = fieldIndexes(schema).get(name);
-    const each = getField(value, name);
+    const item = getField(value, name);
     const wider = widen(
-      index === undefined ? changed(inferSchema(each)) : schema.fields![index]!,
-      each,
+      index === undefined ? changed(inferSchema(item)) : schema.fields![index]!,
+      item,
       changes,
     );
     if (index !== undefined && wider === schema.fields![index]) continue;
@@ -188,13 +188,13 @@ export function widen(schema: DataSchema, value: unknown, changes = { count: 0 }
   return fields === undefined ? schema : { ...schema, fields };
 }
 
-const requiredNames = remembered(({ fields = [] }) =>
+const requiredNames = memoizeBySchema(({ fields = [] }) =>
   fields.filter(({ optional }) => optional !== true).map(({ field }) => field),
 );
 
 function holds(schema: DataSchema, value: unknown): boolean {
   // A malformed date or decimal is an error in fromPayload(). As `json`, it would lose its meaning.
-  if (logicalTypeOf(schema) !== undefined && !(isDecimal(schema) && isNumeric(value))) return true;
+  if (getLogicalType(schema) !== undefined && !(isDecimal(schema) && isNumeric(value))) return true;
   if (schema.type === 'double' && isNumeric(value)) return exactDouble(value) !== undefined;
   try {
     fromPayload(schema, value);
@@ -221,7 +221,7 @@ export function jsonSchemaFor(schema: DataSchema, plainDecimals: boolean): Node 
 }
 
 function typeAttributes(schema: DataSchema, plainDecimals: boolean): Node {
-  const below = (inner: DataSchema | undefined): Node => jsonSchemaFor(inner!, plainDecimals);
+  const recurse = (inner: DataSchema | undefined): Node => jsonSchemaFor(inner!, plainDecimals);
   const { type, fields = [] } = schema;
   switch (type) {
     case 'json':
@@ -230,23 +230,23 @@ function typeAttributes(schema: DataSchema, plainDecimals: boolean): Node {
       return {
         type: 'object',
         properties: Object.fromEntries(
-          fields.map((field, index) => [field.field, { ...below(field), 'connect.index': index }]),
+          fields.map((field, index) => [field.field, { ...recurse(field), 'connect.index': index }]),
         ),
         required: fields.filter(({ optional }) => optional !== true).map(({ field }) => field),
         additionalProperties: false,
       };
     case 'array':
-      return { type: 'array', items: below(schema.items) };
+      return { type: 'array', items: recurse(schema.items) };
     case 'map':
       if (hasStringKeys(schema))
-        return { type: 'object', 'connect.type': 'map', additionalProperties: below(schema.values) };
+        return { type: 'object', 'connect.type': 'map', additionalProperties: recurse(schema.values) };
       return {
         type: 'array',
         [MAP_PAIRS]: true,
-        items: { type: 'array', items: [below(schema.keys), below(schema.values)] },
+        items: { type: 'array', items: [recurse(schema.keys), recurse(schema.values)] },
       };
     default: {
-      const [, jsonType, connectType] = SCALARS.find(([each]) => each === type)!;
+      const [, jsonType, connectType] = SCALARS.find(([item]) => item === type)!;
       return { type: plainDecimals && isDecimal(schema) ? 'number' : jsonType, 'connect.type': connectType };
     }
   }

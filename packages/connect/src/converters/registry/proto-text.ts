@@ -2,7 +2,7 @@
 // fields at the end. Types that Protobuf lacks are described in `confluent.field_meta` options.
 
 import { atField, DataError } from '../../data/data-error.ts';
-import { JSON_TEXT, logicalTypeOf } from '../../data/logical-type.ts';
+import { JSON_TEXT, getLogicalType } from '../../data/logical-type.ts';
 import { DATE, type DataSchema, type SchemaType, TIME } from '../../data/schema.ts';
 
 const SCALARS: Readonly<Partial<Record<SchemaType, string>>> = {
@@ -55,7 +55,7 @@ export function protoFor(schema: DataSchema): string {
 function messageLines({ fields = [] }: DataSchema, name: string, imports: Set<string>): string[] {
   const names = new Set(fields.map(({ field }) => field));
   const nested: string[] = [];
-  const typeOf = (schema: DataSchema, field: string): FieldType => {
+  const toFieldType = (schema: DataSchema, field: string): FieldType => {
     const scalar = scalarType(schema);
     if (scalar !== undefined) {
       if (scalar.type in IMPORTS) imports.add(IMPORTS[scalar.type as keyof typeof IMPORTS]);
@@ -75,7 +75,7 @@ function messageLines({ fields = [] }: DataSchema, name: string, imports: Set<st
         throw new DataError(
           'Protobuf does not allow this field name. Rename it with the ReplaceField transform.',
         );
-      const { type, parameters = {} } = typeOf(field.items ?? field.values ?? field, field.field);
+      const { type, parameters = {} } = toFieldType(field.items ?? field.values ?? field, field.field);
       const options = Object.entries(parameters)
         .filter(([, value]) => value !== undefined)
         .map(([key, value]) => `{ key: "${key}", value: "${value}" }`);
@@ -93,7 +93,7 @@ function messageLines({ fields = [] }: DataSchema, name: string, imports: Set<st
 function declaration({ type, keys, optional }: DataSchema, valueType: string): string {
   if (type === 'array') return `repeated ${valueType}`;
   if (type !== 'map') return optional === true ? `optional ${valueType}` : valueType;
-  const key = logicalTypeOf(keys) === undefined ? SCALARS[keys!.type] : undefined;
+  const key = getLogicalType(keys) === undefined ? SCALARS[keys!.type] : undefined;
   if (key === undefined || !/^(?:int|bool|string)/.test(key))
     throw new DataError('The keys of a Protobuf map must be integers, booleans or strings.');
   return `map<${key}, ${valueType}>`;
@@ -102,7 +102,7 @@ function declaration({ type, keys, optional }: DataSchema, valueType: string): s
 /** Returns undefined for an array, a map or an ordinary struct. */
 function scalarType(schema: DataSchema): FieldType | undefined {
   if (schema.type === 'json') return { type: 'string', parameters: { 'connect.name': JSON_TEXT } };
-  const logical = logicalTypeOf(schema);
+  const logical = getLogicalType(schema);
   if (logical?.kind === 'decimal')
     return {
       type: 'confluent.type.Decimal',

@@ -7,8 +7,8 @@ import { stringifyJson } from '../../data/payload.ts';
 import { protobufFormat, type ProtobufOptions } from './protobuf-codec.ts';
 import type { Codec } from './registry-converter.ts';
 
-function codecOf(body: string, options: ProtobufOptions = {}, syntax = 'proto3'): Codec {
-  return protobufFormat(options).codecOf({ text: `syntax = "${syntax}"; ${body}`, references: [] });
+function createCodec(body: string, options: ProtobufOptions = {}, syntax = 'proto3'): Codec {
+  return protobufFormat(options).createCodec({ text: `syntax = "${syntax}"; ${body}`, references: [] });
 }
 
 /** Returns the record as a sink would write it in JSON, and checks that encoding it gives the same record. */
@@ -21,8 +21,8 @@ function readJson(codec: Codec, ...bytes: number[]): string {
 /** Encodes a length-delimited field of fewer than 128 bytes. */
 const nested = (number: number, ...bytes: number[]): number[] => [number * 8 + 2, bytes.length, ...bytes];
 
-const fieldOf = (path: string, type: string, options = ''): Codec =>
-  codecOf(`import "${path}.proto"; message M { ${type} v = 1 ${options}; }`);
+const singleFieldCodec = (path: string, type: string, options = ''): Codec =>
+  createCodec(`import "${path}.proto"; message M { ${type} v = 1 ${options}; }`);
 
 const EVERYTHING = `message M {
   double d = 1; float f = 2; int32 i = 3; sint64 s = 4; uint64 u = 5; fixed32 x = 6; bool b = 7; string t = 8;
@@ -33,7 +33,7 @@ const EVERYTHING = `message M {
 
 void test('agrees with the encoder and decoder that protobufjs generates', () => {
   const type = protobuf.parse(`syntax = "proto3"; ${EVERYTHING}`).root.lookupType('M');
-  const codec = codecOf(EVERYTHING);
+  const codec = createCodec(EVERYTHING);
   const message = fc.record(
     {
       d: fc.double(),
@@ -66,7 +66,7 @@ void test('agrees with the encoder and decoder that protobufjs generates', () =>
 
 void test("decodes Protobuf's well-known types without registered references", () => {
   const known = (file: string, type: string): Codec =>
-    fieldOf(`google/protobuf/${file}`, `google.protobuf.${type}`);
+    singleFieldCodec(`google/protobuf/${file}`, `google.protobuf.${type}`);
   assert.equal(
     readJson(known('timestamp', 'Timestamp'), ...nested(1, 8, 1, 16, 7)),
     '{"v":"1970-01-01T00:00:01.000000007Z"}',
@@ -98,7 +98,7 @@ void test("decodes Protobuf's well-known types without registered references", (
 
 void test('decodes google.type messages without registered references', () => {
   const known = (type: string, file = type.toLowerCase()): Codec =>
-    fieldOf(`google/type/${file}`, `google.type.${type}`);
+    singleFieldCodec(`google/type/${file}`, `google.type.${type}`);
   assert.equal(readJson(known('Date'), ...nested(1, 8, 0xea, 0x0f, 16, 3, 24, 1)), '{"v":"2026-03-01"}');
   assert.throws(() => readJson(known('Date'), ...nested(1, 16, 3, 24, 1)), /out of range/);
   assert.equal(readJson(known('TimeOfDay'), ...nested(1, 8, 12, 32, 1)), '{"v":"12:00:00.000000001"}');
@@ -125,7 +125,7 @@ void test('decodes google.type messages without registered references', () => {
 
 void test('decodes confluent.type.Decimal with a declared or a variable scale', () => {
   const decimal = (options?: string): Codec =>
-    fieldOf('confluent/type/decimal', 'confluent.type.Decimal', options);
+    singleFieldCodec('confluent/type/decimal', 'confluent.type.Decimal', options);
   const bytes = nested(1, ...nested(1, 0xff), 24, 2);
   assert.equal(readJson(decimal(), ...bytes), '{"v":-0.01}');
   assert.equal(
@@ -140,7 +140,7 @@ void test('decodes confluent.type.Decimal with a declared or a variable scale', 
 
 void test('accepts custom options whose definitions are not registered', () => {
   const codec =
-    codecOf(`import "validate/validate.proto"; import "google/protobuf/descriptor.proto"; import "google/api/annotations.proto";
+    createCodec(`import "validate/validate.proto"; import "google/protobuf/descriptor.proto"; import "google/api/annotations.proto";
     extend google.protobuf.FieldOptions { bool secret = 50000; }
     message M { string v = 1 [(validate.rules).string.min_len = 1, (secret) = true]; }`);
   assert.equal(readJson(codec, ...nested(1, 97)), '{"v":"a"}');
@@ -150,19 +150,19 @@ void test("nests a oneof as Confluent's converter does, and keeps its last field
   const body = 'message M { oneof how { string card = 1; bool cash = 2; } }';
   const bytes = [...nested(1, 97), 16, 1];
   assert.equal(
-    readJson(codecOf(body, { flattenUnions: false }), ...bytes),
+    readJson(createCodec(body, { flattenUnions: false }), ...bytes),
     '{"how_0":{"card":null,"cash":true}}',
   );
-  assert.equal(readJson(codecOf(body, { flattenUnions: false })), '{"how_0":null}');
-  assert.equal(readJson(codecOf(body), ...bytes), '{"card":null,"cash":true}');
+  assert.equal(readJson(createCodec(body, { flattenUnions: false })), '{"how_0":null}');
+  assert.equal(readJson(createCodec(body), ...bytes), '{"card":null,"cash":true}');
   assert.throws(
-    () => codecOf(body).write({ schema: undefined, value: { card: 'a', cash: true } }),
+    () => createCodec(body).write({ schema: undefined, value: { card: 'a', cash: true } }),
     /Another field of the oneof/,
   );
 });
 
 void test('decodes proto2 defaults and groups, and requires required fields', () => {
-  const codec = codecOf(
+  const codec = createCodec(
     'message M { required int32 a = 1; optional int64 b = 2 [default = 7]; optional group G = 3 { optional int32 c = 4; } }',
     {},
     'proto2',
@@ -175,7 +175,7 @@ void test('rejects a value that decodes to too many fields or levels', () => {
   const fields = Array.from({ length: 500 }, (_, index) => `repeated int32 f${index} = ${index + 1};`).join(
     ' ',
   );
-  const wide = codecOf(`message M { repeated W w = 1; } message W { ${fields} }`);
+  const wide = createCodec(`message M { repeated W w = 1; } message W { ${fields} }`);
   assert.throws(
     () => readJson(wide, ...Array.from({ length: 1000 }, () => nested(1)).flat()),
     /elements and fields/,
@@ -183,12 +183,12 @@ void test('rejects a value that decodes to too many fields or levels', () => {
   let bytes = new Uint8Array(0);
   for (let level = 0; level < 300; level++)
     bytes = Uint8Array.from(protobuf.Writer.create().uint32(10).bytes(bytes).finish());
-  assert.throws(() => readJson(codecOf('message M { M next = 1; }'), ...bytes), /nested more than/);
+  assert.throws(() => readJson(createCodec('message M { M next = 1; }'), ...bytes), /nested more than/);
   assert.throws(() => wide.read(Uint8Array.of(0xfe, 0xff, 0xff, 0xff, 0x0f)), /2147483647 message indexes/);
 });
 
 void test('throws only DataError for arbitrary bytes', () => {
-  const codec = codecOf(EVERYTHING);
+  const codec = createCodec(EVERYTHING);
   fc.assert(
     fc.property(fc.array(fc.oneof(fc.nat(3), fc.nat(127), fc.nat(255))), (bytes) => {
       try {

@@ -22,10 +22,10 @@ import { decodeUtf8, encodeUtf8 } from '../../data/utf8.ts';
 import { protoFor } from './proto-text.ts';
 import { nestedMessages, originalName, parseProto } from './protobuf-imports.ts';
 import {
-  dataSchemaOf,
+  toDataSchema,
   isNullable,
-  layoutOf,
-  messageOf,
+  getLayout,
+  toProtoMessage,
   type ProtoField,
   type ProtoMessage,
   type ProtoScalar,
@@ -35,7 +35,7 @@ import { expandSchema, RecordNesting } from './record-nesting.ts';
 import type { SchemaFormat } from './registry-converter.ts';
 import {
   adaptScalar,
-  entriesOf,
+  toEntries,
   fieldSource,
   partSource,
   requireFields,
@@ -66,15 +66,15 @@ export function protobufFormat({
 }: ProtobufOptions = {}): SchemaFormat {
   return {
     schemaFor: protoFor,
-    codecOf(registered) {
+    createCodec(registered) {
       const messages = parseProto(registered);
       const roots = new Map<protobuf.Type, Root>();
-      const rootOf = (type: protobuf.Type): Root => {
+      const getRoot = (type: protobuf.Type): Root => {
         if (!roots.has(type)) {
-          const message = messageOf(type);
+          const message = toProtoMessage(type);
           roots.set(type, {
             message,
-            ...expandSchema((nesting) => dataSchemaOf(message, flattenUnions, nesting)),
+            ...expandSchema((nesting) => toDataSchema(message, flattenUnions, nesting)),
           });
         }
         return roots.get(type)!;
@@ -82,7 +82,7 @@ export function protobufFormat({
       return {
         read(bytes): Data {
           const reader = protobuf.Reader.create(bytes);
-          const { message, schema, typedDepth } = rootOf(wireRead(() => readMessageType(reader, messages)));
+          const { message, schema, typedDepth } = getRoot(wireRead(() => readMessageType(reader, messages)));
           const decoder = new Decoder(
             new ValueBudget(bytes.length),
             new RecordNesting(typedDepth),
@@ -100,7 +100,7 @@ export function protobufFormat({
           const writer = protobuf.Writer.create();
           if (index > 0) writer.sint32(1);
           writer.sint32(index);
-          new Encoder(writer, flattenUnions, replaceNull).message(rootOf(type).message, value, schema, 0);
+          new Encoder(writer, flattenUnions, replaceNull).message(getRoot(type).message, value, schema, 0);
           return writer.finish();
         },
       };
@@ -130,7 +130,7 @@ function readMessageType(reader: protobuf.Reader, messages: readonly protobuf.Ty
   return type!;
 }
 
-function wireTypeOf(value: ProtoValue, delimited = false): number {
+function getWireType(value: ProtoValue, delimited = false): number {
   if (value.kind === 'scalar') return protobuf.types.basic[value.type];
   return delimited ? START_GROUP : LENGTH_DELIMITED;
 }
@@ -165,7 +165,7 @@ class Decoder {
    */
   message({ type, known }: ProtoMessage, parts: readonly Uint8Array[], depth: number): unknown {
     checkDepth(depth + 1);
-    const { fields, byNumber } = layoutOf(type);
+    const { fields, byNumber } = getLayout(type);
     this.#budget.reserve(fields.length);
     const found = wireRead(() => this.#scan(byNumber, parts));
     const wasUntyped = this.#untyped;
@@ -225,7 +225,7 @@ class Decoder {
 
   #readField(reader: protobuf.Reader, { value, key, source }: WireField, tag: number, into: unknown[]): void {
     const wireType = tag & 7;
-    const expected = key === undefined ? wireTypeOf(value, source?.delimited) : LENGTH_DELIMITED;
+    const expected = key === undefined ? getWireType(value, source?.delimited) : LENGTH_DELIMITED;
     if (wireType === expected) {
       // Views of bytes cost about as much memory as four other values.
       this.#budget.reserve(
@@ -258,7 +258,7 @@ class Decoder {
       if (key.type === 'string') return Object.fromEntries(entries as (readonly [string, unknown])[]);
       return this.#untyped ? entries : new Map(entries);
     }
-    if (source.repeated) return mapItems(occurrences ?? [], (each) => this.#value(value, [each], depth + 1));
+    if (source.repeated) return mapItems(occurrences ?? [], (item) => this.#value(value, [item], depth + 1));
     if (occurrences !== undefined) return this.#value(value, occurrences, depth);
     if (source.required) throw new DataError('Invalid Protobuf data: the required field is missing.');
     if (source.options?.default !== undefined) return this.#value(value, [source.typeDefault], depth);
@@ -337,37 +337,37 @@ class Encoder {
     depth: number,
   ): void {
     checkDepth(depth + 1);
-    const { fields, byNumber } = layoutOf(type);
+    const { fields, byNumber } = getLayout(type);
     if (known !== undefined) {
       const values = known.encode(adaptKnown(value, source, known.schema));
       for (const [index, field] of [...byNumber.values()].entries())
         this.#field(field, values[index], undefined, depth + 1);
       return;
     }
-    const unionOf = (field: ProtoField): string | undefined =>
+    const unionName = (field: ProtoField): string | undefined =>
       this.#flattenUnions ? undefined : field.union;
     const struct = requireFields(
       value,
-      new Set(fields.map((field) => unionOf(field) ?? field.name)),
+      new Set(fields.map((field) => unionName(field) ?? field.name)),
       type.name,
     );
     const usedOneofs = new Set<protobuf.OneOf>();
     for (const field of fields)
       try {
-        const union = unionOf(field);
+        const union = unionName(field);
         const { partOf } = field.source;
         const parent =
           union === undefined
             ? struct
             : requireFields(getField(struct, union) ?? {}, new Set(partOf!.oneof), union);
-        const own = fieldSource(union === undefined ? source : fieldSource(source, union), field.name);
-        const given = withDefault(getField(parent, field.name), own, this.#replaceNull);
-        if (partOf !== null && given !== null && given !== undefined) {
+        const fieldSchema = fieldSource(union === undefined ? source : fieldSource(source, union), field.name);
+        const input = withDefault(getField(parent, field.name), fieldSchema, this.#replaceNull);
+        if (partOf !== null && input !== null && input !== undefined) {
           if (usedOneofs.has(partOf))
             throw new DataError(`Another field of the oneof ${partOf.name} is set.`);
           usedOneofs.add(partOf);
         }
-        this.#field(field, given, own, depth + 1);
+        this.#field(field, input, fieldSchema, depth + 1);
       } catch (error) {
         throw atField(field.name, error);
       }
@@ -382,10 +382,10 @@ class Encoder {
           'Protobuf cannot store null in this field: a reader would see an empty or zero value.',
         );
     } else if (field.key !== undefined)
-      for (const [key, each] of entriesOf(value)) {
+      for (const [key, item] of toEntries(value)) {
         this.#writer.uint32(id * 8 + LENGTH_DELIMITED).fork();
         this.#value(1, field.key, key, partSource(source, 'keys'), depth + 1);
-        this.#value(2, field.value, each, partSource(source, 'values'), depth + 1);
+        this.#value(2, field.value, item, partSource(source, 'values'), depth + 1);
         this.#writer.ldelim();
       }
     // Readers must accept both packed and unpacked repeated fields.
@@ -404,7 +404,7 @@ class Encoder {
     depth: number,
     delimited = false,
   ): void {
-    const writer = this.#writer.uint32(id * 8 + wireTypeOf(type, delimited));
+    const writer = this.#writer.uint32(id * 8 + getWireType(type, delimited));
     if (type.kind === 'scalar') return writeScalar(writer, type, value, source);
     if (!delimited) writer.fork();
     this.message(type, value, source, depth);
@@ -423,11 +423,11 @@ function adaptKnown(value: unknown, source: DataSchema | undefined, target: Data
 function writeScalar(
   writer: protobuf.Writer,
   scalar: ProtoScalar,
-  given: unknown,
+  input: unknown,
   source: DataSchema | undefined,
 ): void {
   const { type, schema, enumeration } = scalar;
-  const value = adaptScalar(given, source, schema);
+  const value = adaptScalar(input, source, schema);
   if (enumeration !== undefined) return void writer.int32(enumNumber(enumeration, value as string));
   if (type === 'string' || type === 'bytes')
     return void writer.bytes(typeof value === 'string' ? encodeUtf8(value) : (value as Uint8Array));
@@ -443,7 +443,7 @@ function writeScalar(
 }
 
 function enumNumber({ values, name }: protobuf.Enum, symbol: string): number {
-  const number = Object.entries(values).find(([each]) => originalName(each) === symbol)?.[1];
+  const number = Object.entries(values).find(([item]) => originalName(item) === symbol)?.[1];
   if (number !== undefined) return number;
   if (/^-?\d{1,9}$/.test(symbol)) return Number(symbol);
   throw mismatch(`a value of the enum ${name}`, symbol);

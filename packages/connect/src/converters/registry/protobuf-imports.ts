@@ -15,13 +15,13 @@ const ESCAPED_PROTO = '__moldau_proto__';
 const BUNDLED =
   /^google\/(?:protobuf\/(?:api|descriptor|source_context|type)|api\/(?:annotations|http))\.proto$/;
 
-const enumOf = (name: string, values: string): string =>
+const enumText = (name: string, values: string): string =>
   `enum ${name} { ${values
     .split(' ')
     .map((value, number) => `${value} = ${number};`)
     .join(' ')} }`;
 /** Returns the text of a message whose fields are numbered from 1. */
-const messageOf = (name: string, fields: string, rest = ''): string =>
+const messageText = (name: string, fields: string, rest = ''): string =>
   `message ${name} { ${fields
     .split(', ')
     .map((field, index) => `${field} = ${index + 1};`)
@@ -30,49 +30,49 @@ const messageOf = (name: string, fields: string, rest = ''): string =>
 /** The wire format of the files in `google/type/` (github.com/googleapis/googleapis), by file name. */
 const GOOGLE_TYPES: ReadonlyMap<string, string> = new Map(
   Object.entries({
-    calendar_period: enumOf(
+    calendar_period: enumText(
       'CalendarPeriod',
       'CALENDAR_PERIOD_UNSPECIFIED DAY WEEK FORTNIGHT MONTH QUARTER HALF YEAR',
     ),
-    color: `import "google/protobuf/wrappers.proto"; ${messageOf('Color', 'float red, float green, float blue, google.protobuf.FloatValue alpha')}`,
-    date: messageOf('Date', 'int32 year, int32 month, int32 day'),
+    color: `import "google/protobuf/wrappers.proto"; ${messageText('Color', 'float red, float green, float blue, google.protobuf.FloatValue alpha')}`,
+    date: messageText('Date', 'int32 year, int32 month, int32 day'),
     datetime: [
       'import "google/protobuf/duration.proto";',
-      messageOf(
+      messageText(
         'DateTime',
         'int32 year, int32 month, int32 day, int32 hours, int32 minutes, int32 seconds, int32 nanos',
         'oneof time_offset { google.protobuf.Duration utc_offset = 8; TimeZone time_zone = 9; }',
       ),
-      messageOf('TimeZone', 'string id, string version'),
+      messageText('TimeZone', 'string id, string version'),
     ].join(' '),
-    dayofweek: enumOf(
+    dayofweek: enumText(
       'DayOfWeek',
       'DAY_OF_WEEK_UNSPECIFIED MONDAY TUESDAY WEDNESDAY THURSDAY FRIDAY SATURDAY SUNDAY',
     ),
-    decimal: messageOf('Decimal', 'string value'),
-    expr: messageOf('Expr', 'string expression, string title, string description, string location'),
-    fraction: messageOf('Fraction', 'int64 numerator, int64 denominator'),
-    interval: `import "google/protobuf/timestamp.proto"; ${messageOf('Interval', 'google.protobuf.Timestamp start_time, google.protobuf.Timestamp end_time')}`,
-    latlng: messageOf('LatLng', 'double latitude, double longitude'),
-    localized_text: messageOf('LocalizedText', 'string text, string language_code'),
-    money: messageOf('Money', 'string currency_code, int64 units, int32 nanos'),
-    month: enumOf(
+    decimal: messageText('Decimal', 'string value'),
+    expr: messageText('Expr', 'string expression, string title, string description, string location'),
+    fraction: messageText('Fraction', 'int64 numerator, int64 denominator'),
+    interval: `import "google/protobuf/timestamp.proto"; ${messageText('Interval', 'google.protobuf.Timestamp start_time, google.protobuf.Timestamp end_time')}`,
+    latlng: messageText('LatLng', 'double latitude, double longitude'),
+    localized_text: messageText('LocalizedText', 'string text, string language_code'),
+    money: messageText('Money', 'string currency_code, int64 units, int32 nanos'),
+    month: enumText(
       'Month',
       'MONTH_UNSPECIFIED JANUARY FEBRUARY MARCH APRIL MAY JUNE JULY AUGUST SEPTEMBER OCTOBER NOVEMBER DECEMBER',
     ),
     phone_number: `message PhoneNumber {
-    ${messageOf('ShortCode', 'string region_code, string number')}
+    ${messageText('ShortCode', 'string region_code, string number')}
     oneof kind { string e164_number = 1; ShortCode short_code = 2; }
     string extension = 3;
   }`,
-    postal_address: messageOf(
+    postal_address: messageText(
       'PostalAddress',
       'int32 revision, string region_code, string language_code, string postal_code, string sorting_code, ' +
         'string administrative_area, string locality, string sublocality, repeated string address_lines, ' +
         'repeated string recipients, string organization',
     ),
-    quaternion: messageOf('Quaternion', 'double x, double y, double z, double w'),
-    timeofday: messageOf('TimeOfDay', 'int32 hours, int32 minutes, int32 seconds, int32 nanos'),
+    quaternion: messageText('Quaternion', 'double x, double y, double z, double w'),
+    timeofday: messageText('TimeOfDay', 'int32 hours, int32 minutes, int32 seconds, int32 nanos'),
   }),
 );
 
@@ -80,7 +80,7 @@ function builtInText(path: string): string | undefined {
   if (BUNDLED.test(path))
     return readFileSync(createRequire(import.meta.url).resolve(`protobufjs/${path}`), 'utf8');
   if (path === 'confluent/type/decimal.proto')
-    return `syntax = "proto3"; package confluent.type; ${messageOf('Decimal', 'bytes value, uint32 precision, int32 scale')}`;
+    return `syntax = "proto3"; package confluent.type; ${messageText('Decimal', 'bytes value, uint32 precision, int32 scale')}`;
   const body = GOOGLE_TYPES.get(/^google\/type\/(\w+)\.proto$/.exec(path)?.[1] ?? '');
   return body === undefined ? undefined : `syntax = "proto3"; package google.type; ${body}`;
 }
@@ -120,14 +120,14 @@ export function parseProto({
   root.deferred.length = 0;
   root.resolveAll();
   // `root` also holds the messages of imported files in the same package.
-  const own = parse(text, new protobuf.Root());
-  const namespace = own.package === undefined ? own.root : own.root.define(own.package);
+  const mainFile = parse(text, new protobuf.Root());
+  const namespace = mainFile.package === undefined ? mainFile.root : mainFile.root.define(mainFile.package);
   return nestedMessages(namespace).map(({ fullName }) => root.lookupType(fullName));
 }
 
 /** Returns the messages that are declared directly in a package or a message. */
 export function nestedMessages(parent: protobuf.NamespaceBase): readonly protobuf.Type[] {
-  return parent.nestedArray.filter((each): each is protobuf.Type => each instanceof protobuf.Type);
+  return parent.nestedArray.filter((item): item is protobuf.Type => item instanceof protobuf.Type);
 }
 
 function parse(source: string, root: protobuf.Root): protobuf.IParserResult {

@@ -155,7 +155,7 @@ function decimal(parameters: ReadonlyMap<string, string>): KnownType {
  * @param parameters the `confluent.field_meta` parameters of the field that has this type
  * @param scalarSchema returns the schema of a Protobuf scalar type
  */
-export function knownTypeOf(
+export function findKnownType(
   signature: string,
   parameters: ReadonlyMap<string, string>,
   scalarSchema: (type: string) => DataSchema,

@@ -13,7 +13,7 @@ import protobuf from 'protobufjs';
 import { checkDepth } from '../../data/limits.ts';
 import { type DataSchema, decimalSchema, type FieldSchema, isPlainObject } from '../../data/schema.ts';
 import { originalName } from './protobuf-imports.ts';
-import { type KnownType, knownTypeOf } from './protobuf-known-types.ts';
+import { type KnownType, findKnownType } from './protobuf-known-types.ts';
 import type { RecordNesting } from './record-nesting.ts';
 
 const INT32: DataSchema = { type: 'int32' };
@@ -73,7 +73,7 @@ export interface MessageLayout {
 
 const layouts = new WeakMap<protobuf.Type, MessageLayout>();
 
-export function layoutOf(type: protobuf.Type): MessageLayout {
+export function getLayout(type: protobuf.Type): MessageLayout {
   let layout = layouts.get(type);
   if (layout !== undefined) return layout;
   const oneofs = type.oneofsArray.filter((oneof) => !oneof.isProto3Optional);
@@ -82,8 +82,8 @@ export function layoutOf(type: protobuf.Type): MessageLayout {
     return {
       name: originalName(source.name),
       source,
-      value: valueOf(source),
-      key: source instanceof protobuf.MapField ? scalarOf(source.keyType, new Map()) : undefined,
+      value: toProtoValue(source),
+      key: source instanceof protobuf.MapField ? toProtoScalar(source.keyType, new Map()) : undefined,
       union: index < 0 ? undefined : `${source.partOf!.name}_${index}`,
     };
   });
@@ -93,27 +93,27 @@ export function layoutOf(type: protobuf.Type): MessageLayout {
   return layout;
 }
 
-export function messageOf(
+export function toProtoMessage(
   type: protobuf.Type,
   parameters: ReadonlyMap<string, string> = new Map(),
 ): ProtoMessage {
   const fieldTypes = type.fieldsArray.toSorted((a, b) => a.id - b.id).map((field) => field.type);
-  const known = knownTypeOf(
+  const known = findKnownType(
     [type.fullName, ...fieldTypes].join(' '),
     parameters,
-    (name) => scalarOf(name, new Map()).schema,
+    (name) => toProtoScalar(name, new Map()).schema,
   );
   return { kind: 'message', type, known };
 }
 
-function valueOf(field: protobuf.Field): ProtoValue {
+function toProtoValue(field: protobuf.Field): ProtoValue {
   const { resolvedType } = field;
-  if (resolvedType instanceof protobuf.Type) return messageOf(resolvedType, metaParameters(field));
-  if (resolvedType === null) return scalarOf(field.type, metaParameters(field));
+  if (resolvedType instanceof protobuf.Type) return toProtoMessage(resolvedType, metaParameters(field));
+  if (resolvedType === null) return toProtoScalar(field.type, metaParameters(field));
   return { kind: 'scalar', type: 'int32', schema: STRING, enumeration: resolvedType };
 }
 
-function scalarOf(name: string, parameters: ReadonlyMap<string, string>): ProtoScalar {
+function toProtoScalar(name: string, parameters: ReadonlyMap<string, string>): ProtoScalar {
   const type = name as keyof typeof SCALARS;
   const narrow = parameters.get('connect.type');
   const plain: DataSchema =
@@ -136,7 +136,7 @@ function metaParameters({ parsedOptions }: protobuf.Field): ReadonlyMap<string, 
 }
 
 /** Returns the schema of one value of a field. */
-export function dataSchemaOf(
+export function toDataSchema(
   value: ProtoValue,
   flattenUnions: boolean,
   nesting: RecordNesting,
@@ -146,13 +146,13 @@ export function dataSchemaOf(
   if (value.known !== undefined) return value.known.schema;
   checkDepth(depth);
   if (!nesting.enter(value.type)) return { type: 'json' };
-  const layout = layoutOf(value.type);
+  const layout = getLayout(value.type);
   nesting.countFields(layout.fields.length);
   const fields: FieldSchema[] = [];
   const unions = new Map<string, FieldSchema[]>();
   for (const field of layout.fields) {
     const schema = {
-      ...fieldSchema(field, dataSchemaOf(field.value, flattenUnions, nesting, depth + 1)),
+      ...fieldSchema(field, toDataSchema(field.value, flattenUnions, nesting, depth + 1)),
       field: field.name,
     };
     const union = flattenUnions ? undefined : field.union;

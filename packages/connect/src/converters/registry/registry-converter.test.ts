@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ExactNumber } from '../../data/exact-number.ts';
 import { type Data, type DataSchema, TIMESTAMP } from '../../data/schema.ts';
-import { type Converter, ConverterWaits } from '../converter.ts';
+import { type Converter, RegistryUnavailableError } from '../converter.ts';
 import { openConverter } from '../../testing/open-converter.ts';
 import { startTestRegistry, type TestRegistry } from '../../testing/test-registry.ts';
 
@@ -12,9 +12,9 @@ type RegistryName = 'avro' | 'protobuf' | 'json-schema';
 function converter(
   name: RegistryName,
   { url }: TestRegistry,
-  more: Readonly<Record<string, unknown>> = {},
+  overrides: Readonly<Record<string, unknown>> = {},
 ): Converter {
-  return openConverter(name, { 'schema.registry.url': url, ...more });
+  return openConverter(name, { 'schema.registry.url': url, ...overrides });
 }
 
 const AT = new Date(1_766_221_200_123);
@@ -57,9 +57,9 @@ for (const name of ['avro', 'protobuf', 'json-schema'] as const)
     const { value } = await reading.read(sent!, 'clicks');
     // A Protobuf Timestamp can hold nanoseconds, so it is read as text.
     assert.deepEqual(value, name === 'protobuf' ? { ...VALUE, at: AT.toISOString() } : VALUE);
-    const asked = registry.requests;
+    const requestsBefore = registry.requests;
     assert.ok(!(reading.read(sent!, 'clicks') instanceof Promise));
-    assert.equal(registry.requests, asked);
+    assert.equal(registry.requests, requestsBefore);
   });
 
 void test('writes schemaless records with the subject\'s latest schema if use.latest.version is set', async () => {
@@ -79,10 +79,10 @@ void test('writes schemaless records with the subject\'s latest schema if use.la
   const newest = converter('avro', registry, { 'use.latest.version': true });
   const sent = await newest.write({ schema: undefined, value: { page: '/', n: { int: 1 } } }, 'clicks');
   assert.deepEqual((await newest.read(sent!, 'clicks')).value, { page: '/', n: { int: 1, string: null } });
-  const refused = async (value: unknown): Promise<unknown> =>
+  const write = async (value: unknown): Promise<unknown> =>
     newest.write({ schema: undefined, value }, 'clicks');
-  await assert.rejects(refused({ page: '/', extra: 1 }), /Field "extra": The schema Click has no such field/);
-  await assert.rejects(refused({ page: 7 }), /Field "page": Expected a string, but found 7/);
+  await assert.rejects(write({ page: '/', extra: 1 }), /Field "extra": The schema Click has no such field/);
+  await assert.rejects(write({ page: 7 }), /Field "page": Expected a string, but found 7/);
 });
 
 void test('resolves Protobuf message indexes in a schema with references', async () => {
@@ -107,27 +107,27 @@ void test('resolves Protobuf message indexes in a schema with references', async
 
 void test('retries if the registry is unavailable, and rejects a record with an unknown schema id', async () => {
   await using registry = await startTestRegistry();
-  const of = converter('avro', registry);
-  const read = async (id: number): Promise<unknown> => of.read(Buffer.from([0, 0, 0, 0, id, 0]), 'clicks');
+  const instance = converter('avro', registry);
+  const read = async (id: number): Promise<unknown> => instance.read(Buffer.from([0, 0, 0, 0, id, 0]), 'clicks');
   await assert.rejects(
     read(9),
-    (error: Error) => !(error instanceof ConverterWaits) && /404.*not found/i.test(error.message),
+    (error: Error) => !(error instanceof RegistryUnavailableError) && /404.*not found/i.test(error.message),
   );
   registry.add('clicks-value', 'AVRO', '"string"');
   registry.status = 503;
-  await assert.rejects(read(1), ConverterWaits);
+  await assert.rejects(read(1), RegistryUnavailableError);
   registry.status = 200;
   assert.deepEqual(await read(1), { schema: { type: 'string' }, value: '' });
-  assert.throws(() => of.read(Buffer.from('{}'), 'clicks'), /does not start with the magic byte 0/);
+  assert.throws(() => instance.read(Buffer.from('{}'), 'clicks'), /does not start with the magic byte 0/);
 });
 
 void test('authenticates, and names the config to fix if the credentials are rejected', async () => {
-  await using registry = await startTestRegistry({ login: 'me:secret' });
+  await using registry = await startTestRegistry({ credentials: 'me:secret' });
   registry.add('clicks-value', 'AVRO', '"string"');
-  const read = async (login: string): Promise<unknown> =>
+  const read = async (credentials: string): Promise<unknown> =>
     converter('avro', registry, {
       'basic.auth.credentials.source': 'USER_INFO',
-      'basic.auth.user.info': login,
+      'basic.auth.user.info': credentials,
     }).read(Buffer.from([0, 0, 0, 0, 1, 2, 97]), 'clicks');
   assert.deepEqual(await read('me:secret'), { schema: { type: 'string' }, value: 'a' });
   await assert.rejects(read('me:wrong'), { name: 'ConnectorFailure', message: /basic.auth.user.info/ });
@@ -144,7 +144,7 @@ void test('retries on the next URL, and fails the task if a URL is not a registr
   });
   down.status = 408;
   const both = openConverter('avro', { 'schema.registry.url': `${down.url},${up.url}` });
-  await assert.rejects(async () => both.read(record, 'clicks'), ConverterWaits);
+  await assert.rejects(async () => both.read(record, 'clicks'), RegistryUnavailableError);
   assert.equal((await both.read(record, 'clicks')).value, '');
 });
 

@@ -5,7 +5,7 @@
 // Invariants: a record waits for the registry only if its schema is not cached. A failed request is not cached.
 
 import { DataError } from '../../data/data-error.ts';
-import { type Data, type DataSchema, remembered } from '../../data/schema.ts';
+import { type Data, type DataSchema, memoizeBySchema } from '../../data/schema.ts';
 import type { Converter } from '../converter.ts';
 import type { RegisteredSchema, RegistrySchemaType, SchemaRegistry } from './schema-registry.ts';
 
@@ -17,7 +17,7 @@ export interface Codec {
 
 export interface SchemaFormat {
   /** Creates the codec for a registered schema. May throw any error if the schema is invalid. */
-  codecOf(schema: Pick<RegisteredSchema, 'text' | 'references'>): Codec;
+  createCodec(schema: Pick<RegisteredSchema, 'text' | 'references'>): Codec;
   /** Returns the text of the schema to register for a source's data. @throws DataError */
   schemaFor(schema: DataSchema): string;
 }
@@ -44,7 +44,7 @@ interface WriterSchema {
 
 const HEADER_BYTES = 5;
 
-const schemaText = remembered((schema) => JSON.stringify(schema));
+const schemaText = memoizeBySchema((schema) => JSON.stringify(schema));
 
 export class RegistryConverter implements Converter {
   readonly #registry: SchemaRegistry;
@@ -70,7 +70,7 @@ export class RegistryConverter implements Converter {
     const id = new DataView(bytes.buffer, bytes.byteOffset).getUint32(1);
     // Ids are positive int32s. For any other id, a registry returns the same error as for a wrong URL.
     if (id >= 2 ** 31) throw new DataError(`The record has the invalid schema id ${id}.`);
-    const codec = this.#readers.get(id, async () => this.#codecOf(await this.#registry.schema(id)));
+    const codec = this.#readers.get(id, async () => this.#createCodec(await this.#registry.schema(id)));
     const body = bytes.subarray(HEADER_BYTES);
     return codec instanceof Promise ? codec.then((loaded) => loaded.read(body)) : codec.read(body);
   }
@@ -86,17 +86,17 @@ export class RegistryConverter implements Converter {
     const { register, latest, schemaId, part } = this.#options;
     const registered = async (found: Promise<RegisteredSchema>): Promise<WriterSchema> => ({
       id: (await found).id,
-      codec: await this.#codecOf(await found),
+      codec: await this.#createCodec(await found),
     });
     if (schema === undefined || !register) {
       if (schemaId !== undefined)
         return this.#writers.get(schemaId, () => registered(this.#registry.schema(schemaId)));
       if (latest) {
-        const subject = this.#subjectOf(topic, schema);
+        const subject = this.#subjectName(topic, schema);
         return this.#writers.get(subject, () => registered(this.#registry.latest(subject)));
       }
     }
-    const subject = this.#subjectOf(topic, schema);
+    const subject = this.#subjectName(topic, schema);
     if (schema === undefined)
       throw new DataError(
         `The record has no schema. Register one under subject "${subject}" and set ${part}.converter.use.latest.version=true.`,
@@ -104,18 +104,18 @@ export class RegistryConverter implements Converter {
     return this.#writers.get(`${subject} ${schemaText(schema)}`, async () => {
       const { type } = this.#options;
       const text = (await this.#loadFormat()).schemaFor(schema);
-      const id = await this.#registry.idOf(subject, type, text, this.#options);
-      return { id, codec: await this.#codecOf({ id, type, text, references: [] }) };
+      const id = await this.#registry.resolveId(subject, type, text, this.#options);
+      return { id, codec: await this.#createCodec({ id, type, text, references: [] }) };
     });
   }
 
   /** For an unusable schema, returns a codec that rejects every record, so that the schema is fetched once. */
-  async #codecOf(schema: RegisteredSchema): Promise<Codec> {
+  async #createCodec(schema: RegisteredSchema): Promise<Codec> {
     const format = await this.#loadFormat();
     try {
       if (schema.type !== this.#options.type)
         throw new DataError(`Its type is ${schema.type}, but the converter is for ${this.#options.type}.`);
-      return format.codecOf(schema);
+      return format.createCodec(schema);
     } catch (error) {
       const reject = (): never => {
         throw new DataError(`Cannot use schema ${schema.id}. ${(error as Error).message}`, { cause: error });
@@ -124,7 +124,7 @@ export class RegistryConverter implements Converter {
     }
   }
 
-  #subjectOf(topic: string, schema: DataSchema | undefined): string {
+  #subjectName(topic: string, schema: DataSchema | undefined): string {
     const { strategy, part } = this.#options;
     if (strategy === 'topic') return `${topic}-${part}`;
     if (schema?.name === undefined)

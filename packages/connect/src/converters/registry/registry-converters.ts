@@ -1,22 +1,22 @@
 // The converters that use a schema registry, with the configs and defaults of Confluent's converters. Each
 // format's code is loaded when its first schema is needed.
 
-import { basicLogin } from '../../connectors/http-request.ts';
-import { createTransport, transportProblems, transportSettings } from '../../connectors/http-transport.ts';
+import { basicAuthHeader } from '../../connectors/http-request.ts';
+import { createTransport, validateTransportConfig, transportConfigDef } from '../../connectors/http-transport.ts';
 import {
-  choice,
-  flag,
+  oneOf,
+  boolean,
   optional,
   secret,
-  type SettingsOf,
-  text,
+  type ParsedConfig,
+  nonEmptyString,
   urls,
-  whole,
+  integer,
 } from '../../settings/setting.ts';
 import {
   type Converter,
   type ConverterDefinition,
-  type ConverterUse,
+  type ConverterContext,
   defineConverter,
   NO_ENVELOPE_CONFIGS,
 } from '../converter.ts';
@@ -26,11 +26,11 @@ import { type RegistrySchemaType, SchemaRegistry } from './schema-registry.ts';
 function subjectStrategy(part: string) {
   const prefix = 'io.confluent.kafka.serializers.subject';
   return optional(
-    choice(
+    oneOf(
       `how the subject of a ${part} is named: after the topic (the default), the schema, or both`,
       ['topic', 'record', 'topic-record'],
       {
-        others: {
+        aliases: {
           [`${prefix}.TopicNameStrategy`]: 'topic',
           [`${prefix}.RecordNameStrategy`]: 'record',
           [`${prefix}.TopicRecordNameStrategy`]: 'topic-record',
@@ -43,25 +43,25 @@ function subjectStrategy(part: string) {
 const TRANSPORT = { tls: 'schema.registry.ssl.', proxy: 'proxy.' };
 
 /** The configs that all three converters have. */
-export const REGISTRY_SETTINGS = {
+export const REGISTRY_CONFIG_DEF = {
   'schema.registry.url': urls('the URLs of the schema registry. If one fails, the next is tried'),
   'basic.auth.credentials.source': optional(
-    choice('the source of the credentials: basic.auth.user.info', ['USER_INFO']),
+    oneOf('the source of the credentials: basic.auth.user.info', ['USER_INFO']),
   ),
-  'basic.auth.user.info': optional(secret(text('the credentials, as user:password'))),
+  'basic.auth.user.info': optional(secret(nonEmptyString('the credentials, as user:password'))),
   'bearer.auth.credentials.source': optional(
-    choice('the source of the token: bearer.auth.token', ['STATIC_TOKEN']),
+    oneOf('the source of the token: bearer.auth.token', ['STATIC_TOKEN']),
   ),
-  'bearer.auth.token': optional(secret(text('a bearer token, instead of a user and password'))),
-  'auto.register.schemas': flag("whether a source's schema is registered if it is new", { default: true }),
-  'normalize.schemas': flag('whether the registry normalizes a schema when it registers or looks it up', {
+  'bearer.auth.token': optional(secret(nonEmptyString('a bearer token, instead of a user and password'))),
+  'auto.register.schemas': boolean("whether a source's schema is registered if it is new", { default: true }),
+  'normalize.schemas': boolean('whether the registry normalizes a schema when it registers or looks it up', {
     default: false,
   }),
-  'use.latest.version': flag(
+  'use.latest.version': boolean(
     "whether to write with the subject's latest schema. Applies to schemaless records, and to all records if auto.register.schemas is false",
     { default: false },
   ),
-  'use.schema.id': whole('like use.latest.version, for the schema with this id; -1 for none', {
+  'use.schema.id': integer('like use.latest.version, for the schema with this id; -1 for none', {
     default: -1,
     min: -1,
     max: 2 ** 31 - 1,
@@ -69,9 +69,9 @@ export const REGISTRY_SETTINGS = {
   'key.subject.name.strategy': subjectStrategy('key'),
   'value.subject.name.strategy': subjectStrategy('value'),
   'subject.name.strategy': subjectStrategy('key or value without one of the two configs above'),
-  'schemas.cache.config': whole('the maximum number of cached schemas', { default: 1000, min: 1 }),
-  'request.timeout.ms': whole('the timeout of a request to the registry, in ms', { default: 10_000, min: 1 }),
-  ...transportSettings(TRANSPORT),
+  'schemas.cache.config': integer('the maximum number of cached schemas', { default: 1000, min: 1 }),
+  'request.timeout.ms': integer('the timeout of a request to the registry, in ms', { default: 10_000, min: 1 }),
+  ...transportConfigDef(TRANSPORT),
 };
 
 const EACH_RECORD = 'each record is checked against the schema that it is written with';
@@ -90,53 +90,53 @@ const COMMON = {
     'latest.compatibility.strict': EACH_RECORD,
     'id.compatibility.strict': EACH_RECORD,
   },
-  check(settings: SettingsOf<typeof REGISTRY_SETTINGS>): readonly string[] {
-    const { 'basic.auth.user.info': user, 'bearer.auth.token': token } = settings;
+  check(config: ParsedConfig<typeof REGISTRY_CONFIG_DEF>): readonly string[] {
+    const { 'basic.auth.user.info': user, 'bearer.auth.token': token } = config;
     if (user !== undefined && token !== undefined)
       return ['Set either "basic.auth.user.info" or "bearer.auth.token", not both.'];
-    if (user === undefined && settings['basic.auth.credentials.source'] !== undefined)
+    if (user === undefined && config['basic.auth.credentials.source'] !== undefined)
       return ['"basic.auth.credentials.source" requires "basic.auth.user.info".'];
-    if (token === undefined && settings['bearer.auth.credentials.source'] !== undefined)
+    if (token === undefined && config['bearer.auth.credentials.source'] !== undefined)
       return ['"bearer.auth.credentials.source" requires "bearer.auth.token".'];
-    return transportProblems(TRANSPORT, settings);
+    return validateTransportConfig(TRANSPORT, config);
   },
 };
 
 const IGNORE_DEFAULT = {
-  'ignore.default.for.nullables': flag('whether null is written as null even if the field has a default', {
+  'ignore.default.for.nullables': boolean('whether null is written as null even if the field has a default', {
     default: false,
   }),
 };
 
 function open(
   type: RegistrySchemaType,
-  settings: SettingsOf<typeof REGISTRY_SETTINGS>,
-  { part }: ConverterUse,
+  config: ParsedConfig<typeof REGISTRY_CONFIG_DEF>,
+  { part }: ConverterContext,
   loadFormat: () => Promise<SchemaFormat>,
 ): Converter {
   const {
     'basic.auth.user.info': credentials,
     'bearer.auth.token': token,
     'use.schema.id': schemaId,
-  } = settings;
+  } = config;
   const [user, ...password] = credentials?.split(':') ?? [];
-  const target = {
-    called: 'The schema registry',
-    setting: `${part}.converter.schema.registry.url`,
-    timeout: settings['request.timeout.ms'],
-    transport: createTransport(TRANSPORT, settings),
+  const endpoint = {
+    displayName: 'The schema registry',
+    configKey: `${part}.converter.schema.registry.url`,
+    timeoutMs: config['request.timeout.ms'],
+    transport: createTransport(TRANSPORT, config),
     headers:
-      token === undefined ? basicLogin(user, password.join(':')) : { authorization: `Bearer ${token}` },
+      token === undefined ? basicAuthHeader(user, password.join(':')) : { authorization: `Bearer ${token}` },
   };
-  return new RegistryConverter(new SchemaRegistry(target, settings['schema.registry.url']), loadFormat, {
+  return new RegistryConverter(new SchemaRegistry(endpoint, config['schema.registry.url']), loadFormat, {
     type,
     part,
-    register: settings['auto.register.schemas'],
-    normalize: settings['normalize.schemas'],
-    latest: settings['use.latest.version'],
+    register: config['auto.register.schemas'],
+    normalize: config['normalize.schemas'],
+    latest: config['use.latest.version'],
     schemaId: schemaId < 0 ? undefined : schemaId,
-    strategy: settings[`${part}.subject.name.strategy`] ?? settings['subject.name.strategy'] ?? 'topic',
-    cacheSize: settings['schemas.cache.config'],
+    strategy: config[`${part}.subject.name.strategy`] ?? config['subject.name.strategy'] ?? 'topic',
+    cacheSize: config['schemas.cache.config'],
   });
 }
 
@@ -145,21 +145,21 @@ const avroConverter = defineConverter({
   name: 'avro',
   doc: 'Avro, with a schema registry',
   classes: ['io.confluent.connect.avro.AvroConverter'],
-  settings: {
-    ...REGISTRY_SETTINGS,
+  configDef: {
+    ...REGISTRY_CONFIG_DEF,
     ...IGNORE_DEFAULT,
-    'enhanced.avro.schema.support': flag(
+    'enhanced.avro.schema.support': boolean(
       "whether the field of a named union branch has the type's full name",
       { default: false },
     ),
-    'connect.meta.data': flag('whether a registered schema has the connect.* attributes', { default: true }),
+    'connect.meta.data': boolean('whether a registered schema has the connect.* attributes', { default: true }),
   },
-  open: (settings, use) =>
-    open('AVRO', settings, use, async () =>
+  open: (config, context) =>
+    open('AVRO', config, context, async () =>
       (await import('./avro-codec.ts')).avroFormat({
-        qualifiedUnionFields: settings['enhanced.avro.schema.support'],
-        metadata: settings['connect.meta.data'],
-        replaceNull: !settings['ignore.default.for.nullables'],
+        qualifiedUnionFields: config['enhanced.avro.schema.support'],
+        metadata: config['connect.meta.data'],
+        replaceNull: !config['ignore.default.for.nullables'],
       }),
     ),
 });
@@ -169,20 +169,20 @@ const protobufConverter = defineConverter({
   name: 'protobuf',
   doc: 'Protobuf, with a schema registry',
   classes: ['io.confluent.connect.protobuf.ProtobufConverter'],
-  settings: {
-    ...REGISTRY_SETTINGS,
+  configDef: {
+    ...REGISTRY_CONFIG_DEF,
     ...IGNORE_DEFAULT,
     'flatten.unions': optional(
-      flag(
+      boolean(
         'whether the fields of a oneof are fields of the message, instead of a struct. The default is false for the Java class name, and true for protobuf',
       ),
     ),
   },
-  open: (settings, use) =>
-    open('PROTOBUF', settings, use, async () =>
+  open: (config, context) =>
+    open('PROTOBUF', config, context, async () =>
       (await import('./protobuf-codec.ts')).protobufFormat({
-        flattenUnions: settings['flatten.unions'] ?? !use.byClass,
-        replaceNull: !settings['ignore.default.for.nullables'],
+        flattenUnions: config['flatten.unions'] ?? !context.byClass,
+        replaceNull: !config['ignore.default.for.nullables'],
       }),
     ),
 });
@@ -192,23 +192,23 @@ const jsonSchemaConverter = defineConverter({
   name: 'json-schema',
   doc: 'JSON, with a schema registry',
   classes: ['io.confluent.connect.json.JsonSchemaConverter'],
-  settings: {
-    ...REGISTRY_SETTINGS,
+  configDef: {
+    ...REGISTRY_CONFIG_DEF,
     ...IGNORE_DEFAULT,
-    'decimal.format': choice('whether decimals are written in base64 or as numbers', ['BASE64', 'NUMERIC'], {
+    'decimal.format': oneOf('whether decimals are written in base64 or as numbers', ['BASE64', 'NUMERIC'], {
       default: 'BASE64',
     }),
-    'json.fail.invalid.schema': flag(
+    'json.fail.invalid.schema': boolean(
       'whether records that are read are validated. Written records always are',
       { default: false },
     ),
   },
-  open: (settings, use) =>
-    open('JSON', settings, use, async () =>
+  open: (config, context) =>
+    open('JSON', config, context, async () =>
       (await import('./json-schema-codec.ts')).jsonSchemaFormat({
-        plainDecimals: settings['decimal.format'] === 'NUMERIC',
-        validateOnRead: settings['json.fail.invalid.schema'],
-        replaceNull: !settings['ignore.default.for.nullables'],
+        plainDecimals: config['decimal.format'] === 'NUMERIC',
+        validateOnRead: config['json.fail.invalid.schema'],
+        replaceNull: !config['ignore.default.for.nullables'],
       }),
     ),
 });

@@ -7,11 +7,11 @@
 // Invariants: a record is never rejected because the registry is unavailable or misconfigured.
 
 import { ConnectorFailure } from '../../connector.ts';
-import { type HttpTarget, request } from '../../connectors/http-request.ts';
+import { type HttpEndpoint, request } from '../../connectors/http-request.ts';
 import { DataError } from '../../data/data-error.ts';
 import { isPlainObject } from '../../data/schema.ts';
-import { messageOf } from '../../sink/patience.ts';
-import { ConverterWaits } from '../converter.ts';
+import { errorMessage } from '../../sink/patience.ts';
+import { RegistryUnavailableError } from '../converter.ts';
 
 export type RegistrySchemaType = 'AVRO' | 'PROTOBUF' | 'JSON';
 
@@ -36,13 +36,13 @@ const MAX_REFERENCES = 1000;
 
 /** Methods throw RegistryUnavailableError, ConnectorFailure or DataError, as the file header describes. */
 export class SchemaRegistry {
-  readonly #target: HttpTarget;
+  readonly #endpoint: HttpEndpoint;
   readonly #urls: readonly string[];
   /** The index of the URL that is tried first. */
   #current = 0;
 
-  constructor(target: HttpTarget, urls: readonly string[]) {
-    this.#target = target;
+  constructor(endpoint: HttpEndpoint, urls: readonly string[]) {
+    this.#endpoint = endpoint;
     this.#urls = urls;
   }
 
@@ -56,7 +56,7 @@ export class SchemaRegistry {
   }
 
   /** Returns the id of a schema in a subject. With `register`, adds the schema if it is new. */
-  async idOf(
+  async resolveId(
     subject: string,
     type: RegistrySchemaType,
     schema: string,
@@ -103,10 +103,10 @@ export class SchemaRegistry {
     const index = this.#current;
     const unavailable = (message: string, cause?: unknown): Error => {
       this.#current = (index + 1) % this.#urls.length;
-      return new ConverterWaits(message, { cause });
+      return new RegistryUnavailableError(message, { cause });
     };
     const { status, body } = await this.#send(`${this.#urls[index]}${path}`, init).catch((error: unknown) => {
-      throw error instanceof ConnectorFailure ? error : unavailable(messageOf(error), error);
+      throw error instanceof ConnectorFailure ? error : unavailable(errorMessage(error), error);
     });
     const success = status >= 200 && status < 300;
     if (success && isValid(body)) return body;
@@ -121,14 +121,14 @@ export class SchemaRegistry {
     const code = Number(body.error_code);
     if (status === 409 || status === 413 || status === 422 || (code > 40_400 && code < 40_500))
       throw new DataError(message);
-    throw new ConnectorFailure(`${message}. Check "${this.#target.setting}".`);
+    throw new ConnectorFailure(`${message}. Check "${this.#endpoint.configKey}".`);
   }
 
   async #send(
     url: string,
     init: RequestInit,
   ): Promise<{ readonly status: number; readonly body: Readonly<Record<string, unknown>> }> {
-    const response = await request(this.#target, url, {
+    const response = await request(this.#endpoint, url, {
       ...init,
       headers: {
         accept: 'application/vnd.schemaregistry.v1+json, application/json',

@@ -3,22 +3,22 @@
 //
 // Invariants: a count is never reinterpreted in another unit. No field of the value is dropped.
 
-import { conform, defaultOf, fromBase64, isFieldHolder, mapItems } from '../../data/conform.ts';
+import { conform, getDefault, fromBase64, isFieldHolder, mapItems } from '../../data/conform.ts';
 import { atField, DataError, mismatch } from '../../data/data-error.ts';
 import {
   decimalValue,
   isTime,
-  logicalTypeOf,
+  getLogicalType,
   temporalCount,
   temporalText,
-  temporalTypeOf,
+  getTemporalType,
 } from '../../data/logical-type.ts';
 import { READABLE, stringifyJson, toPayload } from '../../data/payload.ts';
-import { type DataSchema, getField, remembered, setField } from '../../data/schema.ts';
+import { type DataSchema, getField, memoizeBySchema, setField } from '../../data/schema.ts';
 
 const JSON_VALUE: DataSchema = { type: 'json' };
 
-const fieldsByName = remembered(({ fields = [] }) => new Map(fields.map((field) => [field.field, field])));
+const fieldsByName = memoizeBySchema(({ fields = [] }) => new Map(fields.map((field) => [field.field, field])));
 
 /** Returns the schema of a field of `source`, or of a value if `source` is a map. */
 export function fieldSource(source: DataSchema | undefined, name: string): DataSchema | undefined {
@@ -36,7 +36,7 @@ export function partSource(
 
 /** Returns the default of `source` in place of null, if `replaceNull` is set and there is one. */
 export function withDefault(value: unknown, source: DataSchema | undefined, replaceNull: boolean): unknown {
-  return value === null && replaceNull && source !== undefined ? (defaultOf(source) ?? null) : value;
+  return value === null && replaceNull && source !== undefined ? (getDefault(source) ?? null) : value;
 }
 
 /** Returns a scalar in the representation of `target`. @throws DataError if that would alter it */
@@ -48,10 +48,10 @@ export function adaptScalar(value: unknown, source: DataSchema | undefined, targ
     return base64 ? fromBase64(value) : conform(target, value);
   }
   if (source.name === target.name) return conform(target, value);
-  if (logicalTypeOf(source)?.kind === 'decimal') return conform(target, decimalValue(source, value));
-  const from = temporalTypeOf(source);
+  if (getLogicalType(source)?.kind === 'decimal') return conform(target, decimalValue(source, value));
+  const from = getTemporalType(source);
   if (from === undefined) return conform(target, value);
-  const to = temporalTypeOf(target);
+  const to = getTemporalType(target);
   if (to === undefined && target.type !== 'string')
     return conform(target, isTime(source) ? temporalCount(source, value) : value);
   if (to !== undefined && to.kind !== from.kind)
@@ -80,7 +80,7 @@ export function requireFields(
 }
 
 /** Returns the entries of a map in any representation: an object, a Map, or [key, value] pairs. */
-export function entriesOf(value: unknown): readonly (readonly [unknown, unknown])[] {
+export function toEntries(value: unknown): readonly (readonly [unknown, unknown])[] {
   if (value instanceof Map) return [...(value as Map<unknown, unknown>)];
   if (isFieldHolder(value)) return Object.entries(value);
   if (Array.isArray(value) && value.every((entry) => Array.isArray(entry) && entry.length === 2))
@@ -90,31 +90,31 @@ export function entriesOf(value: unknown): readonly (readonly [unknown, unknown]
 
 /** Like adaptScalar(), for a value of any type. Fields that `target` lacks are kept, for the caller to reject. */
 export function adaptValue(
-  given: unknown,
+  input: unknown,
   source: DataSchema | undefined,
   target: DataSchema | undefined,
   replaceNull: boolean,
 ): unknown {
-  const value = withDefault(given, source, replaceNull);
+  const value = withDefault(input, source, replaceNull);
   if (target === undefined || value === null || value === undefined) return value;
-  const part = (each: unknown, name: 'items' | 'keys' | 'values'): unknown =>
-    adaptValue(each, partSource(source, name), target[name], replaceNull);
+  const part = (item: unknown, name: 'items' | 'keys' | 'values'): unknown =>
+    adaptValue(item, partSource(source, name), target[name], replaceNull);
   switch (target.type) {
     case 'json':
       return toPayload(source, value, READABLE);
     case 'array':
       return mapItems(value, (item) => part(item, 'items'));
     case 'map':
-      return new Map(entriesOf(value).map(([key, each]) => [part(key, 'keys'), part(each, 'values')]));
+      return new Map(toEntries(value).map(([key, item]) => [part(key, 'keys'), part(item, 'values')]));
     case 'struct': {
       if (!isFieldHolder(value)) throw mismatch('a struct', value);
       const struct: Record<string, unknown> = {};
-      for (const [name, each] of Object.entries(value))
+      for (const [name, item] of Object.entries(value))
         try {
           setField(
             struct,
             name,
-            adaptValue(each, fieldSource(source, name), fieldsByName(target).get(name), replaceNull),
+            adaptValue(item, fieldSource(source, name), fieldsByName(target).get(name), replaceNull),
           );
         } catch (error) {
           throw atField(name, error);

@@ -15,11 +15,11 @@ import {
 } from '../add-partitions-to-txn.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { notInVersion, refuseUnknownTags } from '../../codec.ts';
+import { notInVersion, rejectUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const addPartitionsToTxnInSteps: ApiInSteps = {
+export const addPartitionsToTxnInSteps: IncrementalCodec = {
   readRequest: readAddPartitionsToTxnRequest,
   writeResponse: writeAddPartitionsToTxnResponse,
 };
@@ -89,7 +89,7 @@ function* readAddPartitionsToTxnTransactionArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readAddPartitionsToTxnTransaction(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -122,7 +122,7 @@ function* readAddPartitionsToTxnTopicArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readAddPartitionsToTxnTopic(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -163,7 +163,7 @@ function* writeAddPartitionsToTxnResponse(
   if (v >= 3) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -188,7 +188,7 @@ function* writeAddPartitionsToTxnResultArray(
   try {
     for (; i < array.length; i++) {
       yield* writeAddPartitionsToTxnResult(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -214,7 +214,7 @@ function* writeAddPartitionsToTxnTopicResult(
   if (v >= 3) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -228,7 +228,7 @@ function* writeAddPartitionsToTxnTopicResultArray(
   try {
     for (; i < array.length; i++) {
       yield* writeAddPartitionsToTxnTopicResult(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -245,7 +245,7 @@ function writeAddPartitionsToTxnPartitionResult(
   if (v >= 3) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -259,7 +259,7 @@ function* writeAddPartitionsToTxnPartitionResultArray(
   try {
     for (; i < array.length; i++) {
       writeAddPartitionsToTxnPartitionResult(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

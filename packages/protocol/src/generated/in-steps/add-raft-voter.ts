@@ -7,9 +7,9 @@
 import { type AddRaftVoterRequest, type Listener } from '../add-raft-voter.ts';
 import type { Reader } from '../../reader.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const addRaftVoterInSteps: ApiInSteps = {
+export const addRaftVoterInSteps: IncrementalCodec = {
   readRequest: readAddRaftVoterRequest,
   writeResponse: undefined,
 };
@@ -49,7 +49,7 @@ function* readListenerArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readListener(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);

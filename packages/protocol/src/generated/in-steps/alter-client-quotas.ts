@@ -15,11 +15,11 @@ import {
 } from '../alter-client-quotas.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { refuseUnknownTags } from '../../codec.ts';
+import { rejectUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const alterClientQuotasInSteps: ApiInSteps = {
+export const alterClientQuotasInSteps: IncrementalCodec = {
   readRequest: readAlterClientQuotasRequest,
   writeResponse: writeAlterClientQuotasResponse,
 };
@@ -63,7 +63,7 @@ function* readAlterClientQuotasRequestEntityDataArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readAlterClientQuotasRequestEntityData(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -89,7 +89,7 @@ function* readOpDataArray(r: Reader, v: number, n: number, field: string): Gener
   try {
     for (let i = 0; i < n; i++) {
       array.push(readOpData(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -132,7 +132,7 @@ function* readAlterClientQuotasRequestEntryDataArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readAlterClientQuotasRequestEntryData(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -155,7 +155,7 @@ function* writeAlterClientQuotasResponse(
   if (v >= 1) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -177,7 +177,7 @@ function writeAlterClientQuotasResponseEntityData(
   if (v >= 1) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -191,7 +191,7 @@ function* writeAlterClientQuotasResponseEntityDataArray(
   try {
     for (; i < array.length; i++) {
       writeAlterClientQuotasResponseEntityData(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -218,7 +218,7 @@ function* writeAlterClientQuotasResponseEntryData(
   if (v >= 1) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -232,7 +232,7 @@ function* writeAlterClientQuotasResponseEntryDataArray(
   try {
     for (; i < array.length; i++) {
       yield* writeAlterClientQuotasResponseEntryData(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

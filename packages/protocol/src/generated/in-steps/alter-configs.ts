@@ -13,11 +13,11 @@ import {
 } from '../alter-configs.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { refuseUnknownTags } from '../../codec.ts';
+import { rejectUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const alterConfigsInSteps: ApiInSteps = {
+export const alterConfigsInSteps: IncrementalCodec = {
   readRequest: readAlterConfigsRequest,
   writeResponse: writeAlterConfigsResponse,
 };
@@ -61,7 +61,7 @@ function* readAlterableConfigArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readAlterableConfig(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -97,7 +97,7 @@ function* readAlterConfigsResourceArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readAlterConfigsResource(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -120,7 +120,7 @@ function* writeAlterConfigsResponse(
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -140,7 +140,7 @@ function writeAlterConfigsResourceResponse(w: Writer, m: AlterConfigsResourceRes
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -154,7 +154,7 @@ function* writeAlterConfigsResourceResponseArray(
   try {
     for (; i < array.length; i++) {
       writeAlterConfigsResourceResponse(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

@@ -15,9 +15,9 @@ import {
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const alterPartitionReassignmentsInSteps: ApiInSteps = {
+export const alterPartitionReassignmentsInSteps: IncrementalCodec = {
   readRequest: readAlterPartitionReassignmentsRequest,
   writeResponse: writeAlterPartitionReassignmentsResponse,
 };
@@ -56,7 +56,7 @@ function* readReassignablePartitionArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readReassignablePartition(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -89,7 +89,7 @@ function* readReassignableTopicArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readReassignableTopic(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -130,7 +130,7 @@ function* writeReassignablePartitionResponseArray(
   try {
     for (; i < array.length; i++) {
       writeReassignablePartitionResponse(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -158,7 +158,7 @@ function* writeReassignableTopicResponseArray(
   try {
     for (; i < array.length; i++) {
       yield* writeReassignableTopicResponse(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

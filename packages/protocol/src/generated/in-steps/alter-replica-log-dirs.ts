@@ -14,11 +14,11 @@ import {
 } from '../alter-replica-log-dirs.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { refuseUnknownTags } from '../../codec.ts';
+import { rejectUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const alterReplicaLogDirsInSteps: ApiInSteps = {
+export const alterReplicaLogDirsInSteps: IncrementalCodec = {
   readRequest: readAlterReplicaLogDirsRequest,
   writeResponse: writeAlterReplicaLogDirsResponse,
 };
@@ -67,7 +67,7 @@ function* readAlterReplicaLogDirTopicArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readAlterReplicaLogDirTopic(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -102,7 +102,7 @@ function* readAlterReplicaLogDirArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readAlterReplicaLogDir(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -125,7 +125,7 @@ function* writeAlterReplicaLogDirsResponse(
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -139,7 +139,7 @@ function writeAlterReplicaLogDirPartitionResult(
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -153,7 +153,7 @@ function* writeAlterReplicaLogDirPartitionResultArray(
   try {
     for (; i < array.length; i++) {
       writeAlterReplicaLogDirPartitionResult(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -179,7 +179,7 @@ function* writeAlterReplicaLogDirTopicResult(
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -193,7 +193,7 @@ function* writeAlterReplicaLogDirTopicResultArray(
   try {
     for (; i < array.length; i++) {
       yield* writeAlterReplicaLogDirTopicResult(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

@@ -15,9 +15,9 @@ import {
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const alterShareGroupOffsetsInSteps: ApiInSteps = {
+export const alterShareGroupOffsetsInSteps: IncrementalCodec = {
   readRequest: readAlterShareGroupOffsetsRequest,
   writeResponse: writeAlterShareGroupOffsetsResponse,
 };
@@ -63,7 +63,7 @@ function* readAlterShareGroupOffsetsRequestPartitionArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readAlterShareGroupOffsetsRequestPartition(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -99,7 +99,7 @@ function* readAlterShareGroupOffsetsRequestTopicArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readAlterShareGroupOffsetsRequestTopic(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -141,7 +141,7 @@ function* writeAlterShareGroupOffsetsResponsePartitionArray(
   try {
     for (; i < array.length; i++) {
       writeAlterShareGroupOffsetsResponsePartition(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -170,7 +170,7 @@ function* writeAlterShareGroupOffsetsResponseTopicArray(
   try {
     for (; i < array.length; i++) {
       yield* writeAlterShareGroupOffsetsResponseTopic(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

@@ -14,9 +14,9 @@ import {
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const alterUserScramCredentialsInSteps: ApiInSteps = {
+export const alterUserScramCredentialsInSteps: IncrementalCodec = {
   readRequest: readAlterUserScramCredentialsRequest,
   writeResponse: writeAlterUserScramCredentialsResponse,
 };
@@ -64,7 +64,7 @@ function* readScramCredentialDeletionArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readScramCredentialDeletion(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -95,7 +95,7 @@ function* readScramCredentialUpsertionArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readScramCredentialUpsertion(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -135,7 +135,7 @@ function* writeAlterUserScramCredentialsResultArray(
   try {
     for (; i < array.length; i++) {
       writeAlterUserScramCredentialsResult(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

@@ -11,11 +11,11 @@ import {
   type FinalizedFeatureKey,
 } from '../api-versions.ts';
 import type { Writer } from '../../writer.ts';
-import { countUnknownTags, refuseUnknownTags } from '../../codec.ts';
+import { countUnknownTags, rejectUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const apiVersionsInSteps: ApiInSteps = {
+export const apiVersionsInSteps: IncrementalCodec = {
   readRequest: undefined,
   writeResponse: writeApiVersionsResponse,
 };
@@ -71,7 +71,7 @@ function* writeApiVersionsResponse(w: Writer, m: ApiVersionsResponse, v: number)
     }
     if (unknown !== undefined) w.unknownTagsBetween(unknown, 3, Infinity);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -82,7 +82,7 @@ function writeApiVersion(w: Writer, m: ApiVersion, v: number): void {
   if (v >= 3) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -96,7 +96,7 @@ function* writeApiVersionArray(
   try {
     for (; i < array.length; i++) {
       writeApiVersion(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -120,7 +120,7 @@ function* writeSupportedFeatureKeyArray(
   try {
     for (; i < array.length; i++) {
       writeSupportedFeatureKey(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -144,7 +144,7 @@ function* writeFinalizedFeatureKeyArray(
   try {
     for (; i < array.length; i++) {
       writeFinalizedFeatureKey(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

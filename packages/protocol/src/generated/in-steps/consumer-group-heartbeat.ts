@@ -14,10 +14,10 @@ import {
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 import { readElementsOrNull } from '../../in-steps.ts';
 
-export const consumerGroupHeartbeatInSteps: ApiInSteps = {
+export const consumerGroupHeartbeatInSteps: IncrementalCodec = {
   readRequest: readConsumerGroupHeartbeatRequest,
   writeResponse: writeConsumerGroupHeartbeatResponse,
 };
@@ -74,7 +74,7 @@ function* readConsumerGroupHeartbeatRequestTopicPartitionsArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readConsumerGroupHeartbeatRequestTopicPartitions(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -151,7 +151,7 @@ function* writeConsumerGroupHeartbeatResponseTopicPartitionsArray(
   try {
     for (; i < array.length; i++) {
       writeConsumerGroupHeartbeatResponseTopicPartitions(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

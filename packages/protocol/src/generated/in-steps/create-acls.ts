@@ -12,11 +12,11 @@ import {
 } from '../create-acls.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { refuseUnknownTags } from '../../codec.ts';
+import { rejectUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const createAclsInSteps: ApiInSteps = {
+export const createAclsInSteps: IncrementalCodec = {
   readRequest: readCreateAclsRequest,
   writeResponse: writeCreateAclsResponse,
 };
@@ -64,7 +64,7 @@ function* readAclCreationArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readAclCreation(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -83,7 +83,7 @@ function* writeCreateAclsResponse(w: Writer, m: CreateAclsResponse, v: number): 
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -97,7 +97,7 @@ function writeAclCreationResult(w: Writer, m: AclCreationResult, v: number): voi
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -111,7 +111,7 @@ function* writeAclCreationResultArray(
   try {
     for (; i < array.length; i++) {
       writeAclCreationResult(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

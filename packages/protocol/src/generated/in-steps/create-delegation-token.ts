@@ -7,9 +7,9 @@
 import { type CreateDelegationTokenRequest, type CreatableRenewers } from '../create-delegation-token.ts';
 import type { Reader } from '../../reader.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const createDelegationTokenInSteps: ApiInSteps = {
+export const createDelegationTokenInSteps: IncrementalCodec = {
   readRequest: readCreateDelegationTokenRequest,
   writeResponse: undefined,
 };
@@ -58,7 +58,7 @@ function* readCreatableRenewersArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readCreatableRenewers(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);

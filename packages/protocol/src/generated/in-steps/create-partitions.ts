@@ -13,11 +13,11 @@ import {
 } from '../create-partitions.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { refuseUnknownTags } from '../../codec.ts';
+import { rejectUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const createPartitionsInSteps: ApiInSteps = {
+export const createPartitionsInSteps: IncrementalCodec = {
   readRequest: readCreatePartitionsRequest,
   writeResponse: writeCreatePartitionsResponse,
 };
@@ -64,7 +64,7 @@ function* readCreatePartitionsAssignmentArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readCreatePartitionsAssignment(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -109,7 +109,7 @@ function* readCreatePartitionsTopicArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readCreatePartitionsTopic(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -132,7 +132,7 @@ function* writeCreatePartitionsResponse(
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -151,7 +151,7 @@ function writeCreatePartitionsTopicResult(w: Writer, m: CreatePartitionsTopicRes
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -165,7 +165,7 @@ function* writeCreatePartitionsTopicResultArray(
   try {
     for (; i < array.length; i++) {
       writeCreatePartitionsTopicResult(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

@@ -15,11 +15,11 @@ import {
 } from '../create-topics.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { countUnknownTags, refuseUnknownTags } from '../../codec.ts';
+import { countUnknownTags, rejectUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const createTopicsInSteps: ApiInSteps = {
+export const createTopicsInSteps: IncrementalCodec = {
   readRequest: readCreateTopicsRequest,
   writeResponse: writeCreateTopicsResponse,
 };
@@ -67,7 +67,7 @@ function* readCreatableReplicaAssignmentArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readCreatableReplicaAssignment(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -97,7 +97,7 @@ function* readCreatableTopicConfigArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readCreatableTopicConfig(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -140,7 +140,7 @@ function* readCreatableTopicArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readCreatableTopic(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -163,7 +163,7 @@ function* writeCreateTopicsResponse(
   if (v >= 5) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -186,7 +186,7 @@ function* writeCreatableTopicConfigsArray(
   try {
     for (; i < array.length; i++) {
       writeCreatableTopicConfigs(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -236,7 +236,7 @@ function* writeCreatableTopicResult(
     }
     if (unknown !== undefined) w.unknownTagsBetween(unknown, 0, Infinity);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -250,7 +250,7 @@ function* writeCreatableTopicResultArray(
   try {
     for (; i < array.length; i++) {
       yield* writeCreatableTopicResult(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

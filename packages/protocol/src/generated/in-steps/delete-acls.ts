@@ -13,11 +13,11 @@ import {
 } from '../delete-acls.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { refuseUnknownTags } from '../../codec.ts';
+import { rejectUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const deleteAclsInSteps: ApiInSteps = {
+export const deleteAclsInSteps: IncrementalCodec = {
   readRequest: readDeleteAclsRequest,
   writeResponse: writeDeleteAclsResponse,
 };
@@ -67,7 +67,7 @@ function* readDeleteAclsFilterArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readDeleteAclsFilter(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -86,7 +86,7 @@ function* writeDeleteAclsResponse(w: Writer, m: DeleteAclsResponse, v: number): 
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -119,7 +119,7 @@ function writeDeleteAclsMatchingAcl(w: Writer, m: DeleteAclsMatchingAcl, v: numb
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -133,7 +133,7 @@ function* writeDeleteAclsMatchingAclArray(
   try {
     for (; i < array.length; i++) {
       writeDeleteAclsMatchingAcl(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -160,7 +160,7 @@ function* writeDeleteAclsFilterResult(
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -174,7 +174,7 @@ function* writeDeleteAclsFilterResultArray(
   try {
     for (; i < array.length; i++) {
       yield* writeDeleteAclsFilterResult(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

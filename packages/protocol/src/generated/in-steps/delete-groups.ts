@@ -11,12 +11,12 @@ import {
 } from '../delete-groups.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { refuseUnknownTags } from '../../codec.ts';
+import { rejectUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 import { readElements } from '../../in-steps.ts';
 
-export const deleteGroupsInSteps: ApiInSteps = {
+export const deleteGroupsInSteps: IncrementalCodec = {
   readRequest: readDeleteGroupsRequest,
   writeResponse: writeDeleteGroupsResponse,
 };
@@ -50,7 +50,7 @@ function* writeDeleteGroupsResponse(
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -67,7 +67,7 @@ function writeDeletableGroupResult(w: Writer, m: DeletableGroupResult, v: number
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -81,7 +81,7 @@ function* writeDeletableGroupResultArray(
   try {
     for (; i < array.length; i++) {
       writeDeletableGroupResult(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

@@ -14,11 +14,11 @@ import {
 } from '../delete-records.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { refuseUnknownTags } from '../../codec.ts';
+import { rejectUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const deleteRecordsInSteps: ApiInSteps = {
+export const deleteRecordsInSteps: IncrementalCodec = {
   readRequest: readDeleteRecordsRequest,
   writeResponse: writeDeleteRecordsResponse,
 };
@@ -62,7 +62,7 @@ function* readDeleteRecordsPartitionArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readDeleteRecordsPartition(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -97,7 +97,7 @@ function* readDeleteRecordsTopicArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readDeleteRecordsTopic(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -120,7 +120,7 @@ function* writeDeleteRecordsResponse(
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -131,7 +131,7 @@ function writeDeleteRecordsPartitionResult(w: Writer, m: DeleteRecordsPartitionR
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -145,7 +145,7 @@ function* writeDeleteRecordsPartitionResultArray(
   try {
     for (; i < array.length; i++) {
       writeDeleteRecordsPartitionResult(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -171,7 +171,7 @@ function* writeDeleteRecordsTopicResult(
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -185,7 +185,7 @@ function* writeDeleteRecordsTopicResultArray(
   try {
     for (; i < array.length; i++) {
       yield* writeDeleteRecordsTopicResult(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

@@ -13,9 +13,9 @@ import {
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const deleteShareGroupOffsetsInSteps: ApiInSteps = {
+export const deleteShareGroupOffsetsInSteps: IncrementalCodec = {
   readRequest: readDeleteShareGroupOffsetsRequest,
   writeResponse: writeDeleteShareGroupOffsetsResponse,
 };
@@ -57,7 +57,7 @@ function* readDeleteShareGroupOffsetsRequestTopicArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readDeleteShareGroupOffsetsRequestTopic(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -100,7 +100,7 @@ function* writeDeleteShareGroupOffsetsResponseTopicArray(
   try {
     for (; i < array.length; i++) {
       writeDeleteShareGroupOffsetsResponseTopic(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

@@ -15,9 +15,9 @@ import {
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const deleteShareGroupStateInSteps: ApiInSteps = {
+export const deleteShareGroupStateInSteps: IncrementalCodec = {
   readRequest: readDeleteShareGroupStateRequest,
   writeResponse: writeDeleteShareGroupStateResponse,
 };
@@ -54,7 +54,7 @@ function* readPartitionDataArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readPartitionData(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -82,7 +82,7 @@ function* readDeleteStateDataArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readDeleteStateData(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -117,7 +117,7 @@ function* writePartitionResultArray(
   try {
     for (; i < array.length; i++) {
       writePartitionResult(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -141,7 +141,7 @@ function* writeDeleteStateResultArray(
   try {
     for (; i < array.length; i++) {
       yield* writeDeleteStateResult(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

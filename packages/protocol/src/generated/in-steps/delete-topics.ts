@@ -12,12 +12,12 @@ import {
 } from '../delete-topics.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { refuseUnknownTags } from '../../codec.ts';
+import { rejectUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 import { readElements } from '../../in-steps.ts';
 
-export const deleteTopicsInSteps: ApiInSteps = {
+export const deleteTopicsInSteps: IncrementalCodec = {
   readRequest: readDeleteTopicsRequest,
   writeResponse: writeDeleteTopicsResponse,
 };
@@ -62,7 +62,7 @@ function* readDeleteTopicStateArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readDeleteTopicState(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -85,7 +85,7 @@ function* writeDeleteTopicsResponse(
   if (v >= 4) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -113,7 +113,7 @@ function writeDeletableTopicResult(w: Writer, m: DeletableTopicResult, v: number
   if (v >= 4) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -127,7 +127,7 @@ function* writeDeletableTopicResultArray(
   try {
     for (; i < array.length; i++) {
       writeDeletableTopicResult(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

@@ -10,11 +10,11 @@ import {
   type DescribeAclsResource,
 } from '../describe-acls.ts';
 import type { Writer } from '../../writer.ts';
-import { refuseUnknownTags } from '../../codec.ts';
+import { rejectUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const describeAclsInSteps: ApiInSteps = {
+export const describeAclsInSteps: IncrementalCodec = {
   readRequest: undefined,
   writeResponse: writeDescribeAclsResponse,
 };
@@ -40,7 +40,7 @@ function* writeDescribeAclsResponse(
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -60,7 +60,7 @@ function writeAclDescription(w: Writer, m: AclDescription, v: number): void {
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -74,7 +74,7 @@ function* writeAclDescriptionArray(
   try {
     for (; i < array.length; i++) {
       writeAclDescription(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -102,7 +102,7 @@ function* writeDescribeAclsResource(
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -116,7 +116,7 @@ function* writeDescribeAclsResourceArray(
   try {
     for (; i < array.length; i++) {
       yield* writeDescribeAclsResource(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

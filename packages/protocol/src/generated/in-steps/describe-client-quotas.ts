@@ -14,11 +14,11 @@ import {
 } from '../describe-client-quotas.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { refuseUnknownTags } from '../../codec.ts';
+import { rejectUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const describeClientQuotasInSteps: ApiInSteps = {
+export const describeClientQuotasInSteps: IncrementalCodec = {
   readRequest: readDescribeClientQuotasRequest,
   writeResponse: writeDescribeClientQuotasResponse,
 };
@@ -66,7 +66,7 @@ function* readComponentDataArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readComponentData(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -95,7 +95,7 @@ function* writeDescribeClientQuotasResponse(
   if (v >= 1) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -113,7 +113,7 @@ function writeEntityData(w: Writer, m: EntityData, v: number): void {
   if (v >= 1) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -127,7 +127,7 @@ function* writeEntityDataArray(
   try {
     for (; i < array.length; i++) {
       writeEntityData(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -144,7 +144,7 @@ function writeValueData(w: Writer, m: ValueData, v: number): void {
   if (v >= 1) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -158,7 +158,7 @@ function* writeValueDataArray(
   try {
     for (; i < array.length; i++) {
       writeValueData(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -181,7 +181,7 @@ function* writeEntryData(w: Writer, m: EntryData, v: number): Generator<undefine
   if (v >= 1) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -195,7 +195,7 @@ function* writeEntryDataArray(
   try {
     for (; i < array.length; i++) {
       yield* writeEntryData(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

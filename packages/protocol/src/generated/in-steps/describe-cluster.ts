@@ -8,9 +8,9 @@ import { type DescribeClusterResponse, type DescribeClusterBroker } from '../des
 import type { Writer } from '../../writer.ts';
 import { notInVersion } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const describeClusterInSteps: ApiInSteps = {
+export const describeClusterInSteps: IncrementalCodec = {
   readRequest: undefined,
   writeResponse: writeDescribeClusterResponse,
 };
@@ -59,7 +59,7 @@ function* writeDescribeClusterBrokerArray(
   try {
     for (; i < array.length; i++) {
       writeDescribeClusterBroker(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

@@ -14,12 +14,12 @@ import {
 } from '../describe-configs.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { refuseUnknownTags } from '../../codec.ts';
+import { rejectUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 import { readElementsOrNull } from '../../in-steps.ts';
 
-export const describeConfigsInSteps: ApiInSteps = {
+export const describeConfigsInSteps: IncrementalCodec = {
   readRequest: readDescribeConfigsRequest,
   writeResponse: writeDescribeConfigsResponse,
 };
@@ -70,7 +70,7 @@ function* readDescribeConfigsResourceArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readDescribeConfigsResource(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -93,7 +93,7 @@ function* writeDescribeConfigsResponse(
   if (v >= 4) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -112,7 +112,7 @@ function writeDescribeConfigsSynonym(w: Writer, m: DescribeConfigsSynonym, v: nu
   if (v >= 4) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -126,7 +126,7 @@ function* writeDescribeConfigsSynonymArray(
   try {
     for (; i < array.length; i++) {
       writeDescribeConfigsSynonym(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -170,7 +170,7 @@ function* writeDescribeConfigsResourceResult(
   if (v >= 4) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -184,7 +184,7 @@ function* writeDescribeConfigsResourceResultArray(
   try {
     for (; i < array.length; i++) {
       yield* writeDescribeConfigsResourceResult(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -217,7 +217,7 @@ function* writeDescribeConfigsResult(
   if (v >= 4) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -231,7 +231,7 @@ function* writeDescribeConfigsResultArray(
   try {
     for (; i < array.length; i++) {
       yield* writeDescribeConfigsResult(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

@@ -13,11 +13,11 @@ import {
 } from '../describe-delegation-token.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { notInVersion, refuseUnknownTags } from '../../codec.ts';
+import { notInVersion, rejectUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const describeDelegationTokenInSteps: ApiInSteps = {
+export const describeDelegationTokenInSteps: IncrementalCodec = {
   readRequest: readDescribeDelegationTokenRequest,
   writeResponse: writeDescribeDelegationTokenResponse,
 };
@@ -63,7 +63,7 @@ function* readDescribeDelegationTokenOwnerArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readDescribeDelegationTokenOwner(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -96,7 +96,7 @@ function* writeDescribeDelegationTokenResponse(
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -118,7 +118,7 @@ function writeDescribedDelegationTokenRenewer(
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -132,7 +132,7 @@ function* writeDescribedDelegationTokenRenewerArray(
   try {
     for (; i < array.length; i++) {
       writeDescribedDelegationTokenRenewer(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -186,7 +186,7 @@ function* writeDescribedDelegationToken(
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -200,7 +200,7 @@ function* writeDescribedDelegationTokenArray(
   try {
     for (; i < array.length; i++) {
       yield* writeDescribedDelegationToken(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

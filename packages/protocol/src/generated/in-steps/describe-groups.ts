@@ -12,12 +12,12 @@ import {
 } from '../describe-groups.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { notInVersion, refuseUnknownTags } from '../../codec.ts';
+import { notInVersion, rejectUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 import { readElements } from '../../in-steps.ts';
 
-export const describeGroupsInSteps: ApiInSteps = {
+export const describeGroupsInSteps: IncrementalCodec = {
   readRequest: readDescribeGroupsRequest,
   writeResponse: writeDescribeGroupsResponse,
 };
@@ -54,7 +54,7 @@ function* writeDescribeGroupsResponse(
   if (v >= 5) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -94,7 +94,7 @@ function writeDescribedGroupMember(w: Writer, m: DescribedGroupMember, v: number
   if (v >= 5) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -108,7 +108,7 @@ function* writeDescribedGroupMemberArray(
   try {
     for (; i < array.length; i++) {
       writeDescribedGroupMember(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -156,7 +156,7 @@ function* writeDescribedGroup(w: Writer, m: DescribedGroup, v: number): Generato
   if (v >= 5) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -170,7 +170,7 @@ function* writeDescribedGroupArray(
   try {
     for (; i < array.length; i++) {
       yield* writeDescribedGroup(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

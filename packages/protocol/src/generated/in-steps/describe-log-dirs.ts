@@ -14,11 +14,11 @@ import {
 } from '../describe-log-dirs.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { refuseUnknownTags } from '../../codec.ts';
+import { rejectUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const describeLogDirsInSteps: ApiInSteps = {
+export const describeLogDirsInSteps: IncrementalCodec = {
   readRequest: readDescribeLogDirsRequest,
   writeResponse: writeDescribeLogDirsResponse,
 };
@@ -64,7 +64,7 @@ function* readDescribableLogDirTopicArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readDescribableLogDirTopic(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -99,7 +99,7 @@ function* writeDescribeLogDirsResponse(
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -111,7 +111,7 @@ function writeDescribeLogDirsPartition(w: Writer, m: DescribeLogDirsPartition, v
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -125,7 +125,7 @@ function* writeDescribeLogDirsPartitionArray(
   try {
     for (; i < array.length; i++) {
       writeDescribeLogDirsPartition(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -151,7 +151,7 @@ function* writeDescribeLogDirsTopic(
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -165,7 +165,7 @@ function* writeDescribeLogDirsTopicArray(
   try {
     for (; i < array.length; i++) {
       yield* writeDescribeLogDirsTopic(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -201,7 +201,7 @@ function* writeDescribeLogDirsResult(
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -215,7 +215,7 @@ function* writeDescribeLogDirsResultArray(
   try {
     for (; i < array.length; i++) {
       yield* writeDescribeLogDirsResult(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

@@ -15,9 +15,9 @@ import {
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const describeProducersInSteps: ApiInSteps = {
+export const describeProducersInSteps: IncrementalCodec = {
   readRequest: readDescribeProducersRequest,
   writeResponse: writeDescribeProducersResponse,
 };
@@ -51,7 +51,7 @@ function* readTopicRequestArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readTopicRequest(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -90,7 +90,7 @@ function* writeProducerStateArray(
   try {
     for (; i < array.length; i++) {
       writeProducerState(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -116,7 +116,7 @@ function* writePartitionResponseArray(
   try {
     for (; i < array.length; i++) {
       yield* writePartitionResponse(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -140,7 +140,7 @@ function* writeTopicResponseArray(
   try {
     for (; i < array.length; i++) {
       yield* writeTopicResponse(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

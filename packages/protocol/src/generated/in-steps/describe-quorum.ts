@@ -19,10 +19,10 @@ import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
 import { notInVersion } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 import { isZeroUuid } from '../../uuid.ts';
 
-export const describeQuorumInSteps: ApiInSteps = {
+export const describeQuorumInSteps: IncrementalCodec = {
   readRequest: readDescribeQuorumRequest,
   writeResponse: writeDescribeQuorumResponse,
 };
@@ -55,7 +55,7 @@ function* readDescribeQuorumRequestPartitionDataArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readDescribeQuorumRequestPartitionData(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -91,7 +91,7 @@ function* readDescribeQuorumRequestTopicDataArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readDescribeQuorumRequestTopicData(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -149,7 +149,7 @@ function* writeDescribeQuorumResponsePartitionDataArray(
   try {
     for (; i < array.length; i++) {
       yield* writeDescribeQuorumResponsePartitionData(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -177,7 +177,7 @@ function* writeDescribeQuorumResponseTopicDataArray(
   try {
     for (; i < array.length; i++) {
       yield* writeDescribeQuorumResponseTopicData(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -201,7 +201,7 @@ function* writeListenerArray(
   try {
     for (; i < array.length; i++) {
       writeListener(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -225,7 +225,7 @@ function* writeNodeArray(
   try {
     for (; i < array.length; i++) {
       yield* writeNode(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -259,7 +259,7 @@ function* writeReplicaStateArray(
   try {
     for (; i < array.length; i++) {
       writeReplicaState(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

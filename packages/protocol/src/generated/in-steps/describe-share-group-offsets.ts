@@ -16,9 +16,9 @@ import {
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const describeShareGroupOffsetsInSteps: ApiInSteps = {
+export const describeShareGroupOffsetsInSteps: IncrementalCodec = {
   readRequest: readDescribeShareGroupOffsetsRequest,
   writeResponse: writeDescribeShareGroupOffsetsResponse,
 };
@@ -63,7 +63,7 @@ function* readDescribeShareGroupOffsetsRequestTopicArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readDescribeShareGroupOffsetsRequestTopic(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -108,7 +108,7 @@ function* readDescribeShareGroupOffsetsRequestGroupArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readDescribeShareGroupOffsetsRequestGroup(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -153,7 +153,7 @@ function* writeDescribeShareGroupOffsetsResponsePartitionArray(
   try {
     for (; i < array.length; i++) {
       writeDescribeShareGroupOffsetsResponsePartition(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -182,7 +182,7 @@ function* writeDescribeShareGroupOffsetsResponseTopicArray(
   try {
     for (; i < array.length; i++) {
       yield* writeDescribeShareGroupOffsetsResponseTopic(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -212,7 +212,7 @@ function* writeDescribeShareGroupOffsetsResponseGroupArray(
   try {
     for (; i < array.length; i++) {
       yield* writeDescribeShareGroupOffsetsResponseGroup(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

@@ -16,9 +16,9 @@ import {
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const describeTopicPartitionsInSteps: ApiInSteps = {
+export const describeTopicPartitionsInSteps: IncrementalCodec = {
   readRequest: readDescribeTopicPartitionsRequest,
   writeResponse: writeDescribeTopicPartitionsResponse,
 };
@@ -56,7 +56,7 @@ function* readTopicRequestArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readTopicRequest(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -138,7 +138,7 @@ function* writeDescribeTopicPartitionsResponsePartitionArray(
   try {
     for (; i < array.length; i++) {
       writeDescribeTopicPartitionsResponsePartition(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -170,7 +170,7 @@ function* writeDescribeTopicPartitionsResponseTopicArray(
   try {
     for (; i < array.length; i++) {
       yield* writeDescribeTopicPartitionsResponseTopic(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

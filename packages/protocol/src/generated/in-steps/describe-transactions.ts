@@ -13,10 +13,10 @@ import {
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 import { readElements } from '../../in-steps.ts';
 
-export const describeTransactionsInSteps: ApiInSteps = {
+export const describeTransactionsInSteps: IncrementalCodec = {
   readRequest: readDescribeTransactionsRequest,
   writeResponse: writeDescribeTransactionsResponse,
 };
@@ -63,7 +63,7 @@ function* writeTopicDataArray(
   try {
     for (; i < array.length; i++) {
       writeTopicData(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -93,7 +93,7 @@ function* writeTransactionStateArray(
   try {
     for (; i < array.length; i++) {
       yield* writeTransactionState(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

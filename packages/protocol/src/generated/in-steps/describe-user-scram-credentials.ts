@@ -14,9 +14,9 @@ import {
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const describeUserScramCredentialsInSteps: ApiInSteps = {
+export const describeUserScramCredentialsInSteps: IncrementalCodec = {
   readRequest: readDescribeUserScramCredentialsRequest,
   writeResponse: writeDescribeUserScramCredentialsResponse,
 };
@@ -52,7 +52,7 @@ function* readUserNameArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readUserName(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -98,7 +98,7 @@ function* writeCredentialInfoArray(
   try {
     for (; i < array.length; i++) {
       writeCredentialInfo(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -128,7 +128,7 @@ function* writeDescribeUserScramCredentialsResultArray(
   try {
     for (; i < array.length; i++) {
       yield* writeDescribeUserScramCredentialsResult(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

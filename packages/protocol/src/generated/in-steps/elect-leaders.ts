@@ -13,11 +13,11 @@ import {
 } from '../elect-leaders.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { notInVersion, refuseUnknownTags } from '../../codec.ts';
+import { notInVersion, rejectUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const electLeadersInSteps: ApiInSteps = {
+export const electLeadersInSteps: IncrementalCodec = {
   readRequest: readElectLeadersRequest,
   writeResponse: writeElectLeadersResponse,
 };
@@ -67,7 +67,7 @@ function* readTopicPartitionsArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readTopicPartitions(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -104,7 +104,7 @@ function* writeElectLeadersResponse(
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -119,7 +119,7 @@ function writePartitionResult(w: Writer, m: PartitionResult, v: number): void {
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -133,7 +133,7 @@ function* writePartitionResultArray(
   try {
     for (; i < array.length; i++) {
       writePartitionResult(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -159,7 +159,7 @@ function* writeReplicaElectionResult(
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -173,7 +173,7 @@ function* writeReplicaElectionResultArray(
   try {
     for (; i < array.length; i++) {
       yield* writeReplicaElectionResult(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

@@ -22,12 +22,12 @@ import {
 } from '../fetch.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { countUnknownTags, notInVersion, refuseUnknownTags } from '../../codec.ts';
+import { countUnknownTags, notInVersion, rejectUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 import { ZERO_UUID } from '../../uuid.ts';
 
-export const fetchInSteps: ApiInSteps = { readRequest: readFetchRequest, writeResponse: writeFetchResponse };
+export const fetchInSteps: IncrementalCodec = { readRequest: readFetchRequest, writeResponse: writeFetchResponse };
 
 function* readFetchRequest(r: Reader, v: number): Generator<undefined, FetchRequest> {
   const m: FetchRequest = {
@@ -143,7 +143,7 @@ function* readFetchPartitionArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readFetchPartition(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -179,7 +179,7 @@ function* readFetchTopicArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readFetchTopic(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -213,7 +213,7 @@ function* readForgottenTopicArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readForgottenTopic(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -253,7 +253,7 @@ function* writeFetchResponse(w: Writer, m: FetchResponse, v: number): Generator<
     }
     if (unknown !== undefined) w.unknownTagsBetween(unknown, 0, Infinity);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -329,7 +329,7 @@ function writeAbortedTransaction(w: Writer, m: AbortedTransaction, v: number): v
   if (v >= 12) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -343,7 +343,7 @@ function* writeAbortedTransactionArray(
   try {
     for (; i < array.length; i++) {
       writeAbortedTransaction(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -408,7 +408,7 @@ function* writePartitionData(w: Writer, m: PartitionData, v: number): Generator<
     }
     if (unknown !== undefined) w.unknownTagsBetween(unknown, 2, Infinity);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -422,7 +422,7 @@ function* writePartitionDataArray(
   try {
     for (; i < array.length; i++) {
       yield* writePartitionData(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -453,7 +453,7 @@ function* writeFetchableTopicResponse(
   if (v >= 12) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -467,7 +467,7 @@ function* writeFetchableTopicResponseArray(
   try {
     for (; i < array.length; i++) {
       yield* writeFetchableTopicResponse(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -492,7 +492,7 @@ function* writeNodeEndpointArray(
   try {
     for (; i < array.length; i++) {
       writeNodeEndpoint(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

@@ -11,12 +11,12 @@ import {
 } from '../find-coordinator.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { notInVersion, refuseUnknownTags } from '../../codec.ts';
+import { notInVersion, rejectUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 import { readElements } from '../../in-steps.ts';
 
-export const findCoordinatorInSteps: ApiInSteps = {
+export const findCoordinatorInSteps: IncrementalCodec = {
   readRequest: readFindCoordinatorRequest,
   writeResponse: writeFindCoordinatorResponse,
 };
@@ -87,7 +87,7 @@ function* writeFindCoordinatorResponse(
   if (v >= 3) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -111,7 +111,7 @@ function* writeCoordinatorArray(
   try {
     for (; i < array.length; i++) {
       writeCoordinator(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

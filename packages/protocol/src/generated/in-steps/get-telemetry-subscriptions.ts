@@ -6,10 +6,10 @@
 
 import { type GetTelemetrySubscriptionsResponse } from '../get-telemetry-subscriptions.ts';
 import type { Writer } from '../../writer.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 import { writeElements } from '../../in-steps.ts';
 
-export const getTelemetrySubscriptionsInSteps: ApiInSteps = {
+export const getTelemetrySubscriptionsInSteps: IncrementalCodec = {
   readRequest: undefined,
   writeResponse: writeGetTelemetrySubscriptionsResponse,
 };

@@ -13,11 +13,11 @@ import {
 } from '../incremental-alter-configs.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { refuseUnknownTags } from '../../codec.ts';
+import { rejectUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const incrementalAlterConfigsInSteps: ApiInSteps = {
+export const incrementalAlterConfigsInSteps: IncrementalCodec = {
   readRequest: readIncrementalAlterConfigsRequest,
   writeResponse: writeIncrementalAlterConfigsResponse,
 };
@@ -65,7 +65,7 @@ function* readAlterableConfigArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readAlterableConfig(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -101,7 +101,7 @@ function* readAlterConfigsResourceArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readAlterConfigsResource(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -124,7 +124,7 @@ function* writeIncrementalAlterConfigsResponse(
   if (v >= 1) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -144,7 +144,7 @@ function writeAlterConfigsResourceResponse(w: Writer, m: AlterConfigsResourceRes
   if (v >= 1) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -158,7 +158,7 @@ function* writeAlterConfigsResourceResponseArray(
   try {
     for (; i < array.length; i++) {
       writeAlterConfigsResourceResponse(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

@@ -15,9 +15,9 @@ import {
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const initializeShareGroupStateInSteps: ApiInSteps = {
+export const initializeShareGroupStateInSteps: IncrementalCodec = {
   readRequest: readInitializeShareGroupStateRequest,
   writeResponse: writeInitializeShareGroupStateResponse,
 };
@@ -56,7 +56,7 @@ function* readPartitionDataArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readPartitionData(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -84,7 +84,7 @@ function* readInitializeStateDataArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readInitializeStateData(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -119,7 +119,7 @@ function* writePartitionResultArray(
   try {
     for (; i < array.length; i++) {
       writePartitionResult(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -147,7 +147,7 @@ function* writeInitializeStateResultArray(
   try {
     for (; i < array.length; i++) {
       yield* writeInitializeStateResult(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

@@ -12,11 +12,11 @@ import {
 } from '../join-group.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { notInVersion, refuseUnknownTags } from '../../codec.ts';
+import { notInVersion, rejectUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const joinGroupInSteps: ApiInSteps = {
+export const joinGroupInSteps: IncrementalCodec = {
   readRequest: readJoinGroupRequest,
   writeResponse: writeJoinGroupResponse,
 };
@@ -71,7 +71,7 @@ function* readJoinGroupRequestProtocolArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readJoinGroupRequestProtocol(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -125,7 +125,7 @@ function* writeJoinGroupResponse(w: Writer, m: JoinGroupResponse, v: number): Ge
   if (v >= 6) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -150,7 +150,7 @@ function writeJoinGroupResponseMember(w: Writer, m: JoinGroupResponseMember, v: 
   if (v >= 6) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -164,7 +164,7 @@ function* writeJoinGroupResponseMemberArray(
   try {
     for (; i < array.length; i++) {
       writeJoinGroupResponseMember(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

@@ -12,11 +12,11 @@ import {
 } from '../leave-group.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { notInVersion, refuseUnknownTags } from '../../codec.ts';
+import { notInVersion, rejectUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const leaveGroupInSteps: ApiInSteps = {
+export const leaveGroupInSteps: IncrementalCodec = {
   readRequest: readLeaveGroupRequest,
   writeResponse: writeLeaveGroupResponse,
 };
@@ -66,7 +66,7 @@ function* readMemberIdentityArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readMemberIdentity(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -92,7 +92,7 @@ function* writeLeaveGroupResponse(w: Writer, m: LeaveGroupResponse, v: number): 
   if (v >= 4) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -111,7 +111,7 @@ function writeMemberResponse(w: Writer, m: MemberResponse, v: number): void {
   if (v >= 4) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -125,7 +125,7 @@ function* writeMemberResponseArray(
   try {
     for (; i < array.length; i++) {
       writeMemberResponse(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

@@ -7,9 +7,9 @@
 import { type ListConfigResourcesResponse, type ConfigResource } from '../list-config-resources.ts';
 import type { Writer } from '../../writer.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const listConfigResourcesInSteps: ApiInSteps = {
+export const listConfigResourcesInSteps: IncrementalCodec = {
   readRequest: undefined,
   writeResponse: writeListConfigResourcesResponse,
 };
@@ -44,7 +44,7 @@ function* writeConfigResourceArray(
   try {
     for (; i < array.length; i++) {
       writeConfigResource(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

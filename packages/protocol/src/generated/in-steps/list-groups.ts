@@ -7,12 +7,12 @@
 import { type ListGroupsRequest, type ListGroupsResponse, type ListedGroup } from '../list-groups.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { refuseUnknownTags } from '../../codec.ts';
+import { rejectUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 import { readElements } from '../../in-steps.ts';
 
-export const listGroupsInSteps: ApiInSteps = {
+export const listGroupsInSteps: IncrementalCodec = {
   readRequest: readListGroupsRequest,
   writeResponse: writeListGroupsResponse,
 };
@@ -53,7 +53,7 @@ function* writeListGroupsResponse(w: Writer, m: ListGroupsResponse, v: number): 
   if (v >= 3) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -77,7 +77,7 @@ function writeListedGroup(w: Writer, m: ListedGroup, v: number): void {
   if (v >= 3) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -91,7 +91,7 @@ function* writeListedGroupArray(
   try {
     for (; i < array.length; i++) {
       writeListedGroup(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

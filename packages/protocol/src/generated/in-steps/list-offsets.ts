@@ -14,11 +14,11 @@ import {
 } from '../list-offsets.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { notInVersion, refuseUnknownTags } from '../../codec.ts';
+import { notInVersion, rejectUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const listOffsetsInSteps: ApiInSteps = {
+export const listOffsetsInSteps: IncrementalCodec = {
   readRequest: readListOffsetsRequest,
   writeResponse: writeListOffsetsResponse,
 };
@@ -65,7 +65,7 @@ function* readListOffsetsPartitionArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readListOffsetsPartition(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -100,7 +100,7 @@ function* readListOffsetsTopicArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readListOffsetsTopic(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -121,7 +121,7 @@ function* writeListOffsetsResponse(w: Writer, m: ListOffsetsResponse, v: number)
   if (v >= 6) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -138,7 +138,7 @@ function writeListOffsetsPartitionResponse(w: Writer, m: ListOffsetsPartitionRes
   if (v >= 6) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -152,7 +152,7 @@ function* writeListOffsetsPartitionResponseArray(
   try {
     for (; i < array.length; i++) {
       writeListOffsetsPartitionResponse(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -178,7 +178,7 @@ function* writeListOffsetsTopicResponse(
   if (v >= 6) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -192,7 +192,7 @@ function* writeListOffsetsTopicResponseArray(
   try {
     for (; i < array.length; i++) {
       yield* writeListOffsetsTopicResponse(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

@@ -14,9 +14,9 @@ import {
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const listPartitionReassignmentsInSteps: ApiInSteps = {
+export const listPartitionReassignmentsInSteps: IncrementalCodec = {
   readRequest: readListPartitionReassignmentsRequest,
   writeResponse: writeListPartitionReassignmentsResponse,
 };
@@ -59,7 +59,7 @@ function* readListPartitionReassignmentsTopicsArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readListPartitionReassignmentsTopics(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -110,7 +110,7 @@ function* writeOngoingPartitionReassignmentArray(
   try {
     for (; i < array.length; i++) {
       writeOngoingPartitionReassignment(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -138,7 +138,7 @@ function* writeOngoingTopicReassignmentArray(
   try {
     for (; i < array.length; i++) {
       yield* writeOngoingTopicReassignment(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

@@ -12,10 +12,10 @@ import {
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 import { readElements, writeElements } from '../../in-steps.ts';
 
-export const listTransactionsInSteps: ApiInSteps = {
+export const listTransactionsInSteps: IncrementalCodec = {
   readRequest: readListTransactionsRequest,
   writeResponse: writeListTransactionsResponse,
 };
@@ -65,7 +65,7 @@ function* writeTransactionStateArray(
   try {
     for (; i < array.length; i++) {
       writeTransactionState(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

@@ -14,12 +14,12 @@ import {
 } from '../metadata.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { notInVersion, refuseUnknownTags } from '../../codec.ts';
+import { notInVersion, rejectUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 import { ZERO_UUID } from '../../uuid.ts';
 
-export const metadataInSteps: ApiInSteps = {
+export const metadataInSteps: IncrementalCodec = {
   readRequest: readMetadataRequest,
   writeResponse: writeMetadataResponse,
 };
@@ -79,7 +79,7 @@ function* readMetadataRequestTopicArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readMetadataRequestTopic(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -133,7 +133,7 @@ function* writeMetadataResponse(w: Writer, m: MetadataResponse, v: number): Gene
   if (v >= 9) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -155,7 +155,7 @@ function writeMetadataResponseBroker(w: Writer, m: MetadataResponseBroker, v: nu
   if (v >= 9) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -169,7 +169,7 @@ function* writeMetadataResponseBrokerArray(
   try {
     for (; i < array.length; i++) {
       writeMetadataResponseBroker(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -206,7 +206,7 @@ function writeMetadataResponsePartition(w: Writer, m: MetadataResponsePartition,
   if (v >= 9) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -220,7 +220,7 @@ function* writeMetadataResponsePartitionArray(
   try {
     for (; i < array.length; i++) {
       writeMetadataResponsePartition(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -266,7 +266,7 @@ function* writeMetadataResponseTopic(
   if (v >= 9) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -280,7 +280,7 @@ function* writeMetadataResponseTopicArray(
   try {
     for (; i < array.length; i++) {
       yield* writeMetadataResponseTopic(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

@@ -14,12 +14,12 @@ import {
 } from '../offset-commit.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { refuseUnknownTags } from '../../codec.ts';
+import { rejectUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 import { ZERO_UUID } from '../../uuid.ts';
 
-export const offsetCommitInSteps: ApiInSteps = {
+export const offsetCommitInSteps: IncrementalCodec = {
   readRequest: readOffsetCommitRequest,
   writeResponse: writeOffsetCommitResponse,
 };
@@ -75,7 +75,7 @@ function* readOffsetCommitRequestPartitionArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readOffsetCommitRequestPartition(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -111,7 +111,7 @@ function* readOffsetCommitRequestTopicArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readOffsetCommitRequestTopic(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -136,7 +136,7 @@ function* writeOffsetCommitResponse(
   if (v >= 8) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -146,7 +146,7 @@ function writeOffsetCommitResponsePartition(w: Writer, m: OffsetCommitResponsePa
   if (v >= 8) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -160,7 +160,7 @@ function* writeOffsetCommitResponsePartitionArray(
   try {
     for (; i < array.length; i++) {
       writeOffsetCommitResponsePartition(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -191,7 +191,7 @@ function* writeOffsetCommitResponseTopic(
   if (v >= 8) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -205,7 +205,7 @@ function* writeOffsetCommitResponseTopicArray(
   try {
     for (; i < array.length; i++) {
       yield* writeOffsetCommitResponseTopic(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

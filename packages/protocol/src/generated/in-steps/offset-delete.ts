@@ -15,9 +15,9 @@ import {
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const offsetDeleteInSteps: ApiInSteps = {
+export const offsetDeleteInSteps: IncrementalCodec = {
   readRequest: readOffsetDeleteRequest,
   writeResponse: writeOffsetDeleteResponse,
 };
@@ -45,7 +45,7 @@ function* readOffsetDeleteRequestPartitionArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readOffsetDeleteRequestPartition(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -75,7 +75,7 @@ function* readOffsetDeleteRequestTopicArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readOffsetDeleteRequestTopic(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -109,7 +109,7 @@ function* writeOffsetDeleteResponsePartitionArray(
   try {
     for (; i < array.length; i++) {
       writeOffsetDeleteResponsePartition(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -136,7 +136,7 @@ function* writeOffsetDeleteResponseTopicArray(
   try {
     for (; i < array.length; i++) {
       yield* writeOffsetDeleteResponseTopic(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

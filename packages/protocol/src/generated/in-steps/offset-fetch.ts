@@ -18,12 +18,12 @@ import {
 } from '../offset-fetch.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { notInVersion, refuseUnknownTags } from '../../codec.ts';
+import { notInVersion, rejectUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 import { ZERO_UUID } from '../../uuid.ts';
 
-export const offsetFetchInSteps: ApiInSteps = {
+export const offsetFetchInSteps: IncrementalCodec = {
   readRequest: readOffsetFetchRequest,
   writeResponse: writeOffsetFetchResponse,
 };
@@ -84,7 +84,7 @@ function* readOffsetFetchRequestTopicArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readOffsetFetchRequestTopic(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -122,7 +122,7 @@ function* readOffsetFetchRequestTopicsArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readOffsetFetchRequestTopics(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -166,7 +166,7 @@ function* readOffsetFetchRequestGroupArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readOffsetFetchRequestGroup(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -200,7 +200,7 @@ function* writeOffsetFetchResponse(w: Writer, m: OffsetFetchResponse, v: number)
   if (v >= 6) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -219,7 +219,7 @@ function writeOffsetFetchResponsePartition(w: Writer, m: OffsetFetchResponsePart
   if (v >= 6) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -233,7 +233,7 @@ function* writeOffsetFetchResponsePartitionArray(
   try {
     for (; i < array.length; i++) {
       writeOffsetFetchResponsePartition(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -259,7 +259,7 @@ function* writeOffsetFetchResponseTopic(
   if (v >= 6) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -273,7 +273,7 @@ function* writeOffsetFetchResponseTopicArray(
   try {
     for (; i < array.length; i++) {
       yield* writeOffsetFetchResponseTopic(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -299,7 +299,7 @@ function* writeOffsetFetchResponsePartitionsArray(
   try {
     for (; i < array.length; i++) {
       writeOffsetFetchResponsePartitions(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -332,7 +332,7 @@ function* writeOffsetFetchResponseTopicsArray(
   try {
     for (; i < array.length; i++) {
       yield* writeOffsetFetchResponseTopics(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -361,7 +361,7 @@ function* writeOffsetFetchResponseGroupArray(
   try {
     for (; i < array.length; i++) {
       yield* writeOffsetFetchResponseGroup(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

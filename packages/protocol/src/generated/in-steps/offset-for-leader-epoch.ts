@@ -14,11 +14,11 @@ import {
 } from '../offset-for-leader-epoch.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { refuseUnknownTags } from '../../codec.ts';
+import { rejectUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const offsetForLeaderEpochInSteps: ApiInSteps = {
+export const offsetForLeaderEpochInSteps: IncrementalCodec = {
   readRequest: readOffsetForLeaderEpochRequest,
   writeResponse: writeOffsetForLeaderEpochResponse,
 };
@@ -66,7 +66,7 @@ function* readOffsetForLeaderPartitionArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readOffsetForLeaderPartition(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -101,7 +101,7 @@ function* readOffsetForLeaderTopicArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readOffsetForLeaderTopic(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -124,7 +124,7 @@ function* writeOffsetForLeaderEpochResponse(
   if (v >= 4) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -136,7 +136,7 @@ function writeEpochEndOffset(w: Writer, m: EpochEndOffset, v: number): void {
   if (v >= 4) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -150,7 +150,7 @@ function* writeEpochEndOffsetArray(
   try {
     for (; i < array.length; i++) {
       writeEpochEndOffset(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -176,7 +176,7 @@ function* writeOffsetForLeaderTopicResult(
   if (v >= 4) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -190,7 +190,7 @@ function* writeOffsetForLeaderTopicResultArray(
   try {
     for (; i < array.length; i++) {
       yield* writeOffsetForLeaderTopicResult(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

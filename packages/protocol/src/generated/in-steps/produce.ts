@@ -17,12 +17,12 @@ import {
 } from '../produce.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { countUnknownTags, notInVersion, refuseUnknownTags } from '../../codec.ts';
+import { countUnknownTags, notInVersion, rejectUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 import { ZERO_UUID } from '../../uuid.ts';
 
-export const produceInSteps: ApiInSteps = {
+export const produceInSteps: IncrementalCodec = {
   readRequest: readProduceRequest,
   writeResponse: writeProduceResponse,
 };
@@ -69,7 +69,7 @@ function* readPartitionProduceDataArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readPartitionProduceData(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -105,7 +105,7 @@ function* readTopicProduceDataArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readTopicProduceData(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -137,7 +137,7 @@ function* writeProduceResponse(w: Writer, m: ProduceResponse, v: number): Genera
     }
     if (unknown !== undefined) w.unknownTagsBetween(unknown, 0, Infinity);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -151,7 +151,7 @@ function writeBatchIndexAndErrorMessage(w: Writer, m: BatchIndexAndErrorMessage,
   if (v >= 9) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -165,7 +165,7 @@ function* writeBatchIndexAndErrorMessageArray(
   try {
     for (; i < array.length; i++) {
       writeBatchIndexAndErrorMessage(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -236,7 +236,7 @@ function* writePartitionProduceResponse(
     }
     if (unknown !== undefined) w.unknownTagsBetween(unknown, 0, Infinity);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -250,7 +250,7 @@ function* writePartitionProduceResponseArray(
   try {
     for (; i < array.length; i++) {
       yield* writePartitionProduceResponse(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -281,7 +281,7 @@ function* writeTopicProduceResponse(
   if (v >= 9) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -295,7 +295,7 @@ function* writeTopicProduceResponseArray(
   try {
     for (; i < array.length; i++) {
       yield* writeTopicProduceResponse(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -320,7 +320,7 @@ function* writeNodeEndpointArray(
   try {
     for (; i < array.length; i++) {
       writeNodeEndpoint(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

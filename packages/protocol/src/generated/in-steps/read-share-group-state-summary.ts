@@ -15,9 +15,9 @@ import {
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const readShareGroupStateSummaryInSteps: ApiInSteps = {
+export const readShareGroupStateSummaryInSteps: IncrementalCodec = {
   readRequest: readReadShareGroupStateSummaryRequest,
   writeResponse: writeReadShareGroupStateSummaryResponse,
 };
@@ -55,7 +55,7 @@ function* readPartitionDataArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readPartitionData(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -83,7 +83,7 @@ function* readReadStateSummaryDataArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readReadStateSummaryData(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -124,7 +124,7 @@ function* writePartitionResultArray(
   try {
     for (; i < array.length; i++) {
       writePartitionResult(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -152,7 +152,7 @@ function* writeReadStateSummaryResultArray(
   try {
     for (; i < array.length; i++) {
       yield* writeReadStateSummaryResult(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

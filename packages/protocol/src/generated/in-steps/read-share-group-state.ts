@@ -16,9 +16,9 @@ import {
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const readShareGroupStateInSteps: ApiInSteps = {
+export const readShareGroupStateInSteps: IncrementalCodec = {
   readRequest: readReadShareGroupStateRequest,
   writeResponse: writeReadShareGroupStateResponse,
 };
@@ -56,7 +56,7 @@ function* readPartitionDataArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readPartitionData(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -84,7 +84,7 @@ function* readReadStateDataArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readReadStateData(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -120,7 +120,7 @@ function* writeStateBatchArray(
   try {
     for (; i < array.length; i++) {
       writeStateBatch(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -148,7 +148,7 @@ function* writePartitionResultArray(
   try {
     for (; i < array.length; i++) {
       yield* writePartitionResult(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -172,7 +172,7 @@ function* writeReadStateResultArray(
   try {
     for (; i < array.length; i++) {
       yield* writeReadStateResult(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

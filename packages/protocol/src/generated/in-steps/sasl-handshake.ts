@@ -6,10 +6,10 @@
 
 import { type SaslHandshakeResponse } from '../sasl-handshake.ts';
 import type { Writer } from '../../writer.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 import { writeElements } from '../../in-steps.ts';
 
-export const saslHandshakeInSteps: ApiInSteps = {
+export const saslHandshakeInSteps: IncrementalCodec = {
   readRequest: undefined,
   writeResponse: writeSaslHandshakeResponse,
 };

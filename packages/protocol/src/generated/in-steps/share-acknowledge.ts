@@ -18,9 +18,9 @@ import {
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const shareAcknowledgeInSteps: ApiInSteps = {
+export const shareAcknowledgeInSteps: IncrementalCodec = {
   readRequest: readShareAcknowledgeRequest,
   writeResponse: writeShareAcknowledgeResponse,
 };
@@ -59,7 +59,7 @@ function* readAcknowledgementBatchArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readAcknowledgementBatch(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -92,7 +92,7 @@ function* readAcknowledgePartitionArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readAcknowledgePartition(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -125,7 +125,7 @@ function* readAcknowledgeTopicArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readAcknowledgeTopic(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -183,7 +183,7 @@ function* writePartitionDataArray(
   try {
     for (; i < array.length; i++) {
       writePartitionData(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -211,7 +211,7 @@ function* writeShareAcknowledgeTopicResponseArray(
   try {
     for (; i < array.length; i++) {
       yield* writeShareAcknowledgeTopicResponse(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -236,7 +236,7 @@ function* writeNodeEndpointArray(
   try {
     for (; i < array.length; i++) {
       writeNodeEndpoint(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

@@ -20,9 +20,9 @@ import {
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const shareFetchInSteps: ApiInSteps = {
+export const shareFetchInSteps: IncrementalCodec = {
   readRequest: readShareFetchRequest,
   writeResponse: writeShareFetchResponse,
 };
@@ -73,7 +73,7 @@ function* readAcknowledgementBatchArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readAcknowledgementBatch(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -106,7 +106,7 @@ function* readFetchPartitionArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readFetchPartition(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -134,7 +134,7 @@ function* readFetchTopicArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readFetchTopic(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -162,7 +162,7 @@ function* readForgottenTopicArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readForgottenTopic(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -213,7 +213,7 @@ function* writeAcquiredRecordsArray(
   try {
     for (; i < array.length; i++) {
       writeAcquiredRecords(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -243,7 +243,7 @@ function* writePartitionDataArray(
   try {
     for (; i < array.length; i++) {
       yield* writePartitionData(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -271,7 +271,7 @@ function* writeShareFetchableTopicResponseArray(
   try {
     for (; i < array.length; i++) {
       yield* writeShareFetchableTopicResponse(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -296,7 +296,7 @@ function* writeNodeEndpointArray(
   try {
     for (; i < array.length; i++) {
       writeNodeEndpoint(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

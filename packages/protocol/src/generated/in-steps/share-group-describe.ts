@@ -15,10 +15,10 @@ import {
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 import { readElements, writeElements } from '../../in-steps.ts';
 
-export const shareGroupDescribeInSteps: ApiInSteps = {
+export const shareGroupDescribeInSteps: IncrementalCodec = {
   readRequest: readShareGroupDescribeRequest,
   writeResponse: writeShareGroupDescribeResponse,
 };
@@ -71,7 +71,7 @@ function* writeMemberArray(
   try {
     for (; i < array.length; i++) {
       yield* writeMember(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -102,7 +102,7 @@ function* writeDescribedGroupArray(
   try {
     for (; i < array.length; i++) {
       yield* writeDescribedGroup(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -127,7 +127,7 @@ function* writeTopicPartitionsArray(
   try {
     for (; i < array.length; i++) {
       writeTopicPartitions(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

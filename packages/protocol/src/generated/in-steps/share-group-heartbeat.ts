@@ -13,10 +13,10 @@ import {
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 import { readElementsOrNull } from '../../in-steps.ts';
 
-export const shareGroupHeartbeatInSteps: ApiInSteps = {
+export const shareGroupHeartbeatInSteps: IncrementalCodec = {
   readRequest: readShareGroupHeartbeatRequest,
   writeResponse: writeShareGroupHeartbeatResponse,
 };
@@ -96,7 +96,7 @@ function* writeTopicPartitionsArray(
   try {
     for (; i < array.length; i++) {
       writeTopicPartitions(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

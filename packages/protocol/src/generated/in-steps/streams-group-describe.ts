@@ -26,10 +26,10 @@ import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
 import { notInVersion } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 import { readElements, writeElements } from '../../in-steps.ts';
 
-export const streamsGroupDescribeInSteps: ApiInSteps = {
+export const streamsGroupDescribeInSteps: IncrementalCodec = {
   readRequest: readStreamsGroupDescribeRequest,
   writeResponse: writeStreamsGroupDescribeResponse,
 };
@@ -84,7 +84,7 @@ function* writeSubtopologyArray(
   try {
     for (; i < array.length; i++) {
       yield* writeSubtopology(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -143,7 +143,7 @@ function* writeMemberArray(
   try {
     for (; i < array.length; i++) {
       yield* writeMember(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -197,7 +197,7 @@ function* writeDescribedGroupArray(
   try {
     for (; i < array.length; i++) {
       yield* writeDescribedGroup(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -235,7 +235,7 @@ function* writeTaskOffsetArray(
   try {
     for (; i < array.length; i++) {
       writeTaskOffset(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -282,7 +282,7 @@ function* writeTaskIdsArray(
   try {
     for (; i < array.length; i++) {
       writeTaskIds(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -305,7 +305,7 @@ function* writeKeyValueArray(
   try {
     for (; i < array.length; i++) {
       writeKeyValue(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -331,7 +331,7 @@ function* writeTopicInfoArray(
   try {
     for (; i < array.length; i++) {
       yield* writeTopicInfo(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -359,7 +359,7 @@ function* writeTopologyDescriptionSubtopologyArray(
   try {
     for (; i < array.length; i++) {
       yield* writeTopologyDescriptionSubtopology(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -386,7 +386,7 @@ function* writeTopologyDescriptionGlobalStoreArray(
   try {
     for (; i < array.length; i++) {
       yield* writeTopologyDescriptionGlobalStore(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -441,7 +441,7 @@ function* writeTopologyDescriptionNodeArray(
   try {
     for (; i < array.length; i++) {
       yield* writeTopologyDescriptionNode(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

@@ -25,10 +25,10 @@ import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
 import { notInVersion } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 import { readElements } from '../../in-steps.ts';
 
-export const streamsGroupHeartbeatInSteps: ApiInSteps = {
+export const streamsGroupHeartbeatInSteps: IncrementalCodec = {
   readRequest: readStreamsGroupHeartbeatRequest,
   writeResponse: writeStreamsGroupHeartbeatResponse,
 };
@@ -117,7 +117,7 @@ function* readCopartitionGroupArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readCopartitionGroup(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -171,7 +171,7 @@ function* readSubtopologyArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readSubtopology(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -222,7 +222,7 @@ function* readKeyValueArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readKeyValue(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -261,7 +261,7 @@ function* readTopicInfoArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readTopicInfo(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -315,7 +315,7 @@ function* readTaskOffsetArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readTaskOffset(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -352,7 +352,7 @@ function* readStreamsGroupHeartbeatRequestTaskIdsArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readStreamsGroupHeartbeatRequestTaskIds(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -435,7 +435,7 @@ function* writeEndpointToPartitionsArray(
   try {
     for (; i < array.length; i++) {
       yield* writeEndpointToPartitions(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -458,7 +458,7 @@ function* writeStatusArray(
   try {
     for (; i < array.length; i++) {
       writeStatus(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -482,7 +482,7 @@ function* writeTopicPartitionArray(
   try {
     for (; i < array.length; i++) {
       writeTopicPartition(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -510,7 +510,7 @@ function* writeStreamsGroupHeartbeatResponseTaskIdsArray(
   try {
     for (; i < array.length; i++) {
       writeStreamsGroupHeartbeatResponseTaskIds(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

@@ -13,10 +13,10 @@ import {
 } from '../streams-group-topology-description-update.ts';
 import type { Reader } from '../../reader.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 import { readElements } from '../../in-steps.ts';
 
-export const streamsGroupTopologyDescriptionUpdateInSteps: ApiInSteps = {
+export const streamsGroupTopologyDescriptionUpdateInSteps: IncrementalCodec = {
   readRequest: readStreamsGroupTopologyDescriptionUpdateRequest,
   writeResponse: undefined,
 };
@@ -59,7 +59,7 @@ function* readTopologyDescriptionSubtopologyArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readTopologyDescriptionSubtopology(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -90,7 +90,7 @@ function* readTopologyDescriptionGlobalStoreArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readTopologyDescriptionGlobalStore(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -158,7 +158,7 @@ function* readTopologyDescriptionNodeArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readTopologyDescriptionNode(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);

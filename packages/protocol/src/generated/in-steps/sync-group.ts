@@ -7,9 +7,9 @@
 import { type SyncGroupRequest, type SyncGroupRequestAssignment } from '../sync-group.ts';
 import type { Reader } from '../../reader.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const syncGroupInSteps: ApiInSteps = { readRequest: readSyncGroupRequest, writeResponse: undefined };
+export const syncGroupInSteps: IncrementalCodec = { readRequest: readSyncGroupRequest, writeResponse: undefined };
 
 function* readSyncGroupRequest(r: Reader, v: number): Generator<undefined, SyncGroupRequest> {
   const m: SyncGroupRequest = {
@@ -60,7 +60,7 @@ function* readSyncGroupRequestAssignmentArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readSyncGroupRequestAssignment(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);

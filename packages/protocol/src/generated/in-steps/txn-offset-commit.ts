@@ -14,12 +14,12 @@ import {
 } from '../txn-offset-commit.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { refuseUnknownTags } from '../../codec.ts';
+import { rejectUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 import { ZERO_UUID } from '../../uuid.ts';
 
-export const txnOffsetCommitInSteps: ApiInSteps = {
+export const txnOffsetCommitInSteps: IncrementalCodec = {
   readRequest: readTxnOffsetCommitRequest,
   writeResponse: writeTxnOffsetCommitResponse,
 };
@@ -72,7 +72,7 @@ function* readTxnOffsetCommitRequestPartitionArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readTxnOffsetCommitRequestPartition(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -111,7 +111,7 @@ function* readTxnOffsetCommitRequestTopicArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readTxnOffsetCommitRequestTopic(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -134,7 +134,7 @@ function* writeTxnOffsetCommitResponse(
   if (v >= 3) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -148,7 +148,7 @@ function writeTxnOffsetCommitResponsePartition(
   if (v >= 3) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -162,7 +162,7 @@ function* writeTxnOffsetCommitResponsePartitionArray(
   try {
     for (; i < array.length; i++) {
       writeTxnOffsetCommitResponsePartition(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -193,7 +193,7 @@ function* writeTxnOffsetCommitResponseTopic(
   if (v >= 3) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -207,7 +207,7 @@ function* writeTxnOffsetCommitResponseTopicArray(
   try {
     for (; i < array.length; i++) {
       yield* writeTxnOffsetCommitResponseTopic(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

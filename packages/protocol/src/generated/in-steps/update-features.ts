@@ -13,9 +13,9 @@ import {
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const updateFeaturesInSteps: ApiInSteps = {
+export const updateFeaturesInSteps: IncrementalCodec = {
   readRequest: readUpdateFeaturesRequest,
   writeResponse: writeUpdateFeaturesResponse,
 };
@@ -58,7 +58,7 @@ function* readFeatureUpdateKeyArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readFeatureUpdateKey(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -98,7 +98,7 @@ function* writeUpdatableFeatureResultArray(
   try {
     for (; i < array.length; i++) {
       writeUpdatableFeatureResult(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

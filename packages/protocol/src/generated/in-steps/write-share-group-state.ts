@@ -16,9 +16,9 @@ import {
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const writeShareGroupStateInSteps: ApiInSteps = {
+export const writeShareGroupStateInSteps: IncrementalCodec = {
   readRequest: readWriteShareGroupStateRequest,
   writeResponse: writeWriteShareGroupStateResponse,
 };
@@ -58,7 +58,7 @@ function* readStateBatchArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readStateBatch(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -90,7 +90,7 @@ function* readPartitionDataArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readPartitionData(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -118,7 +118,7 @@ function* readWriteStateDataArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readWriteStateData(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -153,7 +153,7 @@ function* writePartitionResultArray(
   try {
     for (; i < array.length; i++) {
       writePartitionResult(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -177,7 +177,7 @@ function* writeWriteStateResultArray(
   try {
     for (; i < array.length; i++) {
       yield* writeWriteStateResult(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

@@ -16,9 +16,9 @@ import {
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
 import { within } from '../../protocol-error.ts';
-import type { ApiInSteps } from '../../in-steps.ts';
+import type { IncrementalCodec } from '../../in-steps.ts';
 
-export const writeTxnMarkersInSteps: ApiInSteps = {
+export const writeTxnMarkersInSteps: IncrementalCodec = {
   readRequest: readWriteTxnMarkersRequest,
   writeResponse: writeWriteTxnMarkersResponse,
 };
@@ -52,7 +52,7 @@ function* readWritableTxnMarkerTopicArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(readWritableTxnMarkerTopic(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -84,7 +84,7 @@ function* readWritableTxnMarkerArray(
   try {
     for (let i = 0; i < n; i++) {
       array.push(yield* readWritableTxnMarker(r, v));
-      if (r.longStep()) yield;
+      if (r.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, array.length);
@@ -122,7 +122,7 @@ function* writeWritableTxnMarkerPartitionResultArray(
   try {
     for (; i < array.length; i++) {
       writeWritableTxnMarkerPartitionResult(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -150,7 +150,7 @@ function* writeWritableTxnMarkerTopicResultArray(
   try {
     for (; i < array.length; i++) {
       yield* writeWritableTxnMarkerTopicResult(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);
@@ -178,7 +178,7 @@ function* writeWritableTxnMarkerResultArray(
   try {
     for (; i < array.length; i++) {
       yield* writeWritableTxnMarkerResult(w, array[i]!, v);
-      if (w.longStep()) yield;
+      if (w.shouldYield()) yield;
     }
   } catch (error) {
     throw within(error, field, i);

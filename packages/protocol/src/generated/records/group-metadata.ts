@@ -7,7 +7,7 @@
 import type { Codec } from '../../codec.ts';
 import type { Reader, UnknownTaggedField } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { EMPTY_BYTES, defineCodec, refuseUnknownTags } from '../../codec.ts';
+import { EMPTY_BYTES, defineCodec, rejectUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
 
 /** GroupMetadataKey, version 0. */
@@ -161,7 +161,7 @@ function writeGroupMetadataValue(w: Writer, m: GroupMetadataValue, v: number): v
   if (v >= 4) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -238,7 +238,7 @@ function writeMemberMetadata(w: Writer, m: MemberMetadata, v: number): void {
   if (v >= 4) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 

@@ -7,7 +7,7 @@
 import type { Codec } from '../../codec.ts';
 import type { Reader, UnknownTaggedField } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { countUnknownTags, defineCodec, refuseUnknownTags } from '../../codec.ts';
+import { countUnknownTags, defineCodec, rejectUnknownTags } from '../../codec.ts';
 import { ZERO_UUID, isZeroUuid } from '../../uuid.ts';
 
 /** OffsetCommitKey, version 0. */
@@ -144,7 +144,7 @@ function writeOffsetCommitValue(w: Writer, m: OffsetCommitValue, v: number): voi
     }
     if (unknown !== undefined) w.unknownTagsBetween(unknown, 0, Infinity);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 

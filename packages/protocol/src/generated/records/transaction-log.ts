@@ -7,7 +7,7 @@
 import type { Codec } from '../../codec.ts';
 import type { Reader, UnknownTaggedField } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { countUnknownTags, defineCodec, notInVersion, refuseUnknownTags } from '../../codec.ts';
+import { countUnknownTags, defineCodec, notInVersion, rejectUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
 
 /** TransactionLogKey, version 0. */
@@ -216,7 +216,7 @@ function writeTransactionLogValue(w: Writer, m: TransactionLogValue, v: number):
     }
     if (unknown !== undefined) w.unknownTagsBetween(unknown, 3, Infinity);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 
@@ -269,7 +269,7 @@ function writePartitionsSchema(w: Writer, m: PartitionsSchema, v: number): void 
   if (v >= 1) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
-    refuseUnknownTags(m.unknownTaggedFields);
+    rejectUnknownTags(m.unknownTaggedFields);
   }
 }
 

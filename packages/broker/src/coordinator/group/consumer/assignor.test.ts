@@ -3,14 +3,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { ASSIGNORS, type Subscriber } from './assignor.ts';
+import { ASSIGNORS, type MemberSubscription } from './assignor.ts';
 import { countPartitions, eachPartition, type TargetPartitions } from './member-partitions.ts';
 
 const TOPICS = ['t0', 't1', 't2', 't3'];
-const partitionsOf = (counts: readonly number[]) => (topicId: string) => counts[TOPICS.indexOf(topicId)] ?? 0;
+const partitionCounter = (counts: readonly number[]) => (topicId: string) => counts[TOPICS.indexOf(topicId)] ?? 0;
 
 const subscriber = (memberId: string, topics: readonly string[], current: TargetPartitions = new Map()) =>
-  ({ memberId, groupInstanceId: null, topicIds: new Set(topics), current }) satisfies Subscriber;
+  ({ memberId, groupInstanceId: null, topicIds: new Set(topics), current }) satisfies MemberSubscription;
 
 const groups = fc.record({
   counts: fc.array(fc.integer({ min: 0, max: 9 }), { minLength: 4, maxLength: 4 }),
@@ -29,21 +29,21 @@ for (const [name, assign] of Object.entries(ASSIGNORS)) {
           const members = [...new Map(round)].map(([id, topics]) =>
             subscriber(`m${id}`, topics, targets.get(`m${id}`)),
           );
-          targets = assign(members, partitionsOf(counts));
-          const read = members.flatMap(({ memberId, topicIds }) =>
+          targets = assign(members, partitionCounter(counts));
+          const assigned = members.flatMap(({ memberId, topicIds }) =>
             [...eachPartition(targets.get(memberId) ?? new Map())].map(([topicId, partition]) => {
               assert(topicIds.has(topicId));
               return `${topicId}-${partition}`;
             }),
           );
-          const wanted = new Set(members.flatMap(({ topicIds }) => [...topicIds]));
-          const all = [...wanted].flatMap((topicId) =>
+          const subscribed = new Set(members.flatMap(({ topicIds }) => [...topicIds]));
+          const all = [...subscribed].flatMap((topicId) =>
             Array.from(
-              { length: partitionsOf(counts)(topicId) },
+              { length: partitionCounter(counts)(topicId) },
               (_, partition) => `${topicId}-${partition}`,
             ),
           );
-          assert.deepEqual(read.toSorted(), all.toSorted());
+          assert.deepEqual(assigned.toSorted(), all.toSorted());
         }
       }),
     );
@@ -59,11 +59,11 @@ test('uniform: with equal subscriptions, sizes differ by at most one and partiti
         const ids = Array.from({ length: size }, (_, at) => `m${at}`);
         const before = ASSIGNORS.uniform(
           ids.map((id) => subscriber(id, TOPICS)),
-          partitionsOf(counts),
+          partitionCounter(counts),
         );
         const after = ASSIGNORS.uniform(
           [...ids, 'm9'].map((id) => subscriber(id, TOPICS, before.get(id))),
-          partitionsOf(counts),
+          partitionCounter(counts),
         );
         const sizes = [...after.values()].map(countPartitions);
         assert(Math.max(...sizes) - Math.min(...sizes) <= 1, sizes.join(' '));
@@ -78,12 +78,12 @@ test('uniform: with equal subscriptions, sizes differ by at most one and partiti
 test('uniform: members above their quota keep their lowest partitions', () => {
   const joined = ['a', 'b', 'c'].map((_, last, ids) => ids.slice(0, last + 1));
   let targets: ReadonlyMap<string, TargetPartitions> = new Map();
-  const told = joined.map((ids) => {
+  const assignments = joined.map((ids) => {
     const members = ids.map((id) => subscriber(id, ['t0'], targets.get(id)));
-    targets = ASSIGNORS.uniform(members, partitionsOf([6, 0, 0, 0]));
+    targets = ASSIGNORS.uniform(members, partitionCounter([6, 0, 0, 0]));
     return ids.map((id) => [...(targets.get(id)?.get('t0') ?? [])].join(' '));
   });
-  assert.deepEqual(told, [['0 1 2 3 4 5'], ['0 1 2', '3 4 5'], ['0 1', '3 4', '2 5']]);
+  assert.deepEqual(assignments, [['0 1 2 3 4 5'], ['0 1 2', '3 4 5'], ['0 1', '3 4', '2 5']]);
 });
 
 test('range: orders static members first and gives the remainder to the first members', () => {
@@ -92,7 +92,7 @@ test('range: orders static members first and gives the remainder to the first me
     subscriber('a', ['t0', 't1']),
     { ...subscriber('z', ['t0']), groupInstanceId: 'i' },
   ];
-  const targets = ASSIGNORS.range(members, partitionsOf([8, 2, 0, 0]));
+  const targets = ASSIGNORS.range(members, partitionCounter([8, 2, 0, 0]));
   assert.deepEqual(
     targets,
     new Map([

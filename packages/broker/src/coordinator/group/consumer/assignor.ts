@@ -7,7 +7,7 @@ import type { TargetPartitions } from './member-partitions.ts';
 import { assignUniformly } from './uniform-assignor.ts';
 
 /** The assignor's view of a member. */
-export interface Subscriber {
+export interface MemberSubscription {
   readonly memberId: string;
   readonly groupInstanceId: string | null;
   /** IDs of the subscribed topics that exist. */
@@ -18,8 +18,8 @@ export interface Subscriber {
 
 /** Returns the target assignment by member ID. Every partition of every subscribed topic is assigned. */
 export type Assignor = (
-  members: readonly Subscriber[],
-  partitionsOf: (topicId: string) => number,
+  members: readonly MemberSubscription[],
+  partitionCount: (topicId: string) => number,
 ) => ReadonlyMap<string, TargetPartitions>;
 
 export type AssignorName = 'uniform' | 'range';

@@ -10,45 +10,45 @@
 //
 // A member that does not join or sync in time is removed, as on session expiry.
 import { CONSUMER_PROTOCOL_TYPE } from '../consumer-subscription.ts';
-import type { JoinAnswer, SyncAnswer } from '../group-answer.ts';
+import type { JoinGroupResult, SyncGroupResult } from '../group-answer.ts';
 import type { JoinRequest } from '../join-group.ts';
 import { newUuid } from '../member-id.ts';
 import type { SyncRequest } from '../sync-group.ts';
 import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
-import { isRefusal, type Refusal } from './consumer-answer.ts';
-import { holderOf, moveToTarget, replaceMember, subscribe } from './consumer-heartbeat.ts';
+import { isGroupError, type GroupError } from './consumer-answer.ts';
+import { validateStaticMember, reconcileMember, replaceMember, updateSubscription } from './consumer-heartbeat.ts';
 import { newConsumerMember, type ConsumerMember } from './consumer-member.ts';
-import type { ConsumerTransition } from './consumer-transition.ts';
+import type { ConsumerGroupTransition } from './consumer-transition.ts';
 import { byTopicId, readSubscription, writeAssignment } from './embedded-protocol.ts';
 import { hasPartition, eachPartition } from './member-partitions.ts';
-import { updateTarget } from './target-assignment.ts';
+import { maybeUpdateTargetAssignment } from './target-assignment.ts';
 
 /** From this version on, a new dynamic member must retry with the member ID that it is given. */
 const MEMBER_ID_REQUIRED_VERSION = 4;
 
 /** @param topicsChanged whether topic metadata may have changed since the group last checked it */
 export function classicJoin(
-  transition: ConsumerTransition,
+  transition: ConsumerGroupTransition,
   request: JoinRequest,
   topicsChanged: boolean,
-): JoinAnswer {
-  const { settings, context } = transition;
+): JoinGroupResult {
+  const { config, context } = transition;
   const isUnknown = request.memberId === '';
   const memberId = isUnknown ? newUuid(context.random) : request.memberId;
-  const failed = (error: ErrorName): JoinAnswer => ({ error, memberId: '' });
-  if (settings.consumer.migrationPolicy === 'disabled') return failed('INCONSISTENT_GROUP_PROTOCOL');
-  if (transition.size >= settings.consumer.maxSize && transition.member(memberId) === undefined)
+  const failed = (error: ErrorName): JoinGroupResult => ({ error, memberId: '' });
+  if (config.consumer.migrationPolicy === 'disabled') return failed('INCONSISTENT_GROUP_PROTOCOL');
+  if (transition.size >= config.consumer.maxSize && transition.member(memberId) === undefined)
     return failed('GROUP_MAX_SIZE_REACHED');
   const [protocol] = request.protocols;
   const subscription = protocol === undefined ? undefined : readSubscription(protocol.metadata);
-  if (protocol === undefined || !supports(transition, request)) return failed('INCONSISTENT_GROUP_PROTOCOL');
+  if (protocol === undefined || !supportsClassicProtocols(transition, request)) return failed('INCONSISTENT_GROUP_PROTOCOL');
   const isStatic = request.groupInstanceId !== null;
   if (isUnknown && !isStatic && request.apiVersion >= MEMBER_ID_REQUIRED_VERSION)
     return { error: 'MEMBER_ID_REQUIRED', memberId };
   // As in Kafka, the subscription is validated only once the member has an id.
   if (subscription === undefined) return failed('INCONSISTENT_GROUP_PROTOCOL');
   const member = joiningMember(transition, request.groupInstanceId, memberId, isUnknown);
-  if (isRefusal(member)) return failed(member.error);
+  if (isGroupError(member)) return failed(member.error);
   const updated: ConsumerMember = {
     ...member,
     groupInstanceId: request.groupInstanceId ?? member.groupInstanceId,
@@ -60,23 +60,23 @@ export function classicJoin(
     clientHost: request.clientHost,
     classic: { sessionTimeoutMs: request.sessionTimeoutMs, protocols: request.protocols },
   };
-  const changed = subscribe(transition, member, updated, new Map(), topicsChanged);
-  updateTarget(transition);
-  const reads = byTopicId(transition.topics, subscription.ownedPartitions);
-  const moved = moveToTarget(transition, updated, changed, reads);
+  const changed = updateSubscription(transition, member, updated, new Map(), topicsChanged);
+  maybeUpdateTargetAssignment(transition);
+  const owned = byTopicId(transition.topics, subscription.ownedPartitions);
+  const reconciled = reconcileMember(transition, updated, changed, owned);
   transition.startTimer({ memberId, kind: 'join', timeoutMs: undefined });
   transition.startTimer({ memberId, kind: 'session', timeoutMs: request.sessionTimeoutMs });
   transition.startTimer({ memberId, kind: 'sync', timeoutMs: request.rebalanceTimeoutMs });
   return {
     memberId,
-    generationId: moved.memberEpoch,
+    generationId: reconciled.memberEpoch,
     protocolType: CONSUMER_PROTOCOL_TYPE,
     protocolName: protocol.name,
   };
 }
 
 /** Whether the joining member has a protocol in common with all other classic members. */
-function supports(transition: ConsumerTransition, { protocolType, protocols }: JoinRequest): boolean {
+function supportsClassicProtocols(transition: ConsumerGroupTransition, { protocolType, protocols }: JoinRequest): boolean {
   if (protocolType !== CONSUMER_PROTOCOL_TYPE) return false;
   const others = [...transition.members()].flatMap(({ classic }) => (classic === undefined ? [] : [classic]));
   return protocols.some(({ name }) =>
@@ -85,39 +85,39 @@ function supports(transition: ConsumerTransition, { protocolType, protocols }: J
 }
 
 function joiningMember(
-  transition: ConsumerTransition,
+  transition: ConsumerGroupTransition,
   groupInstanceId: string | null,
   memberId: string,
   isUnknown: boolean,
-): ConsumerMember | Refusal {
-  const holder = groupInstanceId === null ? undefined : transition.ofInstance(groupInstanceId);
-  if (groupInstanceId !== null && !isUnknown) return holderOf(holder, groupInstanceId, memberId);
+): ConsumerMember | GroupError {
+  const holder = groupInstanceId === null ? undefined : transition.getByInstanceId(groupInstanceId);
+  if (groupInstanceId !== null && !isUnknown) return validateStaticMember(holder, groupInstanceId, memberId);
   return holder === undefined
     ? (transition.member(memberId) ?? newConsumerMember(memberId))
     : replaceMember(transition, holder, memberId);
 }
 
-interface Claim {
+interface ClassicMemberRef {
   readonly memberId: string;
   readonly groupInstanceId: string | null;
   readonly generationId: number;
 }
 
 /** Returns the member if it uses the classic protocol and the generation matches, else an error. */
-function claimed(transition: ConsumerTransition, claim: Claim): ConsumerMember | ErrorName {
-  const { memberId, groupInstanceId, generationId } = claim;
+function validateClassicMember(transition: ConsumerGroupTransition, ref: ClassicMemberRef): ConsumerMember | ErrorName {
+  const { memberId, groupInstanceId, generationId } = ref;
   const member =
     groupInstanceId === null
       ? transition.member(memberId)
-      : holderOf(transition.ofInstance(groupInstanceId), groupInstanceId, memberId);
+      : validateStaticMember(transition.getByInstanceId(groupInstanceId), groupInstanceId, memberId);
   if (member === undefined) return 'UNKNOWN_MEMBER_ID';
-  if (isRefusal(member)) return member.error;
+  if (isGroupError(member)) return member.error;
   if (member.classic === undefined) return 'UNKNOWN_MEMBER_ID';
   return member.memberEpoch === generationId ? member : 'ILLEGAL_GENERATION';
 }
 
-export function classicSync(transition: ConsumerTransition, request: SyncRequest): SyncAnswer {
-  const member = claimed(transition, request);
+export function classicSync(transition: ConsumerGroupTransition, request: SyncRequest): SyncGroupResult {
+  const member = validateClassicMember(transition, request);
   if (typeof member === 'string') return { error: member };
   const { memberId, classic, memberEpoch, state } = member;
   const { protocolType, protocolName } = request;
@@ -127,7 +127,7 @@ export function classicSync(transition: ConsumerTransition, request: SyncRequest
     return { error: 'INCONSISTENT_GROUP_PROTOCOL' };
   // An UNREVOKED member must receive its assignment and revoke partitions before it rejoins.
   if (transition.epochs.assignmentEpoch > memberEpoch && state !== 'UNREVOKED') {
-    askToJoin(transition, member);
+    scheduleJoinTimeout(transition, member);
     return { error: 'REBALANCE_IN_PROGRESS' };
   }
   transition.startTimer({ memberId, kind: 'sync', timeoutMs: undefined });
@@ -140,26 +140,26 @@ export function classicSync(transition: ConsumerTransition, request: SyncRequest
   };
 }
 
-export function classicHeartbeat(transition: ConsumerTransition, request: Claim): ErrorName {
-  const member = claimed(transition, request);
+export function classicHeartbeat(transition: ConsumerGroupTransition, request: ClassicMemberRef): ErrorName {
+  const member = validateClassicMember(transition, request);
   if (typeof member === 'string') return member;
   const { memberId, classic } = member;
   transition.startTimer({ memberId, kind: 'session', timeoutMs: classic?.sessionTimeoutMs });
-  if (!hasNextStep(transition, member)) return 'NONE';
-  askToJoin(transition, member);
+  if (!needsRejoin(transition, member)) return 'NONE';
+  scheduleJoinTimeout(transition, member);
   return 'REBALANCE_IN_PROGRESS';
 }
 
-function hasNextStep(transition: ConsumerTransition, member: ConsumerMember): boolean {
+function needsRejoin(transition: ConsumerGroupTransition, member: ConsumerMember): boolean {
   if (member.memberEpoch < transition.epochs.assignmentEpoch || member.state === 'UNREVOKED') return true;
   if (member.state === 'STABLE') return false;
   // The member can proceed once all of its target partitions have been released.
   return [...eachPartition(transition.target(member.memberId))].every(
     ([topicId, partition]) =>
       hasPartition(member.assigned, topicId, partition) ||
-      transition.ownerOf(topicId, partition) === undefined,
+      transition.findOwner(topicId, partition) === undefined,
   );
 }
 
-const askToJoin = (transition: ConsumerTransition, { memberId, rebalanceTimeoutMs }: ConsumerMember): void =>
+const scheduleJoinTimeout = (transition: ConsumerGroupTransition, { memberId, rebalanceTimeoutMs }: ConsumerMember): void =>
   transition.startTimer({ memberId, kind: 'join', timeoutMs: rebalanceTimeoutMs, unlessRunning: true });

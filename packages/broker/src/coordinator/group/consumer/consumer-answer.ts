@@ -3,13 +3,13 @@
 import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
 import type { OwnedPartitions } from './member-partitions.ts';
 
-export interface Refusal {
+export interface GroupError {
   readonly error: ErrorName;
   readonly message: string;
 }
 
-export type HeartbeatAnswer =
-  | Refusal
+export type HeartbeatResult =
+  | GroupError
   | {
       readonly memberId: string;
       readonly memberEpoch: number;
@@ -18,6 +18,6 @@ export type HeartbeatAnswer =
       readonly assigned: OwnedPartitions | undefined;
     };
 
-export const refused = (error: ErrorName, message: string): Refusal => ({ error, message });
+export const groupError = (error: ErrorName, message: string): GroupError => ({ error, message });
 
-export const isRefusal = (answer: object): answer is Refusal => 'error' in answer;
+export const isGroupError = (result: object): result is GroupError => 'error' in result;

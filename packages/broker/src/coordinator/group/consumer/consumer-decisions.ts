@@ -2,38 +2,38 @@
 // protocol step and checks the memory limits.
 import type { DecisionContext } from '../../coordinator-shard.ts';
 import { groupTombstone } from '../group-records.ts';
-import type { JoinAnswer } from '../group-answer.ts';
-import { decisionOf, type GroupDecision, type GroupState } from '../group-state.ts';
+import type { JoinGroupResult } from '../group-answer.ts';
+import { toDecision, type GroupDecision, type GroupMetadataManager } from '../group-state.ts';
 import type { JoinRequest } from '../join-group.ts';
-import type { LeaveAnswer, LeavingMember } from '../leave-group.ts';
-import { NO_ROOM } from '../member-refusals.ts';
+import type { LeaveGroupResult, LeavingMember } from '../leave-group.ts';
+import { MEMORY_LIMIT_ERROR } from '../member-refusals.ts';
 import type { SyncRequest } from '../sync-group.ts';
 import { classicHeartbeat, classicJoin, classicSync } from './classic-members.ts';
-import { isRefusal, refused, type HeartbeatAnswer } from './consumer-answer.ts';
+import { isGroupError, groupError, type HeartbeatResult } from './consumer-answer.ts';
 import type { ConsumerGroup } from './consumer-group.ts';
-import { noGroup } from './consumer-groups.ts';
-import { heartbeat, holderOf, HURRY, type ConsumerHeartbeat } from './consumer-heartbeat.ts';
-import { goAway, leavingMember, type ConsumerLeave } from './consumer-leave.ts';
-import { AWAY_EPOCH } from './consumer-member.ts';
-import { ConsumerTransition } from './consumer-transition.ts';
+import { placeholderGroup } from './consumer-groups.ts';
+import { consumerHeartbeat, validateStaticMember, RECONCILING_HEARTBEAT_FACTOR, type ConsumerHeartbeat } from './consumer-heartbeat.ts';
+import { leaveTemporarily, findLeavingConsumer, type ConsumerLeave } from './consumer-leave.ts';
+import { LEAVE_GROUP_STATIC_MEMBER_EPOCH } from './consumer-member.ts';
+import { ConsumerGroupTransition } from './consumer-transition.ts';
 import { downgrade } from './downgrade.ts';
-import { decided, decideWithout } from './remove-members.ts';
+import { toConsumerDecision, decideRemoval } from './remove-members.ts';
 import { upgrade } from './upgrade.ts';
 
 export function decideConsumerHeartbeat(
-  state: GroupState,
+  state: GroupMetadataManager,
   context: DecisionContext,
   groupId: string,
   request: ConsumerHeartbeat,
 ): GroupDecision {
-  const found = transitionFor(state, context, groupId, request.memberEpoch === 0);
-  if (!(found instanceof ConsumerTransition)) return answer(context, found);
+  const found = beginTransition(state, context, groupId, request.memberEpoch === 0);
+  if (!(found instanceof ConsumerGroupTransition)) return respond(context, found);
   const { version } = state.topics;
-  const answered = heartbeat(found, request, !state.consumers.hasSeen(groupId, version));
-  if ('error' in answered) return answer(context, answered);
-  if (!state.hasRoomFor(found.growth())) return answer(context, NO_ROOM);
-  found.reply({ ...answered, heartbeatIntervalMs: untilNextBeat(state, context, groupId, answered) });
-  return decided(found, { version, groupEpoch: found.epochs.groupEpoch });
+  const result = consumerHeartbeat(found, request, !state.consumerGroups.hasCheckedMetadata(groupId, version));
+  if ('error' in result) return respond(context, result);
+  if (!state.hasMemoryFor(found.growth())) return respond(context, MEMORY_LIMIT_ERROR);
+  found.reply({ ...result, heartbeatIntervalMs: nextHeartbeatIntervalMs(state, context, groupId, result) });
+  return toConsumerDecision(found, { version, groupEpoch: found.epochs.groupEpoch });
 }
 
 /**
@@ -41,126 +41,126 @@ export function decideConsumerHeartbeat(
  * member. The interval is then shortened, with jitter, so that the other members receive its partitions right
  * after it expires.
  */
-function untilNextBeat(
-  { consumers }: GroupState,
+function nextHeartbeatIntervalMs(
+  { consumerGroups }: GroupMetadataManager,
   { monotonicMs, random }: DecisionContext,
   groupId: string,
   { heartbeatIntervalMs }: { readonly heartbeatIntervalMs: number },
 ): number {
-  const spreadMs = Math.ceil(heartbeatIntervalMs / HURRY);
-  const behindEndMs = (consumers.timers.nextLook(groupId) ?? Infinity) - monotonicMs + spreadMs;
-  return behindEndMs < heartbeatIntervalMs - spreadMs
-    ? Math.max(spreadMs, Math.ceil(behindEndMs)) + random.integer(spreadMs)
+  const jitterMs = Math.ceil(heartbeatIntervalMs / RECONCILING_HEARTBEAT_FACTOR);
+  const afterExpiryMs = (consumerGroups.timers.nextCheckMs(groupId) ?? Infinity) - monotonicMs + jitterMs;
+  return afterExpiryMs < heartbeatIntervalMs - jitterMs
+    ? Math.max(jitterMs, Math.ceil(afterExpiryMs)) + random.integer(jitterMs)
     : heartbeatIntervalMs;
 }
 
 export function decideConsumerLeave(
-  state: GroupState,
+  state: GroupMetadataManager,
   context: DecisionContext,
   groupId: string,
   request: ConsumerLeave,
 ): GroupDecision {
-  const found = transitionFor(state, context, groupId, false);
-  if (!(found instanceof ConsumerTransition)) return answer(context, found);
-  const member = leavingMember(found, request);
-  if (isRefusal(member)) return answer(context, member);
+  const found = beginTransition(state, context, groupId, false);
+  if (!(found instanceof ConsumerGroupTransition)) return respond(context, found);
+  const member = findLeavingConsumer(found, request);
+  if (isGroupError(member)) return respond(context, member);
   const { memberId, memberEpoch } = request;
-  const left: HeartbeatAnswer = { memberId, memberEpoch, heartbeatIntervalMs: 0, assigned: undefined };
-  if (memberEpoch !== AWAY_EPOCH) return decideWithout(found, new Set([memberId]), left);
-  goAway(found, member);
-  found.reply(left);
-  return decided(found);
+  const leaveResult: HeartbeatResult = { memberId, memberEpoch, heartbeatIntervalMs: 0, assigned: undefined };
+  if (memberEpoch !== LEAVE_GROUP_STATIC_MEMBER_EPOCH) return decideRemoval(found, new Set([memberId]), leaveResult);
+  leaveTemporarily(found, member);
+  found.reply(leaveResult);
+  return toConsumerDecision(found);
 }
 
 /** Handles a classic JoinGroup for a non-empty consumer group. */
 export function decideClassicJoin(
-  state: GroupState,
+  state: GroupMetadataManager,
   context: DecisionContext,
   group: ConsumerGroup,
   request: JoinRequest,
 ): GroupDecision {
-  const transition = new ConsumerTransition(group, context, state);
+  const transition = new ConsumerGroupTransition(group, context, state);
   const { version } = state.topics;
-  const joined = classicJoin(transition, request, !state.consumers.hasSeen(group.groupId, version));
-  if (joined.error !== undefined) return answer(context, joined);
-  if (!state.hasRoomFor(transition.growth())) return answer(context, { error: NO_ROOM.error, memberId: '' });
+  const joined = classicJoin(transition, request, !state.consumerGroups.hasCheckedMetadata(group.groupId, version));
+  if (joined.error !== undefined) return respond(context, joined);
+  if (!state.hasMemoryFor(transition.growth())) return respond(context, { error: MEMORY_LIMIT_ERROR.error, memberId: '' });
   // The member may have replaced the last member of the consumer protocol.
   const classic = downgrade(transition, new Set());
   if (classic !== undefined) {
     classic.reply({ ...joined, generationId: classic.group.generationId });
-    return decisionOf(classic, undefined);
+    return toDecision(classic, undefined);
   }
   transition.reply(joined);
-  return decided(transition, { version, groupEpoch: transition.epochs.groupEpoch });
+  return toConsumerDecision(transition, { version, groupEpoch: transition.epochs.groupEpoch });
 }
 
 export function decideClassicSync(
-  state: GroupState,
+  state: GroupMetadataManager,
   context: DecisionContext,
   group: ConsumerGroup,
   request: SyncRequest,
 ): GroupDecision {
-  const transition = new ConsumerTransition(group, context, state);
+  const transition = new ConsumerGroupTransition(group, context, state);
   transition.reply(classicSync(transition, request));
-  return decided(transition);
+  return toConsumerDecision(transition);
 }
 
 export function decideClassicHeartbeat(
-  state: GroupState,
+  state: GroupMetadataManager,
   context: DecisionContext,
   group: ConsumerGroup,
   request: Parameters<typeof classicHeartbeat>[1],
 ): GroupDecision {
-  const transition = new ConsumerTransition(group, context, state);
+  const transition = new ConsumerGroupTransition(group, context, state);
   transition.reply(classicHeartbeat(transition, request));
-  return decided(transition);
+  return toConsumerDecision(transition);
 }
 
 /** Handles LeaveGroup, from the member or from an administrator. It can remove members of either protocol. */
 export function decideClassicLeave(
-  state: GroupState,
+  state: GroupMetadataManager,
   context: DecisionContext,
   group: ConsumerGroup,
   leaving: readonly LeavingMember[],
 ): GroupDecision {
-  const transition = new ConsumerTransition(group, context, state);
-  const gone = new Set<string>();
-  const answers = leaving.map(({ memberId, groupInstanceId }): LeaveAnswer => {
-    const holder = groupInstanceId === null ? undefined : transition.ofInstance(groupInstanceId);
+  const transition = new ConsumerGroupTransition(group, context, state);
+  const removed = new Set<string>();
+  const results = leaving.map(({ memberId, groupInstanceId }): LeaveGroupResult => {
+    const holder = groupInstanceId === null ? undefined : transition.getByInstanceId(groupInstanceId);
     const found =
       groupInstanceId === null
         ? transition.member(memberId)
-        : holderOf(holder, groupInstanceId, memberId === '' ? (holder?.memberId ?? '') : memberId);
+        : validateStaticMember(holder, groupInstanceId, memberId === '' ? (holder?.memberId ?? '') : memberId);
     if (found === undefined) return { memberId, groupInstanceId, error: 'UNKNOWN_MEMBER_ID' };
-    if (isRefusal(found)) return { memberId, groupInstanceId, error: found.error };
-    gone.add(found.memberId);
+    if (isGroupError(found)) return { memberId, groupInstanceId, error: found.error };
+    removed.add(found.memberId);
     return { memberId, groupInstanceId, error: 'NONE' };
   });
-  return decideWithout(transition, gone, answers);
+  return decideRemoval(transition, removed, results);
 }
 
 /** Starts a transition on the existing group or on a new one. Returns an error if neither is possible. */
-function transitionFor(
-  state: GroupState,
+function beginTransition(
+  state: GroupMetadataManager,
   context: DecisionContext,
   groupId: string,
-  joins: boolean,
-): ConsumerTransition | HeartbeatAnswer {
-  const existing = state.consumers.get(groupId);
-  if (existing !== undefined) return new ConsumerTransition(existing, context, state);
-  const classic = state.group(groupId);
-  const isOther = state.isOfNewKind(groupId);
-  if (!joins || isOther) {
+  isJoining: boolean,
+): ConsumerGroupTransition | HeartbeatResult {
+  const existing = state.consumerGroups.get(groupId);
+  if (existing !== undefined) return new ConsumerGroupTransition(existing, context, state);
+  const classic = state.classicGroup(groupId);
+  const isOtherType = state.isModernGroup(groupId);
+  if (!isJoining || isOtherType) {
     const message =
-      classic === undefined && !isOther
+      classic === undefined && !isOtherType
         ? `Consumer group ${groupId} not found.`
         : `Group ${groupId} is not a consumer group.`;
-    return refused('GROUP_ID_NOT_FOUND', message);
+    return groupError('GROUP_ID_NOT_FOUND', message);
   }
-  const transition = new ConsumerTransition(noGroup(groupId), context, state);
+  const transition = new ConsumerGroupTransition(placeholderGroup(groupId), context, state);
   if (classic === undefined) {
-    if (state.groupCount < state.settings.maxGroupsPerPartition && state.room > 0) return transition;
-    return refused('GROUP_MAX_SIZE_REACHED', `Cannot create group '${groupId}': the coordinator has reached ` + 'moldau.group.max.groups.per.partition or its memory limit.');
+    if (state.groupCount < state.config.maxGroupsPerPartition && state.availableStoredBytes > 0) return transition;
+    return groupError('GROUP_MAX_SIZE_REACHED', `Cannot create group '${groupId}': the coordinator has reached ` + 'moldau.group.max.groups.per.partition or its memory limit.');
   }
   if (classic.members.size > 0) return upgrade(transition, classic) ?? transition;
   // Replace the empty classic group. Its committed offsets are retained.
@@ -168,8 +168,8 @@ function transitionFor(
   return transition;
 }
 
-const answer = (context: DecisionContext, refusal: HeartbeatAnswer | JoinAnswer): GroupDecision => ({
+const respond = (context: DecisionContext, response: HeartbeatResult | JoinGroupResult): GroupDecision => ({
   records: [],
   changes: [],
-  replies: [{ to: context.reply, answer: refusal }],
+  replies: [{ to: context.reply, response }],
 });

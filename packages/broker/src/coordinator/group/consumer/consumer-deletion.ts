@@ -1,18 +1,18 @@
 import type { CoordinatorRecord } from '../../coordinator-log.ts';
 import type { ConsumerGroup } from './consumer-group.ts';
-import { groupTombstoneOf, memberTombstoneOf, patternTombstone } from './consumer-records.ts';
+import { groupRecordTombstone, memberRecordTombstone, patternTombstone } from './consumer-records.ts';
 
 /** Returns the tombstones for all records of a consumer group. */
 export function consumerGroupTombstones({ groupId, members, patterns }: ConsumerGroup): CoordinatorRecord[] {
-  const ofMembers = (kind: 'assignment' | 'target' | 'identity'): CoordinatorRecord[] =>
-    [...members.keys()].map((memberId) => memberTombstoneOf(kind, groupId, memberId));
+  const memberTombstones = (kind: 'assignment' | 'target' | 'identity'): CoordinatorRecord[] =>
+    [...members.keys()].map((memberId) => memberRecordTombstone(kind, groupId, memberId));
   return [
-    ...ofMembers('assignment'),
-    ...ofMembers('target'),
-    groupTombstoneOf('target-epoch', groupId),
-    ...ofMembers('identity'),
+    ...memberTombstones('assignment'),
+    ...memberTombstones('target'),
+    groupRecordTombstone('target-epoch', groupId),
+    ...memberTombstones('identity'),
     ...[...patterns.keys()].map((pattern) => patternTombstone(groupId, pattern)),
-    groupTombstoneOf('topics', groupId),
-    groupTombstoneOf('epoch', groupId),
+    groupRecordTombstone('topics', groupId),
+    groupRecordTombstone('epoch', groupId),
   ];
 }

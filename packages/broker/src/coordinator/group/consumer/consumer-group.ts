@@ -16,7 +16,7 @@
 // Invariant: a partition has at most one owner. A member owns its assigned partitions and those whose
 // revocation it has not yet acknowledged.
 import { UndoMap, type UndoLog } from '../../undo-log.ts';
-import { AWAY_EPOCH, isReconciledTo, type ConsumerMember } from './consumer-member.ts';
+import { LEAVE_GROUP_STATIC_MEMBER_EPOCH, isReconciledTo, type ConsumerMember } from './consumer-member.ts';
 import { consumerMemberBytes, partitionBytes, patternBytes } from './consumer-memory.ts';
 import {
   eachPartition,
@@ -47,7 +47,7 @@ export interface ResolvedPattern {
 
 export type ConsumerGroupState = 'Empty' | 'Assigning' | 'Reconciling' | 'Stable';
 
-export const NEW_GROUP: GroupEpochs = {
+export const INITIAL_EPOCHS: GroupEpochs = {
   groupEpoch: 1,
   metadataHash: 0n,
   assignmentEpoch: 1,
@@ -70,24 +70,24 @@ export class ConsumerGroup {
   /**
    * @param onResize called with every change in member count and memory, to maintain totals over all groups
    */
-  constructor(groupId: string, undo: UndoLog, grown?: (members: number, bytes: number) => void) {
+  constructor(groupId: string, undo: UndoLog, onResize?: (members: number, bytes: number) => void) {
     this.groupId = groupId;
     this.members = new UndoMap(undo, (before, after) => {
-      this.#index(before, after);
+      this.#reindex(before, after);
       const members = (after === undefined ? 0 : 1) - (before === undefined ? 0 : 1);
-      grown?.(members, consumerMemberBytes(after) - consumerMemberBytes(before));
+      onResize?.(members, consumerMemberBytes(after) - consumerMemberBytes(before));
     });
     this.targets = new UndoMap(undo, (before, after) =>
-      grown?.(0, partitionBytes(after) - partitionBytes(before)),
+      onResize?.(0, partitionBytes(after) - partitionBytes(before)),
     );
     this.patterns = new UndoMap(undo, (before, after) =>
-      grown?.(0, patternBytes(after) - patternBytes(before)),
+      onResize?.(0, patternBytes(after) - patternBytes(before)),
     );
     this.#epochs = new UndoMap(undo);
   }
 
   get epochs(): GroupEpochs {
-    return this.#epochs.get('epochs') ?? NEW_GROUP;
+    return this.#epochs.get('epochs') ?? INITIAL_EPOCHS;
   }
 
   set epochs(epochs: GroupEpochs) {
@@ -104,12 +104,12 @@ export class ConsumerGroup {
   }
 
   /** Returns the ID of the member that owns the partition, if any. */
-  ownerOf(topicId: string, partition: number): string | undefined {
+  findOwner(topicId: string, partition: number): string | undefined {
     return this.#owners.get(topicId)?.get(partition);
   }
 
   /** Returns the static member with this instance ID. */
-  ofInstance(groupInstanceId: string): ConsumerMember | undefined {
+  getByInstanceId(groupInstanceId: string): ConsumerMember | undefined {
     const memberId = this.#instances.get(groupInstanceId);
     return memberId === undefined ? undefined : this.members.get(memberId);
   }
@@ -122,7 +122,7 @@ export class ConsumerGroup {
     return false;
   }
 
-  #index(before: ConsumerMember | undefined, after: ConsumerMember | undefined): void {
+  #reindex(before: ConsumerMember | undefined, after: ConsumerMember | undefined): void {
     if (before !== undefined) {
       if (before.assigned !== after?.assigned) this.#release(before.memberId, before.assigned);
       if (before.revoking !== after?.revoking) this.#release(before.memberId, before.revoking);
@@ -130,12 +130,12 @@ export class ConsumerGroup {
         this.#instances.delete(before.groupInstanceId);
     }
     if (after === undefined) return;
-    this.#own(after.memberId, after.assigned);
-    this.#own(after.memberId, after.revoking);
+    this.#acquire(after.memberId, after.assigned);
+    this.#acquire(after.memberId, after.revoking);
     if (after.groupInstanceId !== null) this.#instances.set(after.groupInstanceId, after.memberId);
   }
 
-  #own(memberId: string, partitions: OwnedPartitions): void {
+  #acquire(memberId: string, partitions: OwnedPartitions): void {
     if (partitions === NO_PARTITIONS) return;
     for (const [topicId, partition] of eachPartition(partitions)) {
       let owners = this.#owners.get(topicId);
@@ -157,4 +157,4 @@ export class ConsumerGroup {
 }
 
 /** Whether the member is a static member that has left temporarily. */
-export const isAway = (member: ConsumerMember): boolean => member.memberEpoch === AWAY_EPOCH;
+export const hasLeftTemporarily = (member: ConsumerMember): boolean => member.memberEpoch === LEAVE_GROUP_STATIC_MEMBER_EPOCH;

@@ -3,7 +3,7 @@ import { UndoLog, UndoMap } from '../../undo-log.ts';
 import { ConsumerGroup } from './consumer-group.ts';
 import { newConsumerMember } from './consumer-member.ts';
 import type { ConsumerRecord } from './consumer-records.ts';
-import type { ConsumerGroupSettings } from './consumer-settings.ts';
+import type { ConsumerCoordinatorConfig } from './consumer-settings.ts';
 import { NO_PARTITIONS } from './member-partitions.ts';
 import { MemberTimers, type TimerStart } from './member-timers.ts';
 
@@ -14,14 +14,14 @@ export interface ConsumerChange {
   readonly timers: readonly TimerStart[];
   readonly nowMs: number;
   /** True if all deadlines up to `nowMs` have been handled. */
-  readonly settled?: boolean;
+  readonly deadlinesHandled?: boolean;
   /** The TopicCatalog version that the group has checked, and the group epoch at that time. */
-  readonly seen?: { readonly version: object; readonly groupEpoch: number };
+  readonly checkedMetadata?: { readonly version: object; readonly groupEpoch: number };
 }
 
-export class ConsumerGroups {
+export class ConsumerGroupStore {
   readonly timers = new MemberTimers();
-  readonly #seen = new Map<string, NonNullable<ConsumerChange['seen']>>();
+  readonly #checkedMetadata = new Map<string, NonNullable<ConsumerChange['checkedMetadata']>>();
   readonly #undo: UndoLog;
   readonly #groups: UndoMap<string, ConsumerGroup>;
   #memberCount = 0;
@@ -81,31 +81,31 @@ export class ConsumerGroups {
     return true;
   }
 
-  applyChange({ groupId, timers, nowMs, settled, seen }: ConsumerChange): void {
+  applyChange({ groupId, timers, nowMs, deadlinesHandled, checkedMetadata }: ConsumerChange): void {
     const group = this.#groups.get(groupId);
     if (group === undefined) {
-      this.#forget(groupId);
+      this.#clearTransientState(groupId);
       return;
     }
     this.timers.start(groupId, timers, nowMs);
-    if (settled === true) this.timers.settle(groupId, nowMs, (memberId) => group.members.has(memberId));
-    if (seen !== undefined) this.#seen.set(groupId, seen);
+    if (deadlinesHandled === true) this.timers.reschedule(groupId, nowMs, (memberId) => group.members.has(memberId));
+    if (checkedMetadata !== undefined) this.#checkedMetadata.set(groupId, checkedMetadata);
   }
 
   /**
    * Whether the group has checked this version of the topic metadata. False if the resulting records were
    * rolled back.
    */
-  hasSeen(groupId: string, version: object): boolean {
-    const seen = this.#seen.get(groupId);
+  hasCheckedMetadata(groupId: string, version: object): boolean {
+    const checkedMetadata = this.#checkedMetadata.get(groupId);
     const groupEpoch = this.#groups.get(groupId)?.epochs.groupEpoch ?? 0;
-    return seen?.version === version && seen.groupEpoch <= groupEpoch;
+    return checkedMetadata?.version === version && checkedMetadata.groupEpoch <= groupEpoch;
   }
 
   /** Starts the timers of members that have none, after loading or after a rollback restored them. */
-  restoreTimers(nowMs: number, settings: ConsumerGroupSettings): void {
+  restoreTimers(nowMs: number, config: ConsumerCoordinatorConfig): void {
     for (const { groupId, members } of this.#groups.values()) {
-      const { sessionTimeoutMs } = settings.of(groupId);
+      const { sessionTimeoutMs } = config.forGroup(groupId);
       for (const { memberId, classic, state, rebalanceTimeoutMs } of members.values()) {
         const timers: TimerStart[] = [
           {
@@ -122,15 +122,15 @@ export class ConsumerGroups {
     }
   }
 
-  #forget(groupId: string): void {
-    this.timers.forget(groupId);
-    this.#seen.delete(groupId);
+  #clearTransientState(groupId: string): void {
+    this.timers.remove(groupId);
+    this.#checkedMetadata.delete(groupId);
   }
 
   #delete(group: ConsumerGroup): void {
-    this.#forget(group.groupId);
-    for (const part of [group.members, group.targets, group.patterns])
-      for (const key of part.keys()) part.delete(key);
+    this.#clearTransientState(group.groupId);
+    for (const map of [group.members, group.targets, group.patterns])
+      for (const key of map.keys()) map.delete(key);
     this.#groups.delete(group.groupId);
   }
 }
@@ -181,4 +181,4 @@ function applyAssignment(
 }
 
 /** Creates a temporary empty group on which to decide the first member's join. */
-export const noGroup = (groupId: string): ConsumerGroup => new ConsumerGroup(groupId, new UndoLog());
+export const placeholderGroup = (groupId: string): ConsumerGroup => new ConsumerGroup(groupId, new UndoLog());

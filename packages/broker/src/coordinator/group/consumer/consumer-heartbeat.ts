@@ -6,26 +6,26 @@
 // - Bump the group epoch if the subscription or the topic metadata has changed.
 // - Compute a new target assignment if the current one is older than the group epoch.
 // - Reconcile the member's assignment one step towards its target.
-import { fencedEpoch, unknownMember } from '../member-refusals.ts';
-import { isRefusal, refused, type HeartbeatAnswer, type Refusal } from './consumer-answer.ts';
+import { fencedEpochError, unknownMemberError } from '../member-refusals.ts';
+import { isGroupError, groupError, type HeartbeatResult, type GroupError } from './consumer-answer.ts';
 import type { ResolvedPattern } from './consumer-group.ts';
 import {
-  AWAY_EPOCH,
+  LEAVE_GROUP_STATIC_MEMBER_EPOCH,
   isReconciledTo,
   newConsumerMember,
-  patternOf,
+  getPattern,
   sameTopics,
   type ConsumerMember,
 } from './consumer-member.ts';
-import type { ConsumerTransition } from './consumer-transition.ts';
+import type { ConsumerGroupTransition } from './consumer-transition.ts';
 import { eachPartition, hasPartition, sameOwned, type TargetPartitions } from './member-partitions.ts';
-import { applyPatterns, forgetPattern } from './patterns.ts';
+import { applyPatterns, removeUnusedPattern } from './patterns.ts';
 import { reconcile } from './reconcile.ts';
-import { metadataHash, subscribedTopicIds } from './subscriptions.ts';
-import { updateTarget } from './target-assignment.ts';
+import { computeMetadataHash, subscribedTopicIds } from './subscriptions.ts';
+import { maybeUpdateTargetAssignment } from './target-assignment.ts';
 
 /** The heartbeat interval is divided by this factor while the member is reconciling. */
-export const HURRY = 10;
+export const RECONCILING_HEARTBEAT_FACTOR = 10;
 
 /** A heartbeat that is not a leave. An undefined field is unchanged. */
 export interface ConsumerHeartbeat {
@@ -47,19 +47,19 @@ export interface ConsumerHeartbeat {
 }
 
 /** @param topicsChanged whether topic metadata may have changed since the group last checked it */
-export function heartbeat(
-  transition: ConsumerTransition,
+export function consumerHeartbeat(
+  transition: ConsumerGroupTransition,
   request: ConsumerHeartbeat,
   topicsChanged: boolean,
-): HeartbeatAnswer {
-  const { maxSize } = transition.settings.consumer;
+): HeartbeatResult {
+  const { maxSize } = transition.config.consumer;
   if (transition.size >= maxSize && transition.member(request.memberId) === undefined)
-    return refused(
+    return groupError(
       'GROUP_MAX_SIZE_REACHED',
       `The consumer group has reached its maximum capacity of ${maxSize} members.`,
     );
-  const member = memberOf(transition, request);
-  if (isRefusal(member)) return member;
+  const member = getOrCreateMember(transition, request);
+  if (isGroupError(member)) return member;
   const updated: ConsumerMember = {
     ...member,
     groupInstanceId: request.groupInstanceId ?? member.groupInstanceId,
@@ -72,23 +72,23 @@ export function heartbeat(
     clientHost: request.clientHost,
     classic: undefined,
   };
-  const subscriptionChanged = subscribe(transition, member, updated, request.matched, topicsChanged);
-  updateTarget(transition);
-  const moved = moveToTarget(transition, updated, subscriptionChanged, request.reported);
-  const { sessionTimeoutMs, heartbeatIntervalMs } = transition.settings.consumer.of(transition.groupId);
-  transition.startTimer({ memberId: moved.memberId, kind: 'session', timeoutMs: sessionTimeoutMs });
-  const pattern = patternOf(moved);
+  const subscriptionChanged = updateSubscription(transition, member, updated, request.matched, topicsChanged);
+  maybeUpdateTargetAssignment(transition);
+  const reconciled = reconcileMember(transition, updated, subscriptionChanged, request.reported);
+  const { sessionTimeoutMs, heartbeatIntervalMs } = transition.config.consumer.forGroup(transition.groupId);
+  transition.startTimer({ memberId: reconciled.memberId, kind: 'session', timeoutMs: sessionTimeoutMs });
+  const pattern = getPattern(reconciled);
   const isUnmatched = pattern !== undefined && transition.pattern(pattern) === undefined;
   return {
-    memberId: moved.memberId,
-    memberEpoch: moved.memberEpoch,
+    memberId: reconciled.memberId,
+    memberEpoch: reconciled.memberEpoch,
     // A member whose assignment is about to change heartbeats sooner.
     heartbeatIntervalMs:
-      (isReconciledTo(moved, transition.epochs.groupEpoch) && !isUnmatched) ||
-      awaitsClassicMember(transition, moved)
+      (isReconciledTo(reconciled, transition.epochs.groupEpoch) && !isUnmatched) ||
+      awaitsClassicMember(transition, reconciled)
         ? heartbeatIntervalMs
-        : Math.ceil(heartbeatIntervalMs / HURRY),
-    assigned: isFull(request) || !sameOwned(member.assigned, moved.assigned) ? moved.assigned : undefined,
+        : Math.ceil(heartbeatIntervalMs / RECONCILING_HEARTBEAT_FACTOR),
+    assigned: isFullRequest(request) || !sameOwned(member.assigned, reconciled.assigned) ? reconciled.assigned : undefined,
   };
 }
 
@@ -96,61 +96,61 @@ export function heartbeat(
  * Whether the member waits for a partition of a classic member. The coordinator cannot shorten a classic
  * member's heartbeat interval, so an online migration runs at Kafka's pace.
  */
-function awaitsClassicMember(transition: ConsumerTransition, { memberId, state }: ConsumerMember): boolean {
+function awaitsClassicMember(transition: ConsumerGroupTransition, { memberId, state }: ConsumerMember): boolean {
   if (state !== 'UNRELEASED') return false;
   for (const [topicId, partition] of eachPartition(transition.target(memberId))) {
-    const owner = transition.ownerOf(topicId, partition);
+    const owner = transition.findOwner(topicId, partition);
     if (owner !== undefined && transition.member(owner)?.classic !== undefined) return true;
   }
   return false;
 }
 
 /** A member sends all fields when it joins or has lost a response. It then gets its full assignment. */
-const isFull = (request: ConsumerHeartbeat): boolean =>
+const isFullRequest = (request: ConsumerHeartbeat): boolean =>
   request.memberEpoch === 0 ||
   (request.rebalanceTimeoutMs !== undefined &&
     (request.subscribedTopics !== undefined || request.subscribedPattern !== undefined) &&
     request.reported !== undefined);
 
-function memberOf(transition: ConsumerTransition, request: ConsumerHeartbeat): ConsumerMember | Refusal {
+function getOrCreateMember(transition: ConsumerGroupTransition, request: ConsumerHeartbeat): ConsumerMember | GroupError {
   const { memberId, groupInstanceId, memberEpoch } = request;
-  const joins = memberEpoch === 0;
+  const isJoining = memberEpoch === 0;
   if (groupInstanceId === undefined) {
     const member = transition.member(memberId);
     if (member === undefined)
-      return joins ? newConsumerMember(memberId) : unknownMember(transition.groupId, memberId);
-    return invalidEpoch(member, request) ?? member;
+      return isJoining ? newConsumerMember(memberId) : unknownMemberError(transition.groupId, memberId);
+    return validateMemberEpoch(member, request) ?? member;
   }
-  const holder = transition.ofInstance(groupInstanceId);
-  if (!joins) return staticMember(holder, groupInstanceId, memberId, request);
+  const holder = transition.getByInstanceId(groupInstanceId);
+  if (!isJoining) return validateStaticHeartbeat(holder, groupInstanceId, memberId, request);
   if (holder === undefined) return transition.member(memberId) ?? newConsumerMember(memberId);
-  if (holder.classic === undefined && holder.memberEpoch !== AWAY_EPOCH)
-    return refused(
+  if (holder.classic === undefined && holder.memberEpoch !== LEAVE_GROUP_STATIC_MEMBER_EPOCH)
+    return groupError(
       'UNRELEASED_INSTANCE_ID',
       `Static member ${memberId} with instance id ${groupInstanceId} cannot join the group because the instance id is owned by ${holder.memberId} member.`,
     );
   return replaceMember(transition, holder, memberId);
 }
 
-function staticMember(
+function validateStaticHeartbeat(
   holder: ConsumerMember | undefined,
   groupInstanceId: string,
   memberId: string,
   request: ConsumerHeartbeat,
-): ConsumerMember | Refusal {
-  const found = holderOf(holder, groupInstanceId, memberId);
-  return isRefusal(found) ? found : (invalidEpoch(found, request) ?? found);
+): ConsumerMember | GroupError {
+  const found = validateStaticMember(holder, groupInstanceId, memberId);
+  return isGroupError(found) ? found : (validateMemberEpoch(found, request) ?? found);
 }
 
 /** Returns the instance ID's holder if it has this member ID, else an error. */
-export function holderOf(
+export function validateStaticMember(
   holder: ConsumerMember | undefined,
   groupInstanceId: string,
   memberId: string,
-): ConsumerMember | Refusal {
-  if (holder === undefined) return refused('UNKNOWN_MEMBER_ID', `Instance id ${groupInstanceId} is unknown.`);
+): ConsumerMember | GroupError {
+  if (holder === undefined) return groupError('UNKNOWN_MEMBER_ID', `Instance id ${groupInstanceId} is unknown.`);
   if (holder.memberId === memberId) return holder;
-  return refused(
+  return groupError(
     'FENCED_INSTANCE_ID',
     `Static member ${memberId} with instance id ${groupInstanceId} was fenced by member ${holder.memberId}.`,
   );
@@ -158,34 +158,34 @@ export function holderOf(
 
 /** Moves a static member's state to its new member ID. */
 export function replaceMember(
-  transition: ConsumerTransition,
+  transition: ConsumerGroupTransition,
   holder: ConsumerMember,
   memberId: string,
 ): ConsumerMember {
   const target = transition.target(holder.memberId);
   transition.removeMember(holder);
   const member: ConsumerMember = { ...holder, memberId, memberEpoch: 0, previousMemberEpoch: 0 };
-  transition.putIdentity(member);
+  transition.putMetadata(member);
   transition.putTarget(memberId, target);
   transition.storeAssignment(member);
   return member;
 }
 
-function invalidEpoch(member: ConsumerMember, request: ConsumerHeartbeat): Refusal | undefined {
-  const { memberEpoch: claimed, reported } = request;
+function validateMemberEpoch(member: ConsumerMember, request: ConsumerHeartbeat): GroupError | undefined {
+  const { memberEpoch: receivedEpoch, reported } = request;
   // A fenced member rejoins with epoch 0 and keeps its ID.
-  if (claimed === 0 || claimed === member.memberEpoch) return undefined;
+  if (receivedEpoch === 0 || receivedEpoch === member.memberEpoch) return undefined;
   // Accept the previous epoch, because the response with the new one may have been lost.
   if (
-    claimed === member.previousMemberEpoch &&
-    claimed < member.memberEpoch &&
-    readsOnlyIts(member, reported)
+    receivedEpoch === member.previousMemberEpoch &&
+    receivedEpoch < member.memberEpoch &&
+    reportsOnlyAssigned(member, reported)
   )
     return undefined;
-  return fencedEpoch('consumer', claimed, member.memberEpoch);
+  return fencedEpochError('consumer', receivedEpoch, member.memberEpoch);
 }
 
-const readsOnlyIts = (member: ConsumerMember, reported: TargetPartitions | undefined): boolean =>
+const reportsOnlyAssigned = (member: ConsumerMember, reported: TargetPartitions | undefined): boolean =>
   reported !== undefined &&
   [...eachPartition(reported)].every(([topicId, partition]) =>
     hasPartition(member.assigned, topicId, partition),
@@ -194,32 +194,32 @@ const readsOnlyIts = (member: ConsumerMember, reported: TargetPartitions | undef
 /**
  * Stores the member's metadata and bumps the group epoch if needed. Returns true if a subscription changed.
  */
-export function subscribe(
-  transition: ConsumerTransition,
+export function updateSubscription(
+  transition: ConsumerGroupTransition,
   before: ConsumerMember,
   member: ConsumerMember,
   matched: ReadonlyMap<string, ResolvedPattern>,
   topicsChanged: boolean,
 ): boolean {
-  transition.putIdentity(member);
-  const patternChanged = patternOf(before) !== patternOf(member);
-  if (patternChanged) forgetPattern(transition, patternOf(before));
+  transition.putMetadata(member);
+  const patternChanged = getPattern(before) !== getPattern(member);
+  if (patternChanged) removeUnusedPattern(transition, getPattern(before));
   const matchesChanged = applyPatterns(transition, matched);
   // As in Kafka, a first pattern changes the subscription only once it matches a topic.
-  const matchesNothing = (transition.pattern(patternOf(member) ?? '')?.topics.length ?? 0) === 0;
-  const patternCounts = patternChanged && !(patternOf(before) === undefined && matchesNothing);
-  const changed = patternCounts || !sameTopics(before.subscribedTopics, member.subscribedTopics);
-  if (changed || matchesChanged) transition.bumpEpoch(metadataHash(transition));
+  const matchesNothing = (transition.pattern(getPattern(member) ?? '')?.topics.length ?? 0) === 0;
+  const isPatternRelevant = patternChanged && !(getPattern(before) === undefined && matchesNothing);
+  const changed = isPatternRelevant || !sameTopics(before.subscribedTopics, member.subscribedTopics);
+  if (changed || matchesChanged) transition.bumpEpoch(computeMetadataHash(transition));
   else if (topicsChanged) {
-    const hash = metadataHash(transition);
+    const hash = computeMetadataHash(transition);
     if (hash !== transition.epochs.metadataHash) transition.bumpEpoch(hash);
   }
   return changed || matchesChanged;
 }
 
 /** Reconciles the member one step towards its target assignment. */
-export function moveToTarget(
-  transition: ConsumerTransition,
+export function reconcileMember(
+  transition: ConsumerGroupTransition,
   member: ConsumerMember,
   subscriptionChanged: boolean,
   reported: TargetPartitions | undefined,
@@ -227,22 +227,22 @@ export function moveToTarget(
   const { assignmentEpoch } = transition.epochs;
   if (!subscriptionChanged && isReconciledTo(member, assignmentEpoch)) return member;
   const subscribed = subscribedTopicIds(transition, member);
-  const moved = reconcile(member, {
+  const reconciled = reconcile(member, {
     assignmentEpoch,
     target: transition.target(member.memberId),
     subscribes: (topicId) => subscribed.has(topicId),
     subscriptionChanged,
     isTaken(topicId, partition) {
-      const owner = transition.ownerOf(topicId, partition);
+      const owner = transition.findOwner(topicId, partition);
       return owner !== undefined && owner !== member.memberId;
     },
     reported,
   });
-  if (transition.putAssignment(moved) && moved.classic === undefined)
+  if (transition.putAssignment(reconciled) && reconciled.classic === undefined)
     transition.startTimer({
-      memberId: moved.memberId,
+      memberId: reconciled.memberId,
       kind: 'revocation',
-      timeoutMs: moved.state === 'UNREVOKED' ? moved.rebalanceTimeoutMs : undefined,
+      timeoutMs: reconciled.state === 'UNREVOKED' ? reconciled.rebalanceTimeoutMs : undefined,
     });
-  return moved;
+  return reconciled;
 }

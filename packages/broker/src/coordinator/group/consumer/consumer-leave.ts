@@ -1,13 +1,13 @@
 // Members leave a consumer group voluntarily or on a timeout. Their partitions are released immediately and
 // reassigned on the group's next heartbeat.
-import { unknownMember } from '../member-refusals.ts';
-import type { Refusal } from './consumer-answer.ts';
-import { AWAY_EPOCH, patternOf, type ConsumerMember } from './consumer-member.ts';
-import { holderOf } from './consumer-heartbeat.ts';
-import type { ConsumerTransition } from './consumer-transition.ts';
+import { unknownMemberError } from '../member-refusals.ts';
+import type { GroupError } from './consumer-answer.ts';
+import { LEAVE_GROUP_STATIC_MEMBER_EPOCH, getPattern, type ConsumerMember } from './consumer-member.ts';
+import { validateStaticMember } from './consumer-heartbeat.ts';
+import type { ConsumerGroupTransition } from './consumer-transition.ts';
 import { NO_PARTITIONS, type OwnedPartitions } from './member-partitions.ts';
-import { forgetPattern } from './patterns.ts';
-import { metadataHash } from './subscriptions.ts';
+import { removeUnusedPattern } from './patterns.ts';
+import { computeMetadataHash } from './subscriptions.ts';
 
 export interface ConsumerLeave {
   readonly memberId: string;
@@ -17,27 +17,27 @@ export interface ConsumerLeave {
 }
 
 /** Returns the member that is leaving, or an error. */
-export function leavingMember(
-  transition: ConsumerTransition,
+export function findLeavingConsumer(
+  transition: ConsumerGroupTransition,
   { memberId, groupInstanceId }: ConsumerLeave,
-): ConsumerMember | Refusal {
+): ConsumerMember | GroupError {
   if (groupInstanceId !== undefined)
-    return holderOf(transition.ofInstance(groupInstanceId), groupInstanceId, memberId);
-  return transition.member(memberId) ?? unknownMember(transition.groupId, memberId);
+    return validateStaticMember(transition.getByInstanceId(groupInstanceId), groupInstanceId, memberId);
+  return transition.member(memberId) ?? unknownMemberError(transition.groupId, memberId);
 }
 
 /** Handles a static member's temporary leave. It keeps its assignment until its session expires. */
-export function goAway(transition: ConsumerTransition, member: ConsumerMember): void {
+export function leaveTemporarily(transition: ConsumerGroupTransition, member: ConsumerMember): void {
   transition.storeAssignment({
     ...member,
-    memberEpoch: AWAY_EPOCH,
+    memberEpoch: LEAVE_GROUP_STATIC_MEMBER_EPOCH,
     revoking: NO_PARTITIONS,
-    assigned: sinceEpochZero(member.assigned),
+    assigned: resetAssignmentEpochs(member.assigned),
   });
 }
 
 /** Resets the assignment epochs to 0, so that the returning member can commit offsets with any epoch. */
-export const sinceEpochZero = (owned: OwnedPartitions): OwnedPartitions =>
+export const resetAssignmentEpochs = (owned: OwnedPartitions): OwnedPartitions =>
   new Map(
     [...owned].map(([topicId, partitions]) => [
       topicId,
@@ -46,14 +46,14 @@ export const sinceEpochZero = (owned: OwnedPartitions): OwnedPartitions =>
   );
 
 /** Removes the members with a single group epoch bump. */
-export function fenceMembers(transition: ConsumerTransition, memberIds: ReadonlySet<string>): void {
-  const gone = [...memberIds]
+export function fenceMembers(transition: ConsumerGroupTransition, memberIds: ReadonlySet<string>): void {
+  const removed = [...memberIds]
     .map((memberId) => transition.member(memberId))
     .filter((member) => member !== undefined);
-  if (gone.length === 0) return;
-  for (const member of gone) transition.removeMember(member);
-  for (const pattern of new Set(gone.map(patternOf))) forgetPattern(transition, pattern);
-  transition.bumpEpoch(metadataHash(transition));
+  if (removed.length === 0) return;
+  for (const member of removed) transition.removeMember(member);
+  for (const pattern of new Set(removed.map(getPattern))) removeUnusedPattern(transition, pattern);
+  transition.bumpEpoch(computeMetadataHash(transition));
   // An empty group has nothing to assign.
-  if (transition.size === 0) transition.targetDecided(0);
+  if (transition.size === 0) transition.markTargetCurrent(0);
 }

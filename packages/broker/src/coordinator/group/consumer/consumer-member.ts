@@ -14,30 +14,30 @@ import type { MemberProtocol } from '../classic-member.ts';
 import { sameProtocols } from '../classic-group.ts';
 import { NO_PARTITIONS, sameOwned, type OwnedPartitions } from './member-partitions.ts';
 
-export type ReconcileState = 'STABLE' | 'UNREVOKED' | 'UNRELEASED';
+export type MemberState = 'STABLE' | 'UNREVOKED' | 'UNRELEASED';
 
 /** Sent by a static member that leaves temporarily and keeps its partitions. */
-export const AWAY_EPOCH = -2;
-export const LEAVE_EPOCH = -1;
+export const LEAVE_GROUP_STATIC_MEMBER_EPOCH = -2;
+export const LEAVE_GROUP_MEMBER_EPOCH = -1;
 
 /** Additional metadata of a member that uses the classic protocol. */
-export interface ClassicSide {
+export interface ClassicMemberMetadata {
   readonly sessionTimeoutMs: number;
   readonly protocols: readonly MemberProtocol[];
 }
 
 /** A member's current assignment and reconciliation state. Also used by streams groups. */
-export interface MemberProgress {
+export interface CurrentAssignment {
   readonly memberEpoch: number;
   /** The member may still send this epoch if a response was lost. */
   readonly previousMemberEpoch: number;
-  readonly state: ReconcileState;
+  readonly state: MemberState;
   readonly assigned: OwnedPartitions;
   /** Partitions pending revocation, which the member still owns. */
   readonly revoking: OwnedPartitions;
 }
 
-export interface ConsumerMember extends MemberProgress {
+export interface ConsumerMember extends CurrentAssignment {
   readonly memberId: string;
   readonly groupInstanceId: string | null;
   readonly rackId: string | null;
@@ -49,7 +49,7 @@ export interface ConsumerMember extends MemberProgress {
   readonly subscribedPattern: string | null;
   readonly rebalanceTimeoutMs: number;
   readonly serverAssignor: string | null;
-  readonly classic: ClassicSide | undefined;
+  readonly classic: ClassicMemberMetadata | undefined;
 }
 
 export const newConsumerMember = (memberId: string): ConsumerMember => ({
@@ -71,17 +71,17 @@ export const newConsumerMember = (memberId: string): ConsumerMember => ({
 });
 
 /** The member's regular expression, if it has one. */
-export const patternOf = (member: ConsumerMember | undefined): string | undefined =>
+export const getPattern = (member: ConsumerMember | undefined): string | undefined =>
   member?.subscribedPattern === '' ? undefined : (member?.subscribedPattern ?? undefined);
 
-export const isReconciledTo = (member: MemberProgress, assignmentEpoch: number): boolean =>
+export const isReconciledTo = (member: CurrentAssignment, assignmentEpoch: number): boolean =>
   member.state === 'STABLE' && member.memberEpoch === assignmentEpoch;
 
 export const sameTopics = (left: readonly string[], right: readonly string[]): boolean =>
   left === right || (left.length === right.length && left.every((topic, at) => topic === right[at]));
 
 /** Whether both members would produce the same member metadata record. */
-export const sameIdentity = (left: ConsumerMember, right: ConsumerMember): boolean =>
+export const sameMetadata = (left: ConsumerMember, right: ConsumerMember): boolean =>
   left.groupInstanceId === right.groupInstanceId &&
   left.rackId === right.rackId &&
   left.clientId === right.clientId &&
@@ -89,16 +89,16 @@ export const sameIdentity = (left: ConsumerMember, right: ConsumerMember): boole
   left.subscribedPattern === right.subscribedPattern &&
   left.rebalanceTimeoutMs === right.rebalanceTimeoutMs &&
   left.serverAssignor === right.serverAssignor &&
-  sameClassicSide(left.classic, right.classic) &&
+  sameClassicMetadata(left.classic, right.classic) &&
   sameTopics(left.subscribedTopics, right.subscribedTopics);
 
-function sameClassicSide(left: ClassicSide | undefined, right: ClassicSide | undefined): boolean {
+function sameClassicMetadata(left: ClassicMemberMetadata | undefined, right: ClassicMemberMetadata | undefined): boolean {
   if (left === undefined || right === undefined) return left === right;
   return left.sessionTimeoutMs === right.sessionTimeoutMs && sameProtocols(left.protocols, right.protocols);
 }
 
 /** Whether both members would produce the same current assignment record. */
-export const sameAssignment = (left: MemberProgress, right: MemberProgress): boolean =>
+export const sameAssignment = (left: CurrentAssignment, right: CurrentAssignment): boolean =>
   left.memberEpoch === right.memberEpoch &&
   left.previousMemberEpoch === right.previousMemberEpoch &&
   left.state === right.state &&

@@ -3,7 +3,7 @@ import { protocolBytes, textBytes } from '../member-memory.ts';
 import type { ConsumerMember } from './consumer-member.ts';
 import { countPartitions, type OwnedPartitions, type TargetPartitions } from './member-partitions.ts';
 
-const MEMBER_BYTES = 2000;
+const CONSUMER_MEMBER_BYTES = 2000;
 /** An owned partition is in two maps: the member's assignment and the group's owner index. */
 const OWNED_TABLES = 2;
 const PARTITION_BYTES = 50;
@@ -19,7 +19,7 @@ export const partitionBytes = (partitions: TargetPartitions | OwnedPartitions | 
 export function consumerMemberBytes(member: ConsumerMember | undefined): number {
   if (member === undefined) return 0;
   const owned = (partitionBytes(member.assigned) + partitionBytes(member.revoking)) * OWNED_TABLES;
-  return MEMBER_BYTES + textBytes(member) + protocolBytes(member.classic?.protocols ?? []) + owned;
+  return CONSUMER_MEMBER_BYTES + textBytes(member) + protocolBytes(member.classic?.protocols ?? []) + owned;
 }
 
 /** Estimates the memory used by a resolved regular expression. */

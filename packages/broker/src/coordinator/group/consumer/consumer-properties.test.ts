@@ -7,8 +7,8 @@ import { newConsumerGroupHeartbeatRequest } from '@moldau/protocol/generated/con
 import type { ConsumerGroupHeartbeatRequest } from '@moldau/protocol/generated/consumer-group-heartbeat.ts';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { uuidFromString, uuidToString } from '@moldau/protocol/uuid.ts';
-import { CoordinatorWorld } from '../coordinator-world.ts';
-import { DEFAULT_CONSUMER_SETTINGS } from './consumer-settings.ts';
+import { GroupCoordinatorFixture } from '../coordinator-world.ts';
+import { DEFAULT_CONSUMER_COORDINATOR_CONFIG } from './consumer-settings.ts';
 
 const SESSION_MS = 10_000;
 const MEMBERS = ['a', 'b', 'c', 'd'];
@@ -19,8 +19,8 @@ class Consumer {
   readonly name: string;
   epoch = 0;
   subscription: string[] = [];
-  reads = new Set<string>();
-  told: Set<string> | undefined;
+  owned = new Set<string>();
+  received: Set<string> | undefined;
   /** After a lost response, KIP-848 requires a heartbeat with all fields. */
   lostResponse = false;
 
@@ -31,32 +31,32 @@ class Consumer {
   /** Resets the consumer after it leaves or is removed. */
   stop(): void {
     this.epoch = 0;
-    this.reads = new Set();
-    this.told = undefined;
+    this.owned = new Set();
+    this.received = undefined;
   }
 
-  obey(): void {
-    if (this.told !== undefined) this.reads = this.told;
-    this.told = undefined;
+  applyAssignment(): void {
+    if (this.received !== undefined) this.owned = this.received;
+    this.received = undefined;
   }
 }
 
 class Group {
-  readonly world: CoordinatorWorld;
+  readonly fixture: GroupCoordinatorFixture;
   readonly consumers = new Map(MEMBERS.map((name) => [name, new Consumer(name)]));
 
-  constructor(world: CoordinatorWorld) {
-    this.world = world;
+  constructor(fixture: GroupCoordinatorFixture) {
+    this.fixture = fixture;
   }
 
-  async beat(consumer: Consumer, more: Partial<ConsumerGroupHeartbeatRequest> = {}): Promise<void> {
-    const { name, epoch, subscription, reads } = consumer;
+  async heartbeat(consumer: Consumer, overrides: Partial<ConsumerGroupHeartbeatRequest> = {}): Promise<void> {
+    const { name, epoch, subscription, owned } = consumer;
     const joining = {
       rebalanceTimeoutMs: 60_000,
       subscribedTopicNames: subscription,
       topicPartitions: [],
     };
-    const byTopic = Map.groupBy(reads, (partition) => partition.slice(0, -2));
+    const byTopic = Map.groupBy(owned, (partition) => partition.slice(0, -2));
     const topicPartitions = [...byTopic].map(([topicId, partitions]) => ({
       topicId: uuidFromString(topicId),
       partitions: partitions.map((partition) => Number(partition.slice(-1))),
@@ -67,21 +67,21 @@ class Group {
       memberEpoch: epoch,
       ...(epoch === 0 || consumer.lostResponse ? joining : {}),
       ...(epoch === 0 ? {} : { topicPartitions }),
-      ...more,
+      ...overrides,
     });
     consumer.lostResponse = false;
-    const client = { ...this.world.client(1), mayDescribe: () => true, pause: () => undefined };
-    const answer = this.world.coordinator.consumerGroupHeartbeat(request, client);
+    const client = { ...this.fixture.client(1), mayDescribe: () => true, pause: () => undefined };
+    const reply = this.fixture.coordinator.consumerGroupHeartbeat(request, client);
     // Let the regular expressions resolve before flushing.
-    await this.world.settle();
-    const response = await this.world.durably(answer);
+    await this.fixture.tick();
+    const response = await this.fixture.flushAndAwait(reply);
     if (response.errorCode !== ErrorCode.NONE || response.memberEpoch < 0) {
       consumer.stop();
       return;
     }
     consumer.epoch = response.memberEpoch;
     if (response.assignment === null) return;
-    consumer.told = new Set(
+    consumer.received = new Set(
       response.assignment.topicPartitions.flatMap(({ topicId, partitions }) =>
         partitions.map((partition) => `${uuidToString(topicId)}-${partition}`),
       ),
@@ -91,10 +91,10 @@ class Group {
   /**
    * Returns the consumers that are still members. Removed ones are fenced, so their commits have no effect.
    */
-  async known(): Promise<Consumer[]> {
+  async currentMembers(): Promise<Consumer[]> {
     const request = { groupIds: ['g'], includeAuthorizedOperations: false };
-    const { groups } = await this.world.durably(
-      this.world.coordinator.consumerGroupDescribe(request, this.world.client(1)),
+    const { groups } = await this.fixture.flushAndAwait(
+      this.fixture.coordinator.consumerGroupDescribe(request, this.fixture.client(1)),
     );
     const members = new Map(
       (groups[0]?.members ?? []).map((member) => [member.memberId, member.memberEpoch]),
@@ -104,8 +104,8 @@ class Group {
 
   async check(): Promise<void> {
     const readers = new Map<string, string>();
-    for (const { name, reads } of await this.known()) {
-      for (const partition of reads) {
+    for (const { name, owned } of await this.currentMembers()) {
+      for (const partition of owned) {
         assert(!readers.has(partition), `${partition} is consumed by both ${readers.get(partition)} and ${name}`);
         readers.set(partition, name);
       }
@@ -116,27 +116,27 @@ class Group {
 const action = fc.oneof(
   {
     weight: 4,
-    arbitrary: fc.record({ kind: fc.constant('beat' as const), who: fc.constantFrom(...MEMBERS) }),
+    arbitrary: fc.record({ kind: fc.constant('heartbeat' as const), member: fc.constantFrom(...MEMBERS) }),
   },
   {
     weight: 4,
-    arbitrary: fc.record({ kind: fc.constant('obey' as const), who: fc.constantFrom(...MEMBERS) }),
+    arbitrary: fc.record({ kind: fc.constant('apply' as const), member: fc.constantFrom(...MEMBERS) }),
   },
   {
     weight: 2,
     arbitrary: fc.record({
       kind: fc.constant('subscribe' as const),
-      who: fc.constantFrom(...MEMBERS),
+      member: fc.constantFrom(...MEMBERS),
       topics: fc.constantFrom(...SUBSCRIPTIONS),
     }),
   },
   {
     weight: 1,
-    arbitrary: fc.record({ kind: fc.constant('leave' as const), who: fc.constantFrom(...MEMBERS) }),
+    arbitrary: fc.record({ kind: fc.constant('leave' as const), member: fc.constantFrom(...MEMBERS) }),
   },
   {
     weight: 1,
-    arbitrary: fc.record({ kind: fc.constant('lose' as const), who: fc.constantFrom(...MEMBERS) }),
+    arbitrary: fc.record({ kind: fc.constant('lose' as const), member: fc.constantFrom(...MEMBERS) }),
   },
   {
     weight: 1,
@@ -149,29 +149,29 @@ async function act(
   group: Group,
   step: typeof action extends fc.Arbitrary<infer Step> ? Step : never,
 ): Promise<void> {
-  if (step.kind === 'pass') return group.world.advance(step.ms);
-  if (step.kind === 'restart') return group.world.restart();
-  const consumer = group.consumers.get(step.who) as Consumer;
+  if (step.kind === 'pass') return group.fixture.advance(step.ms);
+  if (step.kind === 'restart') return group.fixture.restart();
+  const consumer = group.consumers.get(step.member) as Consumer;
   switch (step.kind) {
-    case 'beat':
-      if (consumer.subscription.length > 0) await group.beat(consumer);
+    case 'heartbeat':
+      if (consumer.subscription.length > 0) await group.heartbeat(consumer);
       return;
-    case 'obey':
-      consumer.obey();
+    case 'apply':
+      consumer.applyAssignment();
       return;
     case 'subscribe':
       consumer.subscription = step.topics;
-      await group.beat(consumer, { subscribedTopicNames: step.topics });
+      await group.heartbeat(consumer, { subscribedTopicNames: step.topics });
       return;
     case 'leave':
-      if (consumer.epoch > 0) await group.beat(consumer, { memberEpoch: -1 });
+      if (consumer.epoch > 0) await group.heartbeat(consumer, { memberEpoch: -1 });
       return;
     case 'lose': {
       // Simulate a lost response.
-      const { epoch, told } = consumer;
+      const { epoch, received } = consumer;
       if (epoch === 0) return;
-      await group.beat(consumer);
-      if (consumer.epoch > 0) Object.assign(consumer, { epoch, told, lostResponse: true });
+      await group.heartbeat(consumer);
+      if (consumer.epoch > 0) Object.assign(consumer, { epoch, received, lostResponse: true });
     }
   }
 }
@@ -179,38 +179,38 @@ async function act(
 test('no partition ever has two owners, and each has one after the group converges', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(action, { minLength: 1, maxLength: 60 }), async (steps) => {
-      const of = () => ({
+      const forGroup = () => ({
         sessionTimeoutMs: SESSION_MS,
         heartbeatIntervalMs: 3_000,
         assignmentIntervalMs: 1_000,
       });
-      const world = await CoordinatorWorld.start({ consumer: { ...DEFAULT_CONSUMER_SETTINGS, of } });
-      const group = new Group(world);
+      const fixture = await GroupCoordinatorFixture.start({ consumer: { ...DEFAULT_CONSUMER_COORDINATOR_CONFIG, forGroup } });
+      const group = new Group(fixture);
       for (const step of steps) {
         await act(group, step);
         await group.check();
       }
-      await settles(group);
-      assert.deepEqual(world.errors, []);
+      await assertConverges(group);
+      assert.deepEqual(fixture.errors, []);
     }),
     { numRuns: 100 },
   );
 });
 
 /** Runs heartbeats until the group converges, then checks that every subscribed partition is consumed. */
-async function settles(group: Group): Promise<void> {
+async function assertConverges(group: Group): Promise<void> {
   const consumers = [...group.consumers.values()].filter(({ subscription }) => subscription.length > 0);
   for (let round = 0; round < 8; round++) {
     for (const consumer of consumers) {
-      await group.beat(consumer);
-      consumer.obey();
+      await group.heartbeat(consumer);
+      consumer.applyAssignment();
       await group.check();
     }
-    await group.world.advance(1_000);
+    await group.fixture.advance(1_000);
   }
   const topics = new Set(consumers.flatMap(({ subscription }) => subscription));
-  const wanted = [...topics].flatMap((topic) =>
-    [0, 1, 2].map((partition) => `${group.world.topics.get(topic)?.id}-${partition}`),
+  const expected = [...topics].flatMap((topic) =>
+    [0, 1, 2].map((partition) => `${group.fixture.topics.get(topic)?.id}-${partition}`),
   );
-  assert.deepEqual(consumers.flatMap(({ reads }) => [...reads]).toSorted(), wanted.toSorted());
+  assert.deepEqual(consumers.flatMap(({ owned }) => [...owned]).toSorted(), expected.toSorted());
 }

@@ -51,13 +51,13 @@ import { uuidFromString, uuidToString } from '@moldau/protocol/uuid.ts';
 import type { CoordinatorRecord } from '../../coordinator-log.ts';
 import { decodeValue, encode } from '../record-codec.ts';
 import type { GroupEpochs, ResolvedPattern } from './consumer-group.ts';
-import type { ConsumerMember, ReconcileState } from './consumer-member.ts';
+import type { ConsumerMember, MemberState } from './consumer-member.ts';
 import type { OwnedPartitions, TargetPartitions } from './member-partitions.ts';
 
 const VERSION = 0;
-const STATES: readonly ReconcileState[] = ['STABLE', 'UNREVOKED', 'UNRELEASED'];
+const STATES: readonly MemberState[] = ['STABLE', 'UNREVOKED', 'UNRELEASED'];
 
-type Identity = Omit<
+type MemberMetadata = Omit<
   ConsumerMember,
   'memberId' | 'memberEpoch' | 'previousMemberEpoch' | 'state' | 'assigned' | 'revoking'
 >;
@@ -83,7 +83,7 @@ export type ConsumerRecord =
       readonly kind: 'identity';
       readonly groupId: string;
       readonly memberId: string;
-      readonly value: Identity | undefined;
+      readonly value: MemberMetadata | undefined;
     }
   | {
       readonly kind: 'target';
@@ -104,7 +104,7 @@ export type ConsumerRecord =
       readonly value: ResolvedPattern | undefined;
     };
 
-const keyOfGroup = {
+const GROUP_KEYS = {
   epoch: (groupId: string) =>
     encode(consumerGroupMetadataKey, consumerGroupMetadataType, VERSION, { groupId }),
   topics: (groupId: string) =>
@@ -115,7 +115,7 @@ const keyOfGroup = {
     }),
 };
 
-const keyOfMember = {
+const MEMBER_KEYS = {
   identity: (groupId: string, memberId: string) =>
     encode(consumerGroupMemberMetadataKey, consumerGroupMemberMetadataType, VERSION, { groupId, memberId }),
   target: (groupId: string, memberId: string) =>
@@ -130,25 +130,25 @@ const keyOfMember = {
     }),
 };
 
-const keyOfPattern = (groupId: string, regularExpression: string): Uint8Array =>
+const patternKey = (groupId: string, regularExpression: string): Uint8Array =>
   encode(consumerGroupRegularExpressionKey, consumerGroupRegularExpressionType, VERSION, {
     groupId,
     regularExpression,
   });
 
-export const groupTombstoneOf = (kind: keyof typeof keyOfGroup, groupId: string): CoordinatorRecord => ({
-  key: keyOfGroup[kind](groupId),
+export const groupRecordTombstone = (kind: keyof typeof GROUP_KEYS, groupId: string): CoordinatorRecord => ({
+  key: GROUP_KEYS[kind](groupId),
   value: null,
 });
 
-export const memberTombstoneOf = (
-  kind: keyof typeof keyOfMember,
+export const memberRecordTombstone = (
+  kind: keyof typeof MEMBER_KEYS,
   groupId: string,
   memberId: string,
-): CoordinatorRecord => ({ key: keyOfMember[kind](groupId, memberId), value: null });
+): CoordinatorRecord => ({ key: MEMBER_KEYS[kind](groupId, memberId), value: null });
 
 export const patternTombstone = (groupId: string, pattern: string): CoordinatorRecord => ({
-  key: keyOfPattern(groupId, pattern),
+  key: patternKey(groupId, pattern),
   value: null,
 });
 
@@ -156,7 +156,7 @@ export const epochRecord = (
   groupId: string,
   { groupEpoch, metadataHash }: Pick<GroupEpochs, 'groupEpoch' | 'metadataHash'>,
 ): CoordinatorRecord => ({
-  key: keyOfGroup.epoch(groupId),
+  key: GROUP_KEYS.epoch(groupId),
   value: encode(consumerGroupMetadataValue, VERSION, VERSION, { epoch: groupEpoch, metadataHash }),
 });
 
@@ -164,15 +164,15 @@ export const targetEpochRecord = (
   groupId: string,
   { assignmentEpoch, assignedAtMs }: Pick<GroupEpochs, 'assignmentEpoch' | 'assignedAtMs'>,
 ): CoordinatorRecord => ({
-  key: keyOfGroup['target-epoch'](groupId),
+  key: GROUP_KEYS['target-epoch'](groupId),
   value: encode(consumerGroupTargetAssignmentMetadataValue, VERSION, VERSION, {
     assignmentEpoch,
     assignmentTimestamp: assignedAtMs,
   }),
 });
 
-export const identityRecord = (groupId: string, member: ConsumerMember): CoordinatorRecord => ({
-  key: keyOfMember.identity(groupId, member.memberId),
+export const memberMetadataRecord = (groupId: string, member: ConsumerMember): CoordinatorRecord => ({
+  key: MEMBER_KEYS.identity(groupId, member.memberId),
   value: encode(consumerGroupMemberMetadataValue, VERSION, VERSION, {
     instanceId: member.groupInstanceId,
     rackId: member.rackId,
@@ -197,7 +197,7 @@ export const targetRecord = (
   memberId: string,
   target: TargetPartitions,
 ): CoordinatorRecord => ({
-  key: keyOfMember.target(groupId, memberId),
+  key: MEMBER_KEYS.target(groupId, memberId),
   value: encode(consumerGroupTargetAssignmentMemberValue, VERSION, VERSION, {
     topicPartitions: [...target].map(([topicId, partitions]) => ({
       topicId: uuidFromString(topicId),
@@ -207,7 +207,7 @@ export const targetRecord = (
 });
 
 export const assignmentRecord = (groupId: string, member: ConsumerMember): CoordinatorRecord => ({
-  key: keyOfMember.assignment(groupId, member.memberId),
+  key: MEMBER_KEYS.assignment(groupId, member.memberId),
   value: encode(consumerGroupCurrentMemberAssignmentValue, VERSION, VERSION, {
     memberEpoch: member.memberEpoch,
     previousMemberEpoch: member.previousMemberEpoch,
@@ -231,7 +231,7 @@ export const patternRecord = (
   pattern: string,
   { topics, version, resolvedAtMs }: ResolvedPattern,
 ): CoordinatorRecord => ({
-  key: keyOfPattern(groupId, pattern),
+  key: patternKey(groupId, pattern),
   value: encode(consumerGroupRegularExpressionValue, VERSION, VERSION, {
     topics: [...topics],
     version,
@@ -245,14 +245,14 @@ export const patternRecord = (
  */
 export function readConsumerRecord({ key: bytes, value }: CoordinatorRecord): ConsumerRecord | undefined {
   const key = new Reader(bytes);
-  const valueOf = <Message, Value>(codec: Codec<Message>, read: (message: Message) => Value) =>
+  const decode = <Message, Value>(codec: Codec<Message>, read: (message: Message) => Value) =>
     value === null ? undefined : read(decodeValue(codec, value));
   switch (key.int16('type')) {
     case consumerGroupMetadataType:
       return {
         kind: 'epoch',
         ...consumerGroupMetadataKey.decode(key, VERSION),
-        value: valueOf(consumerGroupMetadataValue, ({ epoch, metadataHash }) => ({
+        value: decode(consumerGroupMetadataValue, ({ epoch, metadataHash }) => ({
           groupEpoch: epoch,
           metadataHash,
         })),
@@ -267,7 +267,7 @@ export function readConsumerRecord({ key: bytes, value }: CoordinatorRecord): Co
       return {
         kind: 'target-epoch',
         ...consumerGroupTargetAssignmentMetadataKey.decode(key, VERSION),
-        value: valueOf(consumerGroupTargetAssignmentMetadataValue, (message) => ({
+        value: decode(consumerGroupTargetAssignmentMetadataValue, (message) => ({
           assignmentEpoch: message.assignmentEpoch,
           assignedAtMs: message.assignmentTimestamp,
         })),
@@ -276,7 +276,7 @@ export function readConsumerRecord({ key: bytes, value }: CoordinatorRecord): Co
       return {
         kind: 'identity',
         ...consumerGroupMemberMetadataKey.decode(key, VERSION),
-        value: valueOf(consumerGroupMemberMetadataValue, (message) => ({
+        value: decode(consumerGroupMemberMetadataValue, (message) => ({
           groupInstanceId: message.instanceId,
           rackId: message.rackId,
           clientId: message.clientId,
@@ -302,7 +302,7 @@ export function readConsumerRecord({ key: bytes, value }: CoordinatorRecord): Co
       return {
         kind: 'target',
         ...consumerGroupTargetAssignmentMemberKey.decode(key, VERSION),
-        value: valueOf(
+        value: decode(
           consumerGroupTargetAssignmentMemberValue,
           ({ topicPartitions }) =>
             new Map(
@@ -314,7 +314,7 @@ export function readConsumerRecord({ key: bytes, value }: CoordinatorRecord): Co
       return {
         kind: 'assignment',
         ...consumerGroupCurrentMemberAssignmentKey.decode(key, VERSION),
-        value: valueOf(consumerGroupCurrentMemberAssignmentValue, (message) => ({
+        value: decode(consumerGroupCurrentMemberAssignmentValue, (message) => ({
           memberEpoch: message.memberEpoch,
           previousMemberEpoch: message.previousMemberEpoch,
           state: STATES[message.state] ?? 'STABLE',
@@ -324,7 +324,7 @@ export function readConsumerRecord({ key: bytes, value }: CoordinatorRecord): Co
       };
     case consumerGroupRegularExpressionType: {
       const { groupId, regularExpression: pattern } = consumerGroupRegularExpressionKey.decode(key, VERSION);
-      const resolved = valueOf(consumerGroupRegularExpressionValue, ({ topics, version, timestamp }) => ({
+      const resolved = decode(consumerGroupRegularExpressionValue, ({ topics, version, timestamp }) => ({
         topics,
         version,
         resolvedAtMs: timestamp,

@@ -22,36 +22,36 @@ import type {
 } from '@moldau/protocol/generated/consumer-group-heartbeat.ts';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { uuidFromString, uuidToString } from '@moldau/protocol/uuid.ts';
-import { unanswered } from '../../unanswered.ts';
+import { toKafkaError } from '../../unanswered.ts';
 import type { TopicCatalog } from '../commit-partitions.ts';
-import { describeEach } from '../describe-each.ts';
+import { describeGroupsByShard } from '../describe-each.ts';
 import type { GroupShards } from '../group-shards.ts';
-import type { GroupState } from '../group-state.ts';
+import type { GroupMetadataManager } from '../group-state.ts';
 import { newUuid } from '../member-id.ts';
 import type { ClientContext } from '../membership-requests.ts';
-import { isRefusal, refused, type HeartbeatAnswer, type Refusal } from './consumer-answer.ts';
+import { isGroupError, groupError, type HeartbeatResult, type GroupError } from './consumer-answer.ts';
 import { decideConsumerHeartbeat, decideConsumerLeave } from './consumer-decisions.ts';
 import type { ConsumerHeartbeat } from './consumer-heartbeat.ts';
-import { AWAY_EPOCH, LEAVE_EPOCH, type ConsumerMember } from './consumer-member.ts';
+import { LEAVE_GROUP_STATIC_MEMBER_EPOCH, LEAVE_GROUP_MEMBER_EPOCH, type ConsumerMember } from './consumer-member.ts';
 import { mergeOwned } from './member-partitions.ts';
-import type { PatternClient, PatternMatcher } from './pattern-matcher.ts';
+import type { PatternClient, RegexResolver } from './pattern-matcher.ts';
 import { preferredAssignor } from './target-assignment.ts';
 
 /** From this version on, clients generate their own member IDs. */
-const OWN_MEMBER_ID_VERSION = 1;
+const CLIENT_MEMBER_ID_VERSION = 1;
 
 /** The client that sent a consumer group request. */
 export interface ConsumerClient extends ClientContext, PatternClient {}
 
 export async function handleConsumerGroupHeartbeat(
   shards: GroupShards,
-  patterns: PatternMatcher,
+  patterns: RegexResolver,
   message: ConsumerGroupHeartbeatRequest,
   client: ConsumerClient,
 ): Promise<ConsumerGroupHeartbeatResponse> {
   const { groupId, memberEpoch } = message;
-  const invalid = problemOf(message, client.apiVersion, shards.settings.consumer.assignors);
-  if (invalid !== undefined) return heartbeatResponse(invalid);
+  const invalid = validateHeartbeatRequest(message, client.apiVersion, shards.config.consumer.assignors);
+  if (invalid !== undefined) return toHeartbeatResponse(invalid);
   try {
     if (memberEpoch < 0) {
       const leaving = {
@@ -59,27 +59,27 @@ export async function handleConsumerGroupHeartbeat(
         memberEpoch,
         groupInstanceId: message.instanceId ?? undefined,
       };
-      return heartbeatResponse(
-        await shards.decide<HeartbeatAnswer>(groupId, (state, context) =>
+      return toHeartbeatResponse(
+        await shards.decide<HeartbeatResult>(groupId, (state, context) =>
           decideConsumerLeave(state, context, groupId, leaving),
         ),
       );
     }
-    const matched = await patterns.matchFor(shards.stateOf(groupId), message, client);
-    if (isRefusal(matched)) return heartbeatResponse(matched);
-    return heartbeatResponse(
-      await shards.decide<HeartbeatAnswer>(groupId, (state, context) => {
+    const matched = await patterns.resolveFor(shards.latestState(groupId), message, client);
+    if (isGroupError(matched)) return toHeartbeatResponse(matched);
+    return toHeartbeatResponse(
+      await shards.decide<HeartbeatResult>(groupId, (state, context) => {
         const memberId = message.memberId === '' ? newUuid(context.random) : message.memberId;
-        const request = { ...requestOf(message, client), memberId, matched };
+        const request = { ...toConsumerHeartbeat(message, client), memberId, matched };
         return decideConsumerHeartbeat(state, context, groupId, request);
       }),
     );
   } catch (error) {
-    return heartbeatResponse(refused(unanswered(error), ''));
+    return toHeartbeatResponse(groupError(toKafkaError(error), ''));
   }
 }
 
-const requestOf = (
+const toConsumerHeartbeat = (
   message: ConsumerGroupHeartbeatRequest,
   client: ConsumerClient,
 ): Omit<ConsumerHeartbeat, 'memberId' | 'matched'> => ({
@@ -105,14 +105,14 @@ const requestOf = (
 });
 
 /** Validates the fields that do not depend on the group's state. */
-function problemOf(
+function validateHeartbeatRequest(
   message: ConsumerGroupHeartbeatRequest,
   apiVersion: number,
   assignors: readonly string[],
-): Refusal | undefined {
+): GroupError | undefined {
   const { memberEpoch, serverAssignor } = message;
-  const invalid = (text: string): Refusal => refused('INVALID_REQUEST', text);
-  const needsId = apiVersion >= OWN_MEMBER_ID_VERSION || memberEpoch > 0 || memberEpoch === LEAVE_EPOCH;
+  const invalid = (text: string): GroupError => groupError('INVALID_REQUEST', text);
+  const needsId = apiVersion >= CLIENT_MEMBER_ID_VERSION || memberEpoch > 0 || memberEpoch === LEAVE_GROUP_MEMBER_EPOCH;
   if (needsId && isBlank(message.memberId)) return invalid("MemberId can't be empty.");
   if (isBlank(message.groupId)) return invalid("GroupId can't be empty.");
   if (isBlank(message.instanceId)) return invalid("InstanceId can't be empty.");
@@ -126,12 +126,12 @@ function problemOf(
       return invalid(
         'Either SubscribedTopicNames or SubscribedTopicRegex must be non-null when (re-)joining.',
       );
-  } else if (memberEpoch === AWAY_EPOCH) {
+  } else if (memberEpoch === LEAVE_GROUP_STATIC_MEMBER_EPOCH) {
     if (message.instanceId === null) return invalid("InstanceId can't be null.");
-  } else if (memberEpoch < AWAY_EPOCH) return invalid('MemberEpoch is invalid.');
+  } else if (memberEpoch < LEAVE_GROUP_STATIC_MEMBER_EPOCH) return invalid('MemberEpoch is invalid.');
   return serverAssignor === null || assignors.includes(serverAssignor)
     ? undefined
-    : refused(
+    : groupError(
         'UNSUPPORTED_ASSIGNOR',
         `ServerAssignor ${serverAssignor} is not supported. Supported assignors: ${assignors.join(', ')}.`,
       );
@@ -139,13 +139,13 @@ function problemOf(
 
 const isBlank = (text: string | null): boolean => text?.trim() === '';
 
-function heartbeatResponse(answer: HeartbeatAnswer): ConsumerGroupHeartbeatResponse {
-  if (isRefusal(answer))
+function toHeartbeatResponse(result: HeartbeatResult): ConsumerGroupHeartbeatResponse {
+  if (isGroupError(result))
     return newConsumerGroupHeartbeatResponse({
-      errorCode: ErrorCode[answer.error],
-      errorMessage: answer.message === '' ? null : answer.message,
+      errorCode: ErrorCode[result.error],
+      errorMessage: result.message === '' ? null : result.message,
     });
-  const { memberId, memberEpoch, heartbeatIntervalMs, assigned } = answer;
+  const { memberId, memberEpoch, heartbeatIntervalMs, assigned } = result;
   return newConsumerGroupHeartbeatResponse({
     memberId,
     memberEpoch,
@@ -166,18 +166,18 @@ export async function handleConsumerGroupDescribe(
   shards: GroupShards,
   message: ConsumerGroupDescribeRequest,
 ): Promise<ConsumerGroupDescribeResponse> {
-  const groups = await describeEach(shards, message.groupIds, describe, newDescribedGroup);
+  const groups = await describeGroupsByShard(shards, message.groupIds, describe, newDescribedGroup);
   return newConsumerGroupDescribeResponse({ groups });
 }
 
-function describe(state: GroupState, groupId: string): DescribedGroup {
-  const group = state.consumers.get(groupId);
+function describe(state: GroupMetadataManager, groupId: string): DescribedGroup {
+  const group = state.consumerGroups.get(groupId);
   if (group === undefined)
     return newDescribedGroup({
       groupId,
       errorCode: ErrorCode.GROUP_ID_NOT_FOUND,
       errorMessage:
-        state.group(groupId) === undefined
+        state.classicGroup(groupId) === undefined
           ? `Group ${groupId} not found.`
           : `Group ${groupId} is not a consumer group.`,
     });
@@ -187,7 +187,7 @@ function describe(state: GroupState, groupId: string): DescribedGroup {
     groupState: group.state,
     groupEpoch,
     assignmentEpoch,
-    assignorName: preferredAssignor({ members: () => group.members.values(), settings: state.settings }),
+    assignorName: preferredAssignor({ members: () => group.members.values(), config: state.config }),
     members: [...group.members.values()].map((member) =>
       describeMember(state.topics, member, group.targets.get(member.memberId)),
     ),

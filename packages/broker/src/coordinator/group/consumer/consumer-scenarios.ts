@@ -4,7 +4,7 @@ import { MEMBER_SCENARIOS } from '../member-scenarios.ts';
 import type { ConsumerTranscript } from './consumer-transcript.ts';
 
 /** Short timeouts, so that the scenarios also run quickly against a real broker. */
-export const CONSUMER_SCENARIO_SETTINGS = {
+export const CONSUMER_SCENARIO_CONFIG = {
   sessionTimeoutMs: 1_500,
   heartbeatIntervalMs: 500,
   assignmentIntervalMs: 0,
@@ -20,20 +20,20 @@ export const CONSUMER_SCENARIOS: Readonly<Record<string, (t: ConsumerTranscript)
     await t.join('a', 'orders', { serverAssignor: 'made-up' });
     await t.join('a', 'orders', { memberId: '' });
     await t.join('a', 'orders', { instanceId: '' });
-    await t.beat('a', { memberEpoch: -3 });
+    await t.heartbeat('a', { memberEpoch: -3 });
     await t.leave('a', { memberEpoch: -2 });
     await t.describe();
   },
   'subscriptions change': async (t) => {
     await t.join('a', 'orders,payments');
     await t.join('b', 'payments');
-    await t.beat('a');
-    await t.beat('a');
-    await t.beat('b');
+    await t.heartbeat('a');
+    await t.heartbeat('a');
+    await t.heartbeat('b');
     await t.describe();
-    await t.beat('a', { subscribedTopicNames: ['orders'] }, ' and subscribes to orders only');
-    await t.beat('a');
-    await t.beat('b');
+    await t.heartbeat('a', { subscribedTopicNames: ['orders'] }, ' and subscribes to orders only');
+    await t.heartbeat('a');
+    await t.heartbeat('b');
     await t.describe();
     await t.join('c', 'no-such-topic');
     await t.join('d', '');
@@ -48,22 +48,22 @@ export const CONSUMER_SCENARIOS: Readonly<Record<string, (t: ConsumerTranscript)
     await t.join('b', 'orders', { instanceId: 'i' });
     await t.describe();
     await t.commit('b', 2);
-    await t.beat('a', { instanceId: 'i', memberEpoch: 2 });
-    await t.beat('b', { instanceId: 'other' });
-    await t.beat('b', { instanceId: 'i' });
+    await t.heartbeat('a', { instanceId: 'i', memberEpoch: 2 });
+    await t.heartbeat('b', { instanceId: 'other' });
+    await t.heartbeat('b', { instanceId: 'i' });
     await t.leave('b', { instanceId: 'i' });
     await t.describe();
   },
   'a member that does not revoke its partitions in time is removed': async (t) => {
     await t.join('a');
     await t.join('b');
-    await t.beat('a', { topicPartitions: null });
-    await t.pass(1_200);
-    await t.beat('a', { topicPartitions: null });
-    await t.beat('b');
-    await t.pass(1_200);
-    await t.beat('b');
-    await t.beat('a');
+    await t.heartbeat('a', { topicPartitions: null });
+    await t.advance(1_200);
+    await t.heartbeat('a', { topicPartitions: null });
+    await t.heartbeat('b');
+    await t.advance(1_200);
+    await t.heartbeat('b');
+    await t.heartbeat('a');
     await t.describe();
   },
   'a classic member joins a consumer group': async (t) => {
@@ -71,31 +71,31 @@ export const CONSUMER_SCENARIOS: Readonly<Record<string, (t: ConsumerTranscript)
     await t.joinClassic('a');
     await t.syncClassic('a');
     await t.describe();
-    await t.beatClassic('a');
-    await t.beat('z');
-    await t.beat('z');
-    await t.beatClassic('a');
+    await t.heartbeatClassic('a');
+    await t.heartbeat('z');
+    await t.heartbeat('z');
+    await t.heartbeatClassic('a');
     await t.joinClassic('a');
     await t.syncClassic('a');
-    await t.beatClassic('a');
+    await t.heartbeatClassic('a');
     await t.describe();
     await t.leaveClassic('a');
-    await t.beat('z');
+    await t.heartbeat('z');
     await t.leaveClassic('a');
     await t.leaveClassic('z');
     await t.describe();
   },
   'a classic group is upgraded and downgraded online': async (t) => {
     await t.joinClassic('a');
-    await t.pass(700);
+    await t.advance(700);
     await t.join('z');
     await t.describe();
-    await t.beatClassic('a');
+    await t.heartbeatClassic('a');
     await t.joinClassic('a');
     await t.syncClassic('a');
-    await t.beat('z');
+    await t.heartbeat('z');
     await t.leave('z');
     await t.describe();
-    await t.beatClassic('a');
+    await t.heartbeatClassic('a');
   },
 };

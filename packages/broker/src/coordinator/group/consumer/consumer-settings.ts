@@ -1,23 +1,23 @@
-import type { ConsumerGroupConfig, ConsumerGroupsSettings } from '../../../settings/consumer-group-config.ts';
+import type { ConsumerGroupConfig, ConsumerBrokerConfig } from '../../../settings/consumer-group-config.ts';
 import type { AssignorName } from './assignor.ts';
 
 /** The coordinator's config for consumer groups. */
-export interface ConsumerGroupSettings extends ConsumerGroupsSettings {
+export interface ConsumerCoordinatorConfig extends ConsumerBrokerConfig {
   readonly assignors: readonly AssignorName[];
   /** Returns a group's current config, including its `GROUP` config overrides. */
-  of(groupId: string): ConsumerGroupConfig;
+  forGroup(groupId: string): ConsumerGroupConfig;
 }
 
-const DEFAULTS_OF_GROUP: ConsumerGroupConfig = {
+const DEFAULT_CONSUMER_GROUP_CONFIG: ConsumerGroupConfig = {
   sessionTimeoutMs: 45_000,
   heartbeatIntervalMs: 5_000,
   assignmentIntervalMs: 1_000,
 };
 
-export const DEFAULT_CONSUMER_SETTINGS: ConsumerGroupSettings = {
+export const DEFAULT_CONSUMER_COORDINATOR_CONFIG: ConsumerCoordinatorConfig = {
   maxSize: 2_147_483_647,
   assignors: ['uniform', 'range'],
   migrationPolicy: 'bidirectional',
   patternRefreshIntervalMs: 600_000,
-  of: () => DEFAULTS_OF_GROUP,
+  forGroup: () => DEFAULT_CONSUMER_GROUP_CONFIG,
 };

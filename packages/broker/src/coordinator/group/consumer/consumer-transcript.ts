@@ -19,11 +19,11 @@ import { consumerProtocolSubscription } from '@moldau/protocol/generated/records
 import { newSyncGroupRequest } from '@moldau/protocol/generated/sync-group.ts';
 import { uuidToString } from '@moldau/protocol/uuid.ts';
 import type { GroupCoordinator } from '../group-coordinator.ts';
-import { MemberTranscript, type MemberStage } from '../member-transcript.ts';
+import { ModernGroupTranscript, type ModernGroupEnv } from '../member-transcript.ts';
 import { encode } from '../record-codec.ts';
 import { readAssignment } from './embedded-protocol.ts';
 
-export type AnyConsumerCoordinator = Pick<
+export type ConsumerGroupApi = Pick<
   GroupCoordinator,
   | 'consumerGroupHeartbeat'
   | 'consumerGroupDescribe'
@@ -35,93 +35,93 @@ export type AnyConsumerCoordinator = Pick<
   | 'leaveGroup'
 >;
 
-export type ConsumerStage = MemberStage<AnyConsumerCoordinator>;
+export type ConsumerGroupEnv = ModernGroupEnv<ConsumerGroupApi>;
 
 const TOPICS = ['orders', 'payments'];
 
 /** ConsumerProtocolSubscription, version 1. */
-const subscriptionTo = (topic: string, reads: readonly number[]): Uint8Array =>
+const subscriptionTo = (topic: string, owned: readonly number[]): Uint8Array =>
   encode(consumerProtocolSubscription, 1, 1, {
     topics: [topic],
     userData: null,
-    ownedPartitions: reads.length === 0 ? [] : [{ topic, partitions: [...reads] }],
+    ownedPartitions: owned.length === 0 ? [] : [{ topic, partitions: [...owned] }],
     generationId: -1,
     rackId: null,
   });
 
-const partsOf = (
+const formatPartitions = (
   topics: readonly { readonly topic: string; readonly partitions: readonly number[] }[],
 ): string =>
   topics
     .map(({ topic, partitions }) => ` ${topic} ${partitions.toSorted((a, b) => a - b).join(' ')}`)
     .join(',') || ' nothing';
 
-interface Told {
+interface ReceivedState {
   epoch: number;
-  reads: ConsumerGroupHeartbeatRequest['topicPartitions'];
+  owned: ConsumerGroupHeartbeatRequest['topicPartitions'];
 }
 
-export class ConsumerTranscript extends MemberTranscript<AnyConsumerCoordinator> {
-  readonly #told = new Map<string, Told>();
+export class ConsumerTranscript extends ModernGroupTranscript<ConsumerGroupApi> {
+  readonly #received = new Map<string, ReceivedState>();
   /** State of the members that use the classic protocol. */
   readonly #classic = new Map<string, { readonly memberId: string; readonly generationId: number }>();
   readonly #names = new Map<string, string>();
 
-  override epochOf(name: string): number | undefined {
-    return this.#told.get(name)?.epoch;
+  override getEpoch(name: string): number | undefined {
+    return this.#received.get(name)?.epoch;
   }
 
   /** @param topics comma-separated topic names */
   async join(
     name: string,
     topics = 'orders',
-    more: Partial<ConsumerGroupHeartbeatRequest> = {},
+    overrides: Partial<ConsumerGroupHeartbeatRequest> = {},
   ): Promise<void> {
-    await this.#beat(`${name} joins ${topics}`, name, {
+    await this.#heartbeat(`${name} joins ${topics}`, name, {
       memberEpoch: 0,
-      rebalanceTimeoutMs: 2_000 * this.stage.timeScale,
+      rebalanceTimeoutMs: 2_000 * this.env.timeScale,
       subscribedTopicNames: topics.split(',').filter((topic) => topic !== ''),
       serverAssignor: 'range',
       topicPartitions: [],
-      ...more,
+      ...overrides,
     });
   }
 
   /** Sends a heartbeat that reports the last received assignment as owned, unless `overrides` replaces it. */
-  async beat(name: string, more: Partial<ConsumerGroupHeartbeatRequest> = {}, how = ''): Promise<void> {
-    const told = this.#told.get(name);
-    await this.#beat(`${name} beats${how}`, name, {
-      memberEpoch: told?.epoch ?? 1,
-      topicPartitions: told?.reads ?? [],
-      ...more,
+  async heartbeat(name: string, overrides: Partial<ConsumerGroupHeartbeatRequest> = {}, suffix = ''): Promise<void> {
+    const received = this.#received.get(name);
+    await this.#heartbeat(`${name} beats${suffix}`, name, {
+      memberEpoch: received?.epoch ?? 1,
+      topicPartitions: received?.owned ?? [],
+      ...overrides,
     });
   }
 
-  beatSilently(name: string, more: Partial<ConsumerGroupHeartbeatRequest> = {}): Promise<void> {
-    return this.beat(name, { topicPartitions: null, ...more }, ' without a word about what it has');
+  heartbeatWithoutOwned(name: string, overrides: Partial<ConsumerGroupHeartbeatRequest> = {}): Promise<void> {
+    return this.heartbeat(name, { topicPartitions: null, ...overrides }, ' without a word about what it has');
   }
 
-  async leave(name: string, more: Partial<ConsumerGroupHeartbeatRequest> = {}): Promise<void> {
-    await this.#beat(`${name} leaves`, name, { memberEpoch: -1, ...more });
+  async leave(name: string, overrides: Partial<ConsumerGroupHeartbeatRequest> = {}): Promise<void> {
+    await this.#heartbeat(`${name} leaves`, name, { memberEpoch: -1, ...overrides });
   }
 
   /**
    * Joins with the classic protocol, in which the coordinator generates the member ID.
    * @param owned the partitions of `orders` that the member owns
    */
-  async joinClassic(name: string, reads: readonly number[] = []): Promise<void> {
+  async joinClassic(name: string, owned: readonly number[] = []): Promise<void> {
     const version = 3;
     const request = newJoinGroupRequest({
       groupId: this.groupId,
-      sessionTimeoutMs: 1_500 * this.stage.timeScale,
-      rebalanceTimeoutMs: 2_000 * this.stage.timeScale,
+      sessionTimeoutMs: 1_500 * this.env.timeScale,
+      rebalanceTimeoutMs: 2_000 * this.env.timeScale,
       memberId: this.#classic.get(name)?.memberId ?? '',
       protocolType: 'consumer',
-      protocols: [{ name: 'range', metadata: subscriptionTo('orders', reads) }],
+      protocols: [{ name: 'range', metadata: subscriptionTo('orders', owned) }],
     });
-    await this.tell(
+    await this.logRequest(
       `${name} joins by the classic protocol`,
-      this.stage.coordinator.joinGroup(request, this.client(version)),
+      this.env.coordinator.joinGroup(request, this.client(version)),
       ({ errorCode, memberId, generationId, leader, members }) => {
         if (errorCode !== ErrorCode.NONE) return `${name}: ${errorName(errorCode)}`;
         this.#classic.set(name, { memberId, generationId });
@@ -134,21 +134,21 @@ export class ConsumerTranscript extends MemberTranscript<AnyConsumerCoordinator>
   async syncClassic(name: string): Promise<void> {
     const { memberId = '', generationId = 0 } = this.#classic.get(name) ?? {};
     const request = newSyncGroupRequest({ groupId: this.groupId, memberId, generationId });
-    await this.tell(
+    await this.logRequest(
       `${name} syncs`,
-      this.stage.coordinator.syncGroup(request, this.client(3)),
+      this.env.coordinator.syncGroup(request, this.client(3)),
       ({ errorCode, assignment }) =>
         errorCode === ErrorCode.NONE
-          ? `${name}: reads${partsOf(readAssignment(assignment)?.assignedPartitions ?? [])}`
+          ? `${name}: reads${formatPartitions(readAssignment(assignment)?.assignedPartitions ?? [])}`
           : `${name}: ${errorName(errorCode)}`,
     );
   }
 
-  async beatClassic(name: string): Promise<void> {
+  async heartbeatClassic(name: string): Promise<void> {
     const request = newHeartbeatRequest({ groupId: this.groupId, ...this.#classic.get(name) });
-    await this.tell(
+    await this.logRequest(
       `${name} beats`,
-      this.stage.coordinator.heartbeat(request, this.client(3)),
+      this.env.coordinator.heartbeat(request, this.client(3)),
       ({ errorCode }) => `${name}: ${errorName(errorCode)}`,
     );
   }
@@ -159,23 +159,23 @@ export class ConsumerTranscript extends MemberTranscript<AnyConsumerCoordinator>
       groupId: this.groupId,
       members: [{ memberId, groupInstanceId: null, reason: null }],
     });
-    await this.tell(
+    await this.logRequest(
       `${name} leaves by the classic protocol`,
-      this.stage.coordinator.leaveGroup(request, this.client(5)),
+      this.env.coordinator.leaveGroup(request, this.client(5)),
       ({ errorCode, members }) => `${errorName(errorCode)}, ${errorName(members[0]?.errorCode ?? 0)}`,
     );
   }
 
   async describe(): Promise<void> {
     const request = newConsumerGroupDescribeRequest({ groupIds: [this.groupId] });
-    const parts = ({ topicPartitions }: Assignment): string =>
+    const formatAssignment = ({ topicPartitions }: Assignment): string =>
       topicPartitions
         .map(({ topicName, partitions }) => `${topicName} ${partitions.toSorted((a, b) => a - b).join(' ')}`)
         .toSorted()
         .join(', ');
-    await this.tell(
+    await this.logRequest(
       'describe',
-      this.stage.coordinator.consumerGroupDescribe(request, this.client(1)),
+      this.env.coordinator.consumerGroupDescribe(request, this.client(1)),
       (response) => {
         const [group] = response.groups;
         if (group === undefined || group.errorCode !== ErrorCode.NONE)
@@ -183,7 +183,7 @@ export class ConsumerTranscript extends MemberTranscript<AnyConsumerCoordinator>
         const members = group.members
           .map(
             (member) =>
-              `${this.#names.get(member.memberId) ?? member.memberId}(${member.memberEpoch}: ${parts(member.assignment)}; to be: ${parts(member.targetAssignment)}; ${member.subscribedTopicNames.toSorted().join(',')}${member.subscribedTopicRegex ?? ''}${member.memberType === 0 ? '; classic' : ''})`,
+              `${this.#names.get(member.memberId) ?? member.memberId}(${member.memberEpoch}: ${formatAssignment(member.assignment)}; to be: ${formatAssignment(member.targetAssignment)}; ${member.subscribedTopicNames.toSorted().join(',')}${member.subscribedTopicRegex ?? ''}${member.memberType === 0 ? '; classic' : ''})`,
           )
           .toSorted();
         return `${group.groupState}, epoch ${group.groupEpoch}, assigned ${group.assignmentEpoch} by ${group.assignorName} ${members.join(' ')}`;
@@ -191,25 +191,25 @@ export class ConsumerTranscript extends MemberTranscript<AnyConsumerCoordinator>
     );
   }
 
-  async #beat(line: string, name: string, more: Partial<ConsumerGroupHeartbeatRequest>): Promise<void> {
-    const request = newConsumerGroupHeartbeatRequest({ groupId: this.groupId, memberId: name, ...more });
-    await this.tell(
+  async #heartbeat(line: string, name: string, overrides: Partial<ConsumerGroupHeartbeatRequest>): Promise<void> {
+    const request = newConsumerGroupHeartbeatRequest({ groupId: this.groupId, memberId: name, ...overrides });
+    await this.logRequest(
       line,
-      this.stage.coordinator.consumerGroupHeartbeat(request, this.client(1)),
-      (response) => this.#hear(name, response),
+      this.env.coordinator.consumerGroupHeartbeat(request, this.client(1)),
+      (response) => this.#onHeartbeatResponse(name, response),
     );
   }
 
-  #hear(name: string, { errorCode, memberEpoch, assignment }: ConsumerGroupHeartbeatResponse): string {
+  #onHeartbeatResponse(name: string, { errorCode, memberEpoch, assignment }: ConsumerGroupHeartbeatResponse): string {
     if (errorCode !== ErrorCode.NONE) return `${name}: ${errorName(errorCode)}`;
-    const reads = assignment?.topicPartitions ?? this.#told.get(name)?.reads ?? null;
-    this.#told.set(name, { epoch: memberEpoch, reads });
+    const owned = assignment?.topicPartitions ?? this.#received.get(name)?.owned ?? null;
+    this.#received.set(name, { epoch: memberEpoch, owned });
     if (assignment === null) return `${name}: epoch ${memberEpoch}`;
-    const nameOf = (topicId: Uint8Array): string =>
-      TOPICS.find((topic) => this.stage.topicIdOf(topic) === uuidToString(topicId)) ?? '?';
+    const topicName = (topicId: Uint8Array): string =>
+      TOPICS.find((topic) => this.env.getTopicId(topic) === uuidToString(topicId)) ?? '?';
     const topics = assignment.topicPartitions
       .map(
-        ({ topicId, partitions }) => ` ${nameOf(topicId)} ${partitions.toSorted((a, b) => a - b).join(' ')}`,
+        ({ topicId, partitions }) => ` ${topicName(topicId)} ${partitions.toSorted((a, b) => a - b).join(' ')}`,
       )
       .toSorted();
     return `${name}: epoch ${memberEpoch}, reads${topics.join(',') || ' nothing'}`;

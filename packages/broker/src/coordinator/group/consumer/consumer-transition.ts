@@ -4,17 +4,17 @@
 import type { CoordinatorRecord } from '../../coordinator-log.ts';
 import type { DecisionContext, Reply } from '../../coordinator-shard.ts';
 import type { TopicCatalog } from '../commit-partitions.ts';
-import type { GroupSettings } from '../group-settings.ts';
-import { NO_GROWTH, type Growth } from '../member-memory.ts';
+import type { GroupCoordinatorConfig } from '../group-settings.ts';
+import { NO_GROWTH, type MemoryGrowth } from '../member-memory.ts';
 import type { ConsumerGroup, GroupEpochs, ResolvedPattern } from './consumer-group.ts';
-import { sameAssignment, sameIdentity, type ConsumerMember } from './consumer-member.ts';
+import { sameAssignment, sameMetadata, type ConsumerMember } from './consumer-member.ts';
 import { consumerMemberBytes, partitionBytes, patternBytes } from './consumer-memory.ts';
 import {
   assignmentRecord,
   epochRecord,
-  groupTombstoneOf,
-  identityRecord,
-  memberTombstoneOf,
+  groupRecordTombstone,
+  memberMetadataRecord,
+  memberRecordTombstone,
   patternRecord,
   patternTombstone,
   targetEpochRecord,
@@ -29,10 +29,10 @@ import {
 } from './member-partitions.ts';
 import type { TimerStart } from './member-timers.ts';
 
-export class ConsumerTransition {
+export class ConsumerGroupTransition {
   readonly groupId: string;
   readonly context: DecisionContext;
-  readonly settings: GroupSettings;
+  readonly config: GroupCoordinatorConfig;
   readonly topics: TopicCatalog;
   readonly records: CoordinatorRecord[] = [];
   readonly replies: Reply[] = [];
@@ -51,14 +51,14 @@ export class ConsumerTransition {
   constructor(
     group: ConsumerGroup,
     context: DecisionContext,
-    { settings, topics }: { readonly settings: GroupSettings; readonly topics: TopicCatalog },
+    { config, topics }: { readonly config: GroupCoordinatorConfig; readonly topics: TopicCatalog },
   ) {
     this.groupId = group.groupId;
     this.before = group;
     this.#epochs = group.epochs;
     this.#size = group.members.size;
     this.context = context;
-    this.settings = settings;
+    this.config = config;
     this.topics = topics;
   }
 
@@ -71,14 +71,14 @@ export class ConsumerTransition {
   }
 
   /** Returns the additional memory that the decision needs. */
-  growth(): Growth {
+  growth(): MemoryGrowth {
     if (this.records.length === 0) return NO_GROWTH;
     const { members, targets, patterns } = this.before;
     let bytes = 0;
-    let ofMember = 0;
+    let bytesPerMember = 0;
     const count = (before: number, after: number): void => {
       bytes += after - before;
-      if (after > before) ofMember = Math.max(ofMember, after);
+      if (after > before) bytesPerMember = Math.max(bytesPerMember, after);
     };
     for (const id of new Set([...this.#members.keys(), ...this.#targets.keys()]))
       count(
@@ -87,7 +87,7 @@ export class ConsumerTransition {
       );
     for (const [pattern, resolved] of this.#patterns)
       count(patternBytes(patterns.get(pattern)), patternBytes(resolved));
-    return { bytes, ofMember, admits: this.#size > members.size };
+    return { bytes, bytesPerMember, addsMember: this.#size > members.size };
   }
 
   member(memberId: string): ConsumerMember | undefined {
@@ -95,10 +95,10 @@ export class ConsumerTransition {
   }
 
   /** Returns the static member with this instance ID. */
-  ofInstance(groupInstanceId: string): ConsumerMember | undefined {
+  getByInstanceId(groupInstanceId: string): ConsumerMember | undefined {
     for (const member of this.#members.values())
       if (member?.groupInstanceId === groupInstanceId) return member;
-    const before = this.before.ofInstance(groupInstanceId);
+    const before = this.before.getByInstanceId(groupInstanceId);
     return before === undefined ? undefined : this.member(before.memberId);
   }
 
@@ -122,16 +122,16 @@ export class ConsumerTransition {
     return this.#patterns.has(pattern) ? this.#patterns.get(pattern) : this.before.patterns.get(pattern);
   }
 
-  ownerOf(topicId: string, partition: number): string | undefined {
+  findOwner(topicId: string, partition: number): string | undefined {
     const key = `${topicId}${partition}`;
-    return this.#owners.has(key) ? this.#owners.get(key) : this.before.ownerOf(topicId, partition);
+    return this.#owners.has(key) ? this.#owners.get(key) : this.before.findOwner(topicId, partition);
   }
 
   /** Updates the member, and adds a member metadata record if its metadata changed. */
-  putIdentity(member: ConsumerMember): void {
+  putMetadata(member: ConsumerMember): void {
     const before = this.member(member.memberId);
-    if (before === undefined || !sameIdentity(before, member))
-      this.records.push(identityRecord(this.groupId, member));
+    if (before === undefined || !sameMetadata(before, member))
+      this.records.push(memberMetadataRecord(this.groupId, member));
     this.#put(before, member);
   }
 
@@ -153,9 +153,9 @@ export class ConsumerTransition {
     const { groupId, records } = this;
     const { memberId } = member;
     for (const kind of ['assignment', 'target', 'identity'] as const)
-      records.push(memberTombstoneOf(kind, groupId, memberId));
-    this.#own(memberId, member.assigned, undefined);
-    this.#own(memberId, member.revoking, undefined);
+      records.push(memberRecordTombstone(kind, groupId, memberId));
+    this.#setOwner(memberId, member.assigned, undefined);
+    this.#setOwner(memberId, member.revoking, undefined);
     this.#members.set(memberId, undefined);
     this.#targets.set(memberId, undefined);
     this.#size--;
@@ -189,14 +189,14 @@ export class ConsumerTransition {
     this.storeEpoch();
     if (!this.#epochs.hasTopicsRecord) return;
     this.#epochs = { ...this.#epochs, hasTopicsRecord: false };
-    this.records.push(groupTombstoneOf('topics', this.groupId));
+    this.records.push(groupRecordTombstone('topics', this.groupId));
   }
 
   /**
    * Marks the target assignment as current for the group epoch.
    * @param assignedAtMs 0 lets the next assignment skip the assignment interval
    */
-  targetDecided(assignedAtMs = this.context.nowMs): void {
+  markTargetCurrent(assignedAtMs = this.context.nowMs): void {
     const { groupEpoch: assignmentEpoch } = this.#epochs;
     this.#epochs = { ...this.#epochs, assignmentEpoch, assignedAtMs };
     this.storeTargetEpoch();
@@ -214,8 +214,8 @@ export class ConsumerTransition {
     this.timers.push(timer);
   }
 
-  reply(answer: unknown): void {
-    this.replies.push({ to: this.context.reply, answer });
+  reply(response: unknown): void {
+    this.replies.push({ to: this.context.reply, response });
   }
 
   #put(before: ConsumerMember | undefined, member: ConsumerMember): void {
@@ -223,18 +223,18 @@ export class ConsumerTransition {
     if (before === undefined) this.#size++;
     if (before?.assigned !== assigned || before.revoking !== revoking) {
       if (before !== undefined) {
-        this.#own(memberId, before.assigned, undefined);
-        this.#own(memberId, before.revoking, undefined);
+        this.#setOwner(memberId, before.assigned, undefined);
+        this.#setOwner(memberId, before.revoking, undefined);
       }
-      this.#own(memberId, assigned, memberId);
-      this.#own(memberId, revoking, memberId);
+      this.#setOwner(memberId, assigned, memberId);
+      this.#setOwner(memberId, revoking, memberId);
     }
     this.#members.set(memberId, member);
   }
 
-  #own(memberId: string, partitions: OwnedPartitions, owner: string | undefined): void {
+  #setOwner(memberId: string, partitions: OwnedPartitions, owner: string | undefined): void {
     for (const [topicId, partition] of eachPartition(partitions))
-      if (owner !== undefined || this.ownerOf(topicId, partition) === memberId)
+      if (owner !== undefined || this.findOwner(topicId, partition) === memberId)
         this.#owners.set(`${topicId}${partition}`, owner);
   }
 }

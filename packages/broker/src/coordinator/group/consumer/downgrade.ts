@@ -2,13 +2,13 @@
 //
 // Invariants: the classic group skips the rebalance only if every member already owns its target assignment.
 import { emptyGroup, selectProtocol, type ClassicGroup } from '../classic-group.ts';
-import { CONSUMER_PROTOCOL_TYPE, subscribedTopics } from '../consumer-subscription.ts';
+import { CONSUMER_PROTOCOL_TYPE, computeSubscribedTopics } from '../consumer-subscription.ts';
 import { GroupMembers } from '../group-members.ts';
-import { GroupTransition } from '../group-transition.ts';
+import { ClassicGroupTransition } from '../group-transition.ts';
 import { prepareRebalance } from '../rebalance.ts';
 import { consumerGroupTombstones } from './consumer-deletion.ts';
 import { isReconciledTo, type ConsumerMember } from './consumer-member.ts';
-import type { ConsumerTransition } from './consumer-transition.ts';
+import type { ConsumerGroupTransition } from './consumer-transition.ts';
 import { writeAssignment } from './embedded-protocol.ts';
 
 /**
@@ -16,17 +16,17 @@ import { writeAssignment } from './embedded-protocol.ts';
  * @param removed the members that leave. Empty if a classic member replaces a static member.
  */
 export function downgrade(
-  transition: ConsumerTransition,
-  gone: ReadonlySet<string>,
-): GroupTransition | undefined {
-  const { context, settings, groupId, epochs } = transition;
-  const { migrationPolicy } = settings.consumer;
-  const members = [...transition.members()].filter(({ memberId }) => !gone.has(memberId));
-  if (members.length === 0 || members.length > settings.maxGroupSize) return undefined;
+  transition: ConsumerGroupTransition,
+  removed: ReadonlySet<string>,
+): ClassicGroupTransition | undefined {
+  const { context, config, groupId, epochs } = transition;
+  const { migrationPolicy } = config.consumer;
+  const members = [...transition.members()].filter(({ memberId }) => !removed.has(memberId));
+  if (members.length === 0 || members.length > config.maxGroupSize) return undefined;
   if (members.some(({ classic }) => classic === undefined)) return undefined;
   if (migrationPolicy !== 'downgrade' && migrationPolicy !== 'bidirectional') return undefined;
   const empty = emptyGroup(groupId, context.nowMs);
-  const classic = new GroupTransition(empty, context, settings);
+  const classic = new ClassicGroupTransition(empty, context, config);
   classic.records.push(...consumerGroupTombstones(transition.before));
   const group: ClassicGroup = {
     ...empty,
@@ -34,13 +34,13 @@ export function downgrade(
     generationId: epochs.groupEpoch,
     protocolType: CONSUMER_PROTOCOL_TYPE,
     leaderId: members[0]?.memberId ?? null,
-    members: GroupMembers.of(members.map((member) => classicMember(transition, member))),
+    members: GroupMembers.of(members.map((member) => toClassicMember(transition, member))),
   };
-  const named = { ...group, protocolName: selectProtocol(group) ?? null };
-  classic.update({ ...named, subscribedTopics: subscribedTopics(named) });
+  const withProtocol = { ...group, protocolName: selectProtocol(group) ?? null };
+  classic.update({ ...withProtocol, subscribedTopics: computeSubscribedTopics(withProtocol) });
   for (const { memberId, sessionTimeoutMs } of classic.group.members.values())
     classic.startSession(memberId, sessionTimeoutMs);
-  if (gone.size === 0 && members.every((member) => isReconciledTo(member, epochs.groupEpoch))) {
+  if (removed.size === 0 && members.every((member) => isReconciledTo(member, epochs.groupEpoch))) {
     classic.store();
     return classic;
   }
@@ -49,8 +49,8 @@ export function downgrade(
   return classic;
 }
 
-const classicMember = (
-  transition: ConsumerTransition,
+const toClassicMember = (
+  transition: ConsumerGroupTransition,
   { memberId, groupInstanceId, clientId, clientHost, rebalanceTimeoutMs, classic }: ConsumerMember,
 ) => {
   const { sessionTimeoutMs = 0, protocols = [] } = classic ?? {};

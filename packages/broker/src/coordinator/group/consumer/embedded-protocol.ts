@@ -17,15 +17,15 @@ import type { TargetPartitions } from './member-partitions.ts';
 
 /** Returns undefined if the bytes are malformed. */
 export const readSubscription = (bytes: Uint8Array): ConsumerProtocolSubscription | undefined =>
-  read(consumerProtocolSubscription, bytes);
+  decodeEmbedded(consumerProtocolSubscription, bytes);
 
 /** Empty bytes decode to an empty assignment. Returns undefined if the bytes are malformed. */
 export const readAssignment = (bytes: Uint8Array): ConsumerProtocolAssignment | undefined =>
   bytes.byteLength === 0
     ? { assignedPartitions: [], userData: null }
-    : read(consumerProtocolAssignment, bytes);
+    : decodeEmbedded(consumerProtocolAssignment, bytes);
 
-function read<Message>(codec: Codec<Message>, bytes: Uint8Array): Message | undefined {
+function decodeEmbedded<Message>(codec: Codec<Message>, bytes: Uint8Array): Message | undefined {
   try {
     const reader = new Reader(bytes);
     const version = reader.int16('version');

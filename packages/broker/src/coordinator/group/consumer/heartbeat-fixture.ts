@@ -1,7 +1,7 @@
 // Creates a default consumer heartbeat for tests.
 import type { ConsumerHeartbeat } from './consumer-heartbeat.ts';
 
-export const heartbeatOf = (memberId: string, memberEpoch = 0): ConsumerHeartbeat => ({
+export const createHeartbeat = (memberId: string, memberEpoch = 0): ConsumerHeartbeat => ({
   memberId,
   memberEpoch,
   groupInstanceId: undefined,

@@ -21,26 +21,26 @@ import { leaveGroupRequest, leaveGroupResponse } from '@moldau/protocol/generate
 import { offsetCommitRequest, offsetCommitResponse } from '@moldau/protocol/generated/offset-commit.ts';
 import { offsetFetchRequest, offsetFetchResponse } from '@moldau/protocol/generated/offset-fetch.ts';
 import { syncGroupRequest, syncGroupResponse } from '@moldau/protocol/generated/sync-group.ts';
-import { asksOf } from '../../story-client.ts';
-import { tellMemberStories } from '../kafka-member-stories.ts';
+import { createSenderFactory } from '../../story-client.ts';
+import { runScenariosOnBroker } from '../kafka-member-stories.ts';
 import { CONSUMER_SCENARIOS } from './consumer-scenarios.ts';
-import { ConsumerTranscript, type AnyConsumerCoordinator } from './consumer-transcript.ts';
+import { ConsumerTranscript, type ConsumerGroupApi } from './consumer-transcript.ts';
 
-const [address = '127.0.0.1:9092', part = ''] = process.argv.slice(2);
-const over = asksOf(address);
-const coordinator: AnyConsumerCoordinator = {
-  consumerGroupHeartbeat: over(consumerGroupHeartbeatRequest, consumerGroupHeartbeatResponse),
-  consumerGroupDescribe: over(consumerGroupDescribeRequest, consumerGroupDescribeResponse),
-  offsetCommit: over(offsetCommitRequest, offsetCommitResponse),
-  offsetFetch: over(offsetFetchRequest, offsetFetchResponse),
-  joinGroup: over(joinGroupRequest, joinGroupResponse),
-  syncGroup: over(syncGroupRequest, syncGroupResponse),
-  heartbeat: over(heartbeatRequest, heartbeatResponse),
-  leaveGroup: over(leaveGroupRequest, leaveGroupResponse),
+const [address = '127.0.0.1:9092', filter = ''] = process.argv.slice(2);
+const senderFor = createSenderFactory(address);
+const coordinator: ConsumerGroupApi = {
+  consumerGroupHeartbeat: senderFor(consumerGroupHeartbeatRequest, consumerGroupHeartbeatResponse),
+  consumerGroupDescribe: senderFor(consumerGroupDescribeRequest, consumerGroupDescribeResponse),
+  offsetCommit: senderFor(offsetCommitRequest, offsetCommitResponse),
+  offsetFetch: senderFor(offsetFetchRequest, offsetFetchResponse),
+  joinGroup: senderFor(joinGroupRequest, joinGroupResponse),
+  syncGroup: senderFor(syncGroupRequest, syncGroupResponse),
+  heartbeat: senderFor(heartbeatRequest, heartbeatResponse),
+  leaveGroup: senderFor(leaveGroupRequest, leaveGroupResponse),
 };
-await tellMemberStories(
-  over,
+await runScenariosOnBroker(
+  senderFor,
   coordinator,
-  { scenarios: CONSUMER_SCENARIOS, part },
-  (stage, groupId) => new ConsumerTranscript(stage, groupId),
+  { scenarios: CONSUMER_SCENARIOS, filter },
+  (env, groupId) => new ConsumerTranscript(env, groupId),
 );

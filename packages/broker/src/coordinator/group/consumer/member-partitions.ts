@@ -49,14 +49,14 @@ export const sameOwned = (left: OwnedPartitions, right: OwnedPartitions): boolea
 /** Returns the partitions that satisfy `predicate`. Omits topics that have none. */
 export function filterOwned(
   owned: OwnedPartitions,
-  keep: (topicId: string, partition: number) => boolean,
+  predicate: (topicId: string, partition: number) => boolean,
 ): OwnedPartitions {
-  const kept = new Map<string, ReadonlyMap<number, number>>();
+  const filtered = new Map<string, ReadonlyMap<number, number>>();
   for (const [topicId, ofTopic] of owned) {
-    const left = new Map([...ofTopic].filter(([partition]) => keep(topicId, partition)));
-    if (left.size > 0) kept.set(topicId, left);
+    const matching = new Map([...ofTopic].filter(([partition]) => predicate(topicId, partition)));
+    if (matching.size > 0) filtered.set(topicId, matching);
   }
-  return kept;
+  return filtered;
 }
 
 export function mergeOwned(left: OwnedPartitions, right: OwnedPartitions): OwnedPartitions {

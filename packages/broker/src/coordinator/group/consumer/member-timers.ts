@@ -25,10 +25,10 @@ export interface TimerStart {
 
 export class MemberTimers {
   /** Deadlines in monotonic milliseconds, by group ID and then by timer kind and member ID. */
-  readonly #ends = new Map<string, Map<string, number>>();
+  readonly #deadlines = new Map<string, Map<string, number>>();
   readonly #queue = new DeadlineQueue<string>();
   /** The keys that `expired` returned last. */
-  #told: ReadonlySet<string> = new Set();
+  #lastExpired: ReadonlySet<string> = new Set();
 
   earliest(): { readonly key: string; readonly atMs: number } | undefined {
     return this.#queue.earliest();
@@ -36,46 +36,46 @@ export class MemberTimers {
 
   start(groupId: string, timers: readonly TimerStart[], nowMs: number): void {
     for (const { memberId, kind, timeoutMs, unlessRunning } of timers) {
-      let ends = this.#ends.get(groupId);
+      let deadlines = this.#deadlines.get(groupId);
       const key = `${kind} ${memberId}`;
       if (timeoutMs === undefined) {
-        ends?.delete(key);
+        deadlines?.delete(key);
         continue;
       }
-      if (unlessRunning === true && ends?.has(key) === true) continue;
-      if (ends === undefined) this.#ends.set(groupId, (ends = new Map()));
+      if (unlessRunning === true && deadlines?.has(key) === true) continue;
+      if (deadlines === undefined) this.#deadlines.set(groupId, (deadlines = new Map()));
       const atMs = nowMs + timeoutMs;
-      ends.set(key, atMs);
+      deadlines.set(key, atMs);
       const bound = this.#queue.get(groupId);
       if (bound === undefined || atMs < bound) this.#queue.set(groupId, atMs);
     }
   }
 
   /** Returns a lower bound on the group's next deadline, or undefined if it has no timers. */
-  nextLook(groupId: string): number | undefined {
+  nextCheckMs(groupId: string): number | undefined {
     return this.#queue.get(groupId);
   }
 
   isRunning(groupId: string, memberId: string, kind: TimerKind): boolean {
-    return this.#ends.get(groupId)?.has(`${kind} ${memberId}`) ?? false;
+    return this.#deadlines.get(groupId)?.has(`${kind} ${memberId}`) ?? false;
   }
 
   /** Returns up to MAX_EXPIRED_PER_BATCH expired timers. The rest become due again after `reschedule`. */
-  ended(groupId: string, nowMs: number): { readonly memberId: string; readonly kind: TimerKind }[] {
-    const over = [...(this.#ends.get(groupId) ?? [])].filter(([, atMs]) => atMs <= nowMs);
-    const keys = over.slice(0, MOST_AT_ONCE).map(([key]) => key);
-    this.#told = new Set(keys);
+  expired(groupId: string, nowMs: number): { readonly memberId: string; readonly kind: TimerKind }[] {
+    const due = [...(this.#deadlines.get(groupId) ?? [])].filter(([, atMs]) => atMs <= nowMs);
+    const keys = due.slice(0, MAX_EXPIRED_PER_BATCH).map(([key]) => key);
+    this.#lastExpired = new Set(keys);
     return keys.map((key) => ({
-      memberId: memberOf(key),
+      memberId: parseMemberId(key),
       kind: key.slice(0, key.indexOf(' ')) as TimerKind,
     }));
   }
 
   /** Postpones the group that is due so that others run first. Returns false if no group is due. */
-  putOff(nowMs: number): boolean {
+  postpone(nowMs: number): boolean {
     const due = this.earliest();
     if (due === undefined || due.atMs > nowMs) return false;
-    this.#queue.set(due.key, nowMs + PUT_OFF_MS);
+    this.#queue.set(due.key, nowMs + POSTPONE_MS);
     return true;
   }
 
@@ -83,27 +83,27 @@ export class MemberTimers {
    * Drops the timers that `expired` returned and those of removed members, then schedules the group's next
    * deadline.
    */
-  settle(groupId: string, nowMs: number, isMember: (memberId: string) => boolean): void {
-    const ends = this.#ends.get(groupId);
+  reschedule(groupId: string, nowMs: number, isMember: (memberId: string) => boolean): void {
+    const deadlines = this.#deadlines.get(groupId);
     let next = Infinity;
-    for (const [key, atMs] of ends ?? []) {
-      const isDone = atMs <= nowMs && this.#told.has(key);
-      if (isDone || !isMember(memberOf(key))) ends?.delete(key);
+    for (const [key, atMs] of deadlines ?? []) {
+      const isDone = atMs <= nowMs && this.#lastExpired.has(key);
+      if (isDone || !isMember(parseMemberId(key))) deadlines?.delete(key);
       else next = Math.min(next, atMs);
     }
-    if (next === Infinity) this.forget(groupId);
+    if (next === Infinity) this.remove(groupId);
     else this.#queue.set(groupId, next);
   }
 
-  forget(groupId: string): void {
-    this.#ends.delete(groupId);
+  remove(groupId: string): void {
+    this.#deadlines.delete(groupId);
     this.#queue.delete(groupId);
   }
 }
 
 /** Limits the timers handled in one decision, because its records must fit in one batch. */
-const MOST_AT_ONCE = 500;
+const MAX_EXPIRED_PER_BATCH = 500;
 /** Delay before retrying a group whose records could not be written. */
-export const PUT_OFF_MS = 60_000;
+export const POSTPONE_MS = 60_000;
 
-const memberOf = (key: string): string => key.slice(key.indexOf(' ') + 1);
+const parseMemberId = (key: string): string => key.slice(key.indexOf(' ') + 1);

@@ -8,19 +8,19 @@ import type {
 } from '@moldau/protocol/generated/consumer-group-heartbeat.ts';
 import { errorName } from '@moldau/protocol/generated/errors.ts';
 import { uuidToString } from '@moldau/protocol/uuid.ts';
-import { CoordinatorWorld } from '../coordinator-world.ts';
+import { GroupCoordinatorFixture } from '../coordinator-world.ts';
 
-async function beat(
-  world: CoordinatorWorld,
-  more: Partial<ConsumerGroupHeartbeatRequest>,
+async function heartbeat(
+  fixture: GroupCoordinatorFixture,
+  overrides: Partial<ConsumerGroupHeartbeatRequest>,
   mayDescribe: (topic: string) => boolean = () => true,
 ): Promise<ConsumerGroupHeartbeatResponse> {
-  const request = newConsumerGroupHeartbeatRequest({ groupId: 'g', memberId: 'a', ...more });
-  const client = { ...world.client(1), mayDescribe, pause: () => undefined };
-  const answer = world.coordinator.consumerGroupHeartbeat(request, client);
+  const request = newConsumerGroupHeartbeatRequest({ groupId: 'g', memberId: 'a', ...overrides });
+  const client = { ...fixture.client(1), mayDescribe, pause: () => undefined };
+  const response = fixture.coordinator.consumerGroupHeartbeat(request, client);
   // Let the regular expressions resolve before flushing.
-  await world.settle();
-  return world.durably(answer);
+  await fixture.tick();
+  return fixture.flushAndAwait(response);
 }
 
 const joining = (subscribedTopicRegex: string): Partial<ConsumerGroupHeartbeatRequest> => ({
@@ -30,72 +30,72 @@ const joining = (subscribedTopicRegex: string): Partial<ConsumerGroupHeartbeatRe
   topicPartitions: [],
 });
 
-const topicsOf = (world: CoordinatorWorld, { assignment }: ConsumerGroupHeartbeatResponse): string[] =>
+const assignedTopics = (fixture: GroupCoordinatorFixture, { assignment }: ConsumerGroupHeartbeatResponse): string[] =>
   (assignment?.topicPartitions ?? [])
-    .map(({ topicId }) => [...world.topics].find(([, { id }]) => id === uuidToString(topicId))?.[0] ?? '?')
+    .map(({ topicId }) => [...fixture.topics].find(([, { id }]) => id === uuidToString(topicId))?.[0] ?? '?')
     .toSorted();
 
 test('assigns matching topics in the join response and picks up topics created later', async () => {
-  const world = await CoordinatorWorld.start();
-  const joined = await beat(world, joining('ord.*'));
-  assert.deepEqual(topicsOf(world, joined), ['orders']);
-  world.topics.set('orders-2', { id: 'AAAAAAAAAAAAAAAAAAAAAw', partitions: 1 });
-  await world.advance(5_000);
-  const soon = await beat(world, { memberEpoch: joined.memberEpoch, topicPartitions: [] });
+  const fixture = await GroupCoordinatorFixture.start();
+  const joined = await heartbeat(fixture, joining('ord.*'));
+  assert.deepEqual(assignedTopics(fixture, joined), ['orders']);
+  fixture.topics.set('orders-2', { id: 'AAAAAAAAAAAAAAAAAAAAAw', partitions: 1 });
+  await fixture.advance(5_000);
+  const soon = await heartbeat(fixture, { memberEpoch: joined.memberEpoch, topicPartitions: [] });
   assert.equal(soon.assignment, null);
-  await world.advance(6_000);
-  const later = await beat(world, { memberEpoch: joined.memberEpoch, topicPartitions: [] });
-  assert.deepEqual(topicsOf(world, later), ['orders', 'orders-2']);
+  await fixture.advance(6_000);
+  const later = await heartbeat(fixture, { memberEpoch: joined.memberEpoch, topicPartitions: [] });
+  assert.deepEqual(assignedTopics(fixture, later), ['orders', 'orders-2']);
 });
 
 test('assigns topics subscribed by name first, and regex matches shortly after', async () => {
-  const world = await CoordinatorWorld.start();
-  const given: string[][] = [];
-  const note = (answer: ConsumerGroupHeartbeatResponse): number => {
-    if (answer.assignment !== null) given.push(topicsOf(world, answer));
-    assert.equal(answer.heartbeatIntervalMs, given.length < 3 ? 500 : 5_000);
-    return answer.memberEpoch;
+  const fixture = await GroupCoordinatorFixture.start();
+  const assignments: string[][] = [];
+  const record = (response: ConsumerGroupHeartbeatResponse): number => {
+    if (response.assignment !== null) assignments.push(assignedTopics(fixture, response));
+    assert.equal(response.heartbeatIntervalMs, assignments.length < 3 ? 500 : 5_000);
+    return response.memberEpoch;
   };
   // The assignment interval of one second also delays the named topics. A second member is needed because the
   // first member of an empty group is assigned immediately.
-  await beat(world, { ...joining(''), memberId: 'other', subscribedTopicNames: ['unknown'] });
-  let memberEpoch = note(await beat(world, { ...joining('ord.*'), subscribedTopicNames: ['payments'] }));
-  for (let beats = 0; beats < 6; beats++) {
-    await world.advance(500);
-    memberEpoch = note(await beat(world, { memberEpoch, topicPartitions: [] }));
+  await heartbeat(fixture, { ...joining(''), memberId: 'other', subscribedTopicNames: ['unknown'] });
+  let memberEpoch = record(await heartbeat(fixture, { ...joining('ord.*'), subscribedTopicNames: ['payments'] }));
+  for (let round = 0; round < 6; round++) {
+    await fixture.advance(500);
+    memberEpoch = record(await heartbeat(fixture, { memberEpoch, topicPartitions: [] }));
   }
-  assert.deepEqual(given, [[], ['payments'], ['orders', 'payments']]);
+  assert.deepEqual(assignments, [[], ['payments'], ['orders', 'payments']]);
 });
 
 test('a regex does not match topics that the member is not authorized to describe', async () => {
-  const world = await CoordinatorWorld.start();
-  const joined = await beat(world, joining('.*'), (topic) => topic === 'payments');
-  assert.deepEqual(topicsOf(world, joined), ['payments']);
+  const fixture = await GroupCoordinatorFixture.start();
+  const joined = await heartbeat(fixture, joining('.*'), (topic) => topic === 'payments');
+  assert.deepEqual(assignedTopics(fixture, joined), ['payments']);
 });
 
 test('rejects an invalid regular expression', async () => {
-  const world = await CoordinatorWorld.start();
-  assert.equal(errorName((await beat(world, joining('('))).errorCode), 'INVALID_REGULAR_EXPRESSION');
+  const fixture = await GroupCoordinatorFixture.start();
+  assert.equal(errorName((await heartbeat(fixture, joining('('))).errorCode), 'INVALID_REGULAR_EXPRESSION');
 });
 
 test('a resolved regex survives a restart and is removed with its last subscriber', async () => {
-  const world = await CoordinatorWorld.start();
-  const { memberEpoch } = await beat(world, joining('pay.*'));
-  await world.restart();
-  assert.equal((await beat(world, { memberEpoch, topicPartitions: [] })).errorCode, 0);
-  await beat(world, { memberEpoch: -1 });
+  const fixture = await GroupCoordinatorFixture.start();
+  const { memberEpoch } = await heartbeat(fixture, joining('pay.*'));
+  await fixture.restart();
+  assert.equal((await heartbeat(fixture, { memberEpoch, topicPartitions: [] })).errorCode, 0);
+  await heartbeat(fixture, { memberEpoch: -1 });
   // Wait out the assignment interval.
-  await world.advance(1_000);
-  const joined = await beat(world, joining('ord.*'));
-  assert.deepEqual(topicsOf(world, joined), ['orders']);
+  await fixture.advance(1_000);
+  const joined = await heartbeat(fixture, joining('ord.*'));
+  assert.deepEqual(assignedTopics(fixture, joined), ['orders']);
 });
 
 test('does not bump the epoch for a pattern until it matches a topic', async () => {
-  const world = await CoordinatorWorld.start();
-  assert.equal((await beat(world, joining('later.*'))).memberEpoch, 1);
-  await world.restart();
-  world.topics.set('later', { id: 'AAAAAAAAAAAAAAAAAAAAAw', partitions: 1 });
-  await world.advance(11_000);
-  const response = await beat(world, { memberEpoch: 1, topicPartitions: [] });
-  assert.deepEqual([response.memberEpoch, topicsOf(world, response)], [2, ['later']]);
+  const fixture = await GroupCoordinatorFixture.start();
+  assert.equal((await heartbeat(fixture, joining('later.*'))).memberEpoch, 1);
+  await fixture.restart();
+  fixture.topics.set('later', { id: 'AAAAAAAAAAAAAAAAAAAAAw', partitions: 1 });
+  await fixture.advance(11_000);
+  const response = await heartbeat(fixture, { memberEpoch: 1, topicPartitions: [] });
+  assert.deepEqual([response.memberEpoch, assignedTopics(fixture, response)], [2, ['later']]);
 });

@@ -9,19 +9,19 @@
 // the member also subscribes to topics by name, because clients expect those to be assigned first.
 import type { Clock } from '@moldau/runtime';
 import type { ConsumerGroupHeartbeatRequest } from '@moldau/protocol/generated/consumer-group-heartbeat.ts';
-import { boundedPattern } from '../../../fairness/bounded-pattern.ts';
+import { compileBoundedPattern } from '../../../fairness/bounded-pattern.ts';
 import type { TopicCatalog } from '../commit-partitions.ts';
-import type { GroupState } from '../group-state.ts';
-import { refused, type Refusal } from './consumer-answer.ts';
+import type { GroupMetadataManager } from '../group-state.ts';
+import { groupError, type GroupError } from './consumer-answer.ts';
 import type { ResolvedPattern } from './consumer-group.ts';
-import { patternOf } from './consumer-member.ts';
+import { getPattern } from './consumer-member.ts';
 
 /** Minimum time between refreshes caused by topic changes, which often arrive in bursts. */
-const LEAST_INTERVAL_MS = 10_000;
+const MIN_REFRESH_INTERVAL_MS = 10_000;
 /** The number of names matched between chances to yield to the event loop. */
-const NAMES_AT_ONCE = 100;
+const NAMES_PER_YIELD = 100;
 /** Maximum number of cached expressions. The cache is shared by all members and groups. */
-const MAX_KEPT = 100;
+const MAX_CACHED_PATTERNS = 100;
 
 /** The client on whose behalf expressions are resolved. */
 export interface PatternClient {
@@ -31,9 +31,9 @@ export interface PatternClient {
   pause(): Promise<void> | undefined;
 }
 
-const NOTHING: ReadonlyMap<string, ResolvedPattern> = new Map();
+const NO_MATCHES: ReadonlyMap<string, ResolvedPattern> = new Map();
 
-export class PatternMatcher {
+export class RegexResolver {
   readonly #topics: TopicCatalog;
   readonly #clock: Clock;
   /** Cached matches by expression, valid for `#version`. */
@@ -48,32 +48,32 @@ export class PatternMatcher {
   /**
    * Resolves the group's new or stale expressions. Returns an error if the request's expression is invalid.
    */
-  matchFor(
-    state: GroupState,
+  resolveFor(
+    state: GroupMetadataManager,
     { groupId, memberId, subscribedTopicNames, subscribedTopicRegex }: ConsumerGroupHeartbeatRequest,
     client: PatternClient,
-  ): ReadonlyMap<string, ResolvedPattern> | Refusal | Promise<ReadonlyMap<string, ResolvedPattern>> {
-    const group = state.consumers.get(groupId);
-    const wanted = new Set<string>();
+  ): ReadonlyMap<string, ResolvedPattern> | GroupError | Promise<ReadonlyMap<string, ResolvedPattern>> {
+    const group = state.consumerGroups.get(groupId);
+    const toResolve = new Set<string>();
     const isNew = subscribedTopicRegex !== null && subscribedTopicRegex !== '';
     if (isNew && group?.patterns.has(subscribedTopicRegex) !== true) {
-      if (boundedPattern(subscribedTopicRegex) === undefined)
-        return refused(
+      if (compileBoundedPattern(subscribedTopicRegex) === undefined)
+        return groupError(
           'INVALID_REGULAR_EXPRESSION',
           `SubscribedTopicRegex \`${subscribedTopicRegex}\` is not a valid regular expression.`,
         );
-      if ((subscribedTopicNames ?? []).length === 0) wanted.add(subscribedTopicRegex);
+      if ((subscribedTopicNames ?? []).length === 0) toResolve.add(subscribedTopicRegex);
     }
-    const own = patternOf(group?.members.get(memberId));
+    const memberPattern = getPattern(group?.members.get(memberId));
     const isAssigned = group?.targets.has(memberId) === true;
-    if (own !== undefined && isAssigned && !group.patterns.has(own)) wanted.add(own);
+    if (memberPattern !== undefined && isAssigned && !group.patterns.has(memberPattern)) toResolve.add(memberPattern);
     const nowMs = this.#clock.now();
     for (const [pattern, { resolvedAtMs, version }] of group?.patterns ?? []) {
       const age = nowMs - resolvedAtMs;
-      const isOld = age > state.settings.consumer.patternRefreshIntervalMs;
-      if (isOld || (age > LEAST_INTERVAL_MS && version < this.#topics.namesVersion)) wanted.add(pattern);
+      const isStale = age > state.config.consumer.patternRefreshIntervalMs;
+      if (isStale || (age > MIN_REFRESH_INTERVAL_MS && version < this.#topics.namesVersion)) toResolve.add(pattern);
     }
-    return wanted.size === 0 ? NOTHING : this.#match(wanted, client);
+    return toResolve.size === 0 ? NO_MATCHES : this.#match(toResolve, client);
   }
 
   async #match(
@@ -97,19 +97,19 @@ export class PatternMatcher {
     this.#version = namesVersion;
     let names = this.#matches.get(pattern);
     if (names === undefined) {
-      if (this.#matches.size >= MAX_KEPT) this.#matches.clear();
-      this.#matches.set(pattern, (names = this.#walk(pattern, client)));
+      if (this.#matches.size >= MAX_CACHED_PATTERNS) this.#matches.clear();
+      this.#matches.set(pattern, (names = this.#scanTopics(pattern, client)));
     }
     return names;
   }
 
-  async #walk(pattern: string, client: PatternClient): Promise<readonly string[]> {
-    const compiled = boundedPattern(pattern);
+  async #scanTopics(pattern: string, client: PatternClient): Promise<readonly string[]> {
+    const compiled = compileBoundedPattern(pattern);
     const matched: string[] = [];
-    let walked = 0;
+    let scanned = 0;
     for (const name of this.#topics.names()) {
       if (compiled?.matches(name) === true) matched.push(name);
-      if (++walked % NAMES_AT_ONCE === 0) await client.pause();
+      if (++scanned % NAMES_PER_YIELD === 0) await client.pause();
     }
     return matched.toSorted();
   }

@@ -1,14 +1,14 @@
 import type { ResolvedPattern } from './consumer-group.ts';
 import { sameTopics } from './consumer-member.ts';
-import type { ConsumerTransition } from './consumer-transition.ts';
-import { subscribersOf } from './subscriptions.ts';
+import type { ConsumerGroupTransition } from './consumer-transition.ts';
+import { countPatternSubscribers } from './subscriptions.ts';
 
 /**
  * Stores resolved expressions that still have subscribers. Returns true if any set of matching topics
  * changed.
  */
 export function applyPatterns(
-  transition: ConsumerTransition,
+  transition: ConsumerGroupTransition,
   matched: ReadonlyMap<string, ResolvedPattern>,
 ): boolean {
   let changed = false;
@@ -16,7 +16,7 @@ export function applyPatterns(
     const before = transition.pattern(pattern);
     // Another request has stored a newer result in the meantime.
     if (before !== undefined && before.resolvedAtMs > resolved.resolvedAtMs) continue;
-    if (subscribersOf(transition, pattern) === 0) continue;
+    if (countPatternSubscribers(transition, pattern) === 0) continue;
     if (!sameTopics(before?.topics ?? [], resolved.topics)) changed = true;
     transition.putPattern(pattern, resolved);
   }
@@ -24,11 +24,11 @@ export function applyPatterns(
 }
 
 /** Deletes a resolved expression if it has no subscribers left. */
-export function forgetPattern(transition: ConsumerTransition, pattern: string | undefined): void {
+export function removeUnusedPattern(transition: ConsumerGroupTransition, pattern: string | undefined): void {
   if (
     pattern !== undefined &&
     transition.pattern(pattern) !== undefined &&
-    subscribersOf(transition, pattern) === 0
+    countPatternSubscribers(transition, pattern) === 0
   )
     transition.removePattern(pattern);
 }

@@ -5,7 +5,7 @@
 //   UNREVOKED    must revoke partitions; keeps its epoch until a later heartbeat confirms the revocation
 //   UNRELEASED   has the new epoch and all free target partitions; waits for the others
 //   STABLE       has the new epoch and its whole target
-import type { MemberProgress } from './consumer-member.ts';
+import type { CurrentAssignment } from './consumer-member.ts';
 import {
   eachPartition,
   filterOwned,
@@ -31,46 +31,46 @@ export interface ReconcileInput {
 }
 
 /** Returns the member with its next assignment. */
-export function reconcile<Member extends MemberProgress>(member: Member, input: ReconcileInput): Member {
-  const stays =
+export function reconcile<Member extends CurrentAssignment>(member: Member, input: ReconcileInput): Member {
+  const isUnchanged =
     member.state === 'STABLE'
       ? member.memberEpoch === input.assignmentEpoch
-      : member.state === 'UNREVOKED' && stillReads(input.reported, member.revoking);
-  if (!stays) return nextStep(member, input);
+      : member.state === 'UNREVOKED' && stillOwnsAny(input.reported, member.revoking);
+  if (!isUnchanged) return computeNextAssignment(member, input);
   return input.subscriptionChanged ? withoutUnsubscribed(member, input) : member;
 }
 
-const stillReads = (reported: TargetPartitions | undefined, revoking: OwnedPartitions): boolean =>
+const stillOwnsAny = (reported: TargetPartitions | undefined, revoking: OwnedPartitions): boolean =>
   reported === undefined ||
   [...eachPartition(reported)].some(([topicId, partition]) => hasPartition(revoking, topicId, partition));
 
 /** Revokes the partitions of unsubscribed topics without waiting for the next target assignment. */
-function withoutUnsubscribed<Member extends MemberProgress>(member: Member, input: ReconcileInput): Member {
-  const gone = filterOwned(member.assigned, (topicId) => !input.subscribes(topicId));
-  if (gone.size === 0) return member;
+function withoutUnsubscribed<Member extends CurrentAssignment>(member: Member, input: ReconcileInput): Member {
+  const unsubscribed = filterOwned(member.assigned, (topicId) => !input.subscribes(topicId));
+  if (unsubscribed.size === 0) return member;
   const assigned = filterOwned(member.assigned, (topicId) => input.subscribes(topicId));
-  const revoking = mergeOwned(member.revoking, gone);
+  const revoking = mergeOwned(member.revoking, unsubscribed);
   const { memberEpoch } = member;
-  return stillReads(input.reported, revoking)
+  return stillOwnsAny(input.reported, revoking)
     ? { ...member, state: 'UNREVOKED', previousMemberEpoch: memberEpoch, assigned, revoking }
     : { ...member, previousMemberEpoch: memberEpoch, assigned };
 }
 
-function nextStep<Member extends MemberProgress>(member: Member, input: ReconcileInput): Member {
+function computeNextAssignment<Member extends CurrentAssignment>(member: Member, input: ReconcileInput): Member {
   const { assignmentEpoch, target, subscribes, isTaken, reported } = input;
-  const isWanted = (topicId: string, partition: number): boolean =>
+  const isInTarget = (topicId: string, partition: number): boolean =>
     subscribes(topicId) && hasPartition(target, topicId, partition);
-  const kept = filterOwned(member.assigned, isWanted);
-  const revoking = filterOwned(member.assigned, (topicId, partition) => !isWanted(topicId, partition));
+  const retained = filterOwned(member.assigned, isInTarget);
+  const revoking = filterOwned(member.assigned, (topicId, partition) => !isInTarget(topicId, partition));
   const { memberEpoch: previousMemberEpoch } = member;
-  if (revoking.size > 0 && stillReads(reported, revoking)) {
+  if (revoking.size > 0 && stillOwnsAny(reported, revoking)) {
     const memberEpoch = input.revokingEpoch ?? previousMemberEpoch;
-    return { ...member, state: 'UNREVOKED', memberEpoch, previousMemberEpoch, assigned: kept, revoking };
+    return { ...member, state: 'UNREVOKED', memberEpoch, previousMemberEpoch, assigned: retained, revoking };
   }
   const free = new Map<string, Map<number, number>>();
   let isWaiting = false;
   for (const [topicId, partition] of eachPartition(target)) {
-    if (!subscribes(topicId) || hasPartition(kept, topicId, partition)) continue;
+    if (!subscribes(topicId) || hasPartition(retained, topicId, partition)) continue;
     if (isTaken(topicId, partition)) isWaiting = true;
     else free.set(topicId, (free.get(topicId) ?? new Map<number, number>()).set(partition, assignmentEpoch));
   }
@@ -79,7 +79,7 @@ function nextStep<Member extends MemberProgress>(member: Member, input: Reconcil
     state: isWaiting ? 'UNRELEASED' : 'STABLE',
     memberEpoch: assignmentEpoch,
     previousMemberEpoch,
-    assigned: mergeOwned(kept, free),
+    assigned: mergeOwned(retained, free),
     revoking: NO_PARTITIONS,
   };
 }

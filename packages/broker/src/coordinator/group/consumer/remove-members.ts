@@ -1,33 +1,33 @@
 import type { DecisionContext } from '../../coordinator-shard.ts';
 import type { TopicCatalog } from '../commit-partitions.ts';
-import { decisionOf, type GroupDecision } from '../group-decision.ts';
-import type { GroupSettings } from '../group-settings.ts';
-import { noGroup, type ConsumerGroups } from './consumer-groups.ts';
+import { toDecision, type GroupDecision } from '../group-decision.ts';
+import type { GroupCoordinatorConfig } from '../group-settings.ts';
+import { placeholderGroup, type ConsumerGroupStore } from './consumer-groups.ts';
 import { fenceMembers } from './consumer-leave.ts';
-import { ConsumerTransition } from './consumer-transition.ts';
+import { ConsumerGroupTransition } from './consumer-transition.ts';
 import { downgrade } from './downgrade.ts';
 
 interface ConsumerState {
-  readonly settings: GroupSettings;
+  readonly config: GroupCoordinatorConfig;
   readonly topics: TopicCatalog;
-  readonly consumers: ConsumerGroups;
+  readonly consumerGroups: ConsumerGroupStore;
 }
 
 /** Removes the members. Downgrades the group if only classic members remain. */
-export function decideWithout(
-  transition: ConsumerTransition,
-  gone: ReadonlySet<string>,
-  answered?: unknown,
+export function decideRemoval(
+  transition: ConsumerGroupTransition,
+  removed: ReadonlySet<string>,
+  response?: unknown,
 ): GroupDecision {
-  const classic = gone.size === 0 ? undefined : downgrade(transition, gone);
+  const classic = removed.size === 0 ? undefined : downgrade(transition, removed);
   if (classic !== undefined) {
-    if (answered !== undefined) classic.reply(answered);
-    return decisionOf(classic, undefined);
+    if (response !== undefined) classic.reply(response);
+    return toDecision(classic, undefined);
   }
-  fenceMembers(transition, gone);
-  if (answered !== undefined) transition.reply(answered);
+  fenceMembers(transition, removed);
+  if (response !== undefined) transition.reply(response);
   // Without a request, the cause is a timeout, so the expired timers have now been handled.
-  return decided(transition, undefined, answered === undefined);
+  return toConsumerDecision(transition, undefined, response === undefined);
 }
 
 /** Removes the members whose timers have expired. */
@@ -36,29 +36,29 @@ export function expireMembers(
   context: DecisionContext,
   groupId: string,
 ): GroupDecision {
-  const transition = new ConsumerTransition(state.consumers.get(groupId) ?? noGroup(groupId), context, state);
-  const gone = new Set<string>();
-  for (const { memberId, kind } of state.consumers.timers.ended(groupId, context.monotonicMs)) {
+  const transition = new ConsumerGroupTransition(state.consumerGroups.get(groupId) ?? placeholderGroup(groupId), context, state);
+  const removed = new Set<string>();
+  for (const { memberId, kind } of state.consumerGroups.timers.expired(groupId, context.monotonicMs)) {
     const member = transition.member(memberId);
     // A rollback may have undone the revocation that started the timer.
-    if (member !== undefined && (kind !== 'revocation' || member.state === 'UNREVOKED')) gone.add(memberId);
+    if (member !== undefined && (kind !== 'revocation' || member.state === 'UNREVOKED')) removed.add(memberId);
   }
-  return decideWithout(transition, gone);
+  return decideRemoval(transition, removed);
 }
 
 /** Converts a finished transition to a decision. */
-export function decided(
-  { groupId, records, replies, timers, context }: ConsumerTransition,
-  seen?: { readonly version: object; readonly groupEpoch: number },
-  settled = false,
+export function toConsumerDecision(
+  { groupId, records, replies, timers, context }: ConsumerGroupTransition,
+  checkedMetadata?: { readonly version: object; readonly groupEpoch: number },
+  deadlinesHandled = false,
 ): GroupDecision {
   const change = {
     kind: 'consumer' as const,
     groupId,
     timers,
     nowMs: context.monotonicMs,
-    settled,
-    ...(seen === undefined ? {} : { seen }),
+    deadlinesHandled,
+    ...(checkedMetadata === undefined ? {} : { checkedMetadata }),
   };
   return { records, changes: [change], replies };
 }

@@ -1,5 +1,5 @@
 import { ASSIGNORS, type AssignorName } from './assignor.ts';
-import type { ConsumerTransition } from './consumer-transition.ts';
+import type { ConsumerGroupTransition } from './consumer-transition.ts';
 import { NO_PARTITIONS } from './member-partitions.ts';
 import { subscribedTopicIds } from './subscriptions.ts';
 
@@ -7,10 +7,10 @@ import { subscribedTopicIds } from './subscriptions.ts';
  * Computes a new target assignment if the group epoch has advanced, at most once per
  * `group.consumer.assignment.interval.ms`. Changes within the interval are picked up by a later heartbeat.
  */
-export function updateTarget(transition: ConsumerTransition): void {
+export function maybeUpdateTargetAssignment(transition: ConsumerGroupTransition): void {
   const { groupEpoch, assignmentEpoch, assignedAtMs } = transition.epochs;
   if (assignmentEpoch >= groupEpoch) return;
-  const { assignmentIntervalMs } = transition.settings.consumer.of(transition.groupId);
+  const { assignmentIntervalMs } = transition.config.consumer.forGroup(transition.groupId);
   const isTooSoon = transition.context.nowMs < assignedAtMs + assignmentIntervalMs;
   if (assignedAtMs !== 0 && assignmentIntervalMs !== 0 && isTooSoon) return;
   const partitions = new Map<string, number>();
@@ -29,18 +29,18 @@ export function updateTarget(transition: ConsumerTransition): void {
     return count;
   });
   for (const { memberId } of members) transition.putTarget(memberId, targets.get(memberId) ?? NO_PARTITIONS);
-  transition.targetDecided();
+  transition.markTargetCurrent();
 }
 
 /** Returns the assignor that most members request, or the first configured one if none does. */
 export function preferredAssignor(group: {
   members(): Iterable<{ readonly serverAssignor: string | null }>;
-  readonly settings: { readonly consumer: { readonly assignors: readonly AssignorName[] } };
+  readonly config: { readonly consumer: { readonly assignors: readonly AssignorName[] } };
 }): AssignorName {
   const votes = new Map<string, number>();
   for (const { serverAssignor } of group.members())
     if (serverAssignor !== null) votes.set(serverAssignor, (votes.get(serverAssignor) ?? 0) + 1);
-  const { assignors } = group.settings.consumer;
+  const { assignors } = group.config.consumer;
   let preferred = assignors[0] ?? 'uniform';
   for (const name of assignors) if ((votes.get(name) ?? 0) > (votes.get(preferred) ?? 0)) preferred = name;
   return preferred;

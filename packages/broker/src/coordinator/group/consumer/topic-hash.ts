@@ -20,10 +20,10 @@ export interface HashedTopic {
 }
 
 export function topicHash({ name, id, racks }: HashedTopic): bigint {
-  const parts = [Buffer.of(0), Buffer.from(uuidFromString(id)).swap64(), text(name), int32(racks.length)];
-  for (const [partition, ofReplicas] of racks.entries()) {
+  const parts = [Buffer.of(0), Buffer.from(uuidFromString(id)).swap64(), encodeString(name), int32(racks.length)];
+  for (const [partition, replicaRacks] of racks.entries()) {
     parts.push(int32(partition));
-    for (const rack of ofReplicas.toSorted()) parts.push(int32(rack.length), text(rack));
+    for (const rack of replicaRacks.toSorted()) parts.push(int32(rack.length), encodeString(rack));
   }
   return xxh3(Buffer.concat(parts));
 }
@@ -44,4 +44,4 @@ function int32(value: number): Buffer {
   return bytes;
 }
 
-const text = (value: string): Buffer => Buffer.concat([Buffer.from(value, 'utf16le'), int32(value.length)]);
+const encodeString = (value: string): Buffer => Buffer.concat([Buffer.from(value, 'utf16le'), int32(value.length)]);

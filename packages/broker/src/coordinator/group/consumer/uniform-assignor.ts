@@ -9,7 +9,7 @@
 //                      |####|####|####|
 //                      +----+####+####+   other topics
 //                        a    b    c
-import type { Subscriber } from './assignor.ts';
+import type { MemberSubscription } from './assignor.ts';
 import type { TargetPartitions } from './member-partitions.ts';
 
 /**
@@ -17,7 +17,7 @@ import type { TargetPartitions } from './member-partitions.ts';
  */
 const MAX_ROUNDS = 16;
 
-interface Share {
+interface MemberLoad {
   readonly memberId: string;
   /** The number of assigned partitions across all topics. */
   load: number;
@@ -25,23 +25,23 @@ interface Share {
 }
 
 export function assignUniformly(
-  members: readonly Subscriber[],
-  partitionsOf: (topicId: string) => number,
+  members: readonly MemberSubscription[],
+  partitionCount: (topicId: string) => number,
 ): ReadonlyMap<string, TargetPartitions> {
-  const shares: Share[] = [];
-  const subscribers = new Map<string, Share[]>();
+  const loads: MemberLoad[] = [];
+  const subscribers = new Map<string, MemberLoad[]>();
   for (const member of members.toSorted((left, right) => (left.memberId < right.memberId ? -1 : 1))) {
-    const share: Share = { memberId: member.memberId, load: 0, byTopic: new Map() };
-    shares.push(share);
+    const memberLoad: MemberLoad = { memberId: member.memberId, load: 0, byTopic: new Map() };
+    loads.push(memberLoad);
     for (const topicId of member.topicIds) {
-      const total = partitionsOf(topicId);
+      const total = partitionCount(topicId);
       const current = [...(member.current.get(topicId) ?? [])].toSorted((left, right) => left - right);
       const kept = new Set(current.filter((partition) => partition < total));
-      share.byTopic.set(topicId, kept);
-      share.load += kept.size;
+      memberLoad.byTopic.set(topicId, kept);
+      memberLoad.load += kept.size;
       const others = subscribers.get(topicId);
-      if (others === undefined) subscribers.set(topicId, [share]);
-      else others.push(share);
+      if (others === undefined) subscribers.set(topicId, [memberLoad]);
+      else others.push(memberLoad);
     }
   }
   // Assign the most constrained topics, those with the fewest subscribers, first.
@@ -50,11 +50,11 @@ export function assignUniformly(
   );
   for (let round = 0; round < MAX_ROUNDS; round++) {
     let moved = false;
-    for (const [topicId, sharers] of topics) moved = level(topicId, sharers, partitionsOf(topicId)) || moved;
+    for (const [topicId, topicSubscribers] of topics) moved = balanceTopic(topicId, topicSubscribers, partitionCount(topicId)) || moved;
     if (!moved) break;
   }
   return new Map(
-    shares.map(({ memberId, byTopic }) => [
+    loads.map(({ memberId, byTopic }) => [
       memberId,
       new Map([...byTopic].filter(([, partitions]) => partitions.size > 0)),
     ]),
@@ -62,61 +62,61 @@ export function assignUniformly(
 }
 
 /** Balances one topic across its subscribers. Returns true if any partition got a new owner. */
-function level(topicId: string, sharers: readonly Share[], total: number): boolean {
-  const wanted = quotas(topicId, sharers, total);
+function balanceTopic(topicId: string, topicSubscribers: readonly MemberLoad[], total: number): boolean {
+  const quotas = computeQuotas(topicId, topicSubscribers, total);
   const free = new Set(Array.from({ length: total }, (_, partition) => partition));
-  for (const [at, share] of sharers.entries()) {
-    const own = share.byTopic.get(topicId) ?? new Set<number>();
+  for (const [at, memberLoad] of topicSubscribers.entries()) {
+    const owned = memberLoad.byTopic.get(topicId) ?? new Set<number>();
     // As in Kafka, a member above its quota keeps its lowest partitions.
     let kept = 0;
-    for (const partition of own) {
+    for (const partition of owned) {
       // The input can list a partition under two members while it is being moved. Only the first keeps it.
-      if (kept < (wanted[at] ?? 0) && free.delete(partition)) kept++;
+      if (kept < (quotas[at] ?? 0) && free.delete(partition)) kept++;
       else {
-        own.delete(partition);
-        share.load--;
+        owned.delete(partition);
+        memberLoad.load--;
       }
     }
   }
   if (free.size === 0) return false;
-  const left = free.values();
-  for (const [at, share] of sharers.entries()) {
-    const own = share.byTopic.get(topicId);
-    const missing = (wanted[at] ?? 0) - (own?.size ?? 0);
-    for (const partition of left.take(Math.max(0, missing))) own?.add(partition);
-    share.load += Math.max(0, missing);
+  const unassigned = free.values();
+  for (const [at, memberLoad] of topicSubscribers.entries()) {
+    const owned = memberLoad.byTopic.get(topicId);
+    const missing = (quotas[at] ?? 0) - (owned?.size ?? 0);
+    for (const partition of unassigned.take(Math.max(0, missing))) owned?.add(partition);
+    memberLoad.load += Math.max(0, missing);
   }
   return true;
 }
 
 /** Computes each subscriber's partition count for the topic. The remainder goes to current owners first. */
-function quotas(topicId: string, sharers: readonly Share[], total: number): number[] {
-  const own = sharers.map((share) => share.byTopic.get(topicId)?.size ?? 0);
-  const ground = sharers.map((share, at) => share.load - (own[at] ?? 0));
-  const sorted = ground.toSorted((left, right) => left - right);
-  let water = total;
-  let among = 1;
-  let height = sorted[0] ?? 0;
+function computeQuotas(topicId: string, topicSubscribers: readonly MemberLoad[], total: number): number[] {
+  const owned = topicSubscribers.map((memberLoad) => memberLoad.byTopic.get(topicId)?.size ?? 0);
+  const baseLoads = topicSubscribers.map((memberLoad, at) => memberLoad.load - (owned[at] ?? 0));
+  const sorted = baseLoads.toSorted((left, right) => left - right);
+  let remaining = total;
+  let filledCount = 1;
+  let level = sorted[0] ?? 0;
   // Raise the level to the next higher base load while enough partitions remain.
-  while (among < sorted.length && water >= ((sorted[among] ?? 0) - height) * among) {
-    water -= ((sorted[among] ?? 0) - height) * among;
-    height = sorted[among] ?? 0;
-    among++;
+  while (filledCount < sorted.length && remaining >= ((sorted[filledCount] ?? 0) - level) * filledCount) {
+    remaining -= ((sorted[filledCount] ?? 0) - level) * filledCount;
+    level = sorted[filledCount] ?? 0;
+    filledCount++;
   }
-  height += Math.floor(water / among);
-  let leftOver = water % among;
-  const wanted = ground.map((base) => Math.max(0, height - base));
-  const takers = ground
+  level += Math.floor(remaining / filledCount);
+  let remainder = remaining % filledCount;
+  const quotas = baseLoads.map((base) => Math.max(0, level - base));
+  const candidates = baseLoads
     .map((_, at) => at)
-    .filter((at) => (ground[at] ?? 0) <= height)
+    .filter((at) => (baseLoads[at] ?? 0) <= level)
     .toSorted((left, right) => surplus(right) - surplus(left) || left - right);
   function surplus(at: number): number {
-    return (own[at] ?? 0) > (wanted[at] ?? 0) ? 1 : 0;
+    return (owned[at] ?? 0) > (quotas[at] ?? 0) ? 1 : 0;
   }
-  for (const at of takers) {
-    if (leftOver === 0) break;
-    wanted[at] = (wanted[at] ?? 0) + 1;
-    leftOver--;
+  for (const at of candidates) {
+    if (remainder === 0) break;
+    quotas[at] = (quotas[at] ?? 0) + 1;
+    remainder--;
   }
-  return wanted;
+  return quotas;
 }

@@ -4,45 +4,45 @@
 import type { Reply } from '../../coordinator-shard.ts';
 import { memberMetadata, type ClassicGroup } from '../classic-group.ts';
 import { CONSUMER_PROTOCOL_TYPE } from '../consumer-subscription.ts';
-import type { JoinAnswer, SyncAnswer } from '../group-answer.ts';
+import type { JoinGroupResult, SyncGroupResult } from '../group-answer.ts';
 import { groupTombstone } from '../group-records.ts';
-import { refused, type Refusal } from './consumer-answer.ts';
+import { groupError, type GroupError } from './consumer-answer.ts';
 import { newConsumerMember, type ConsumerMember } from './consumer-member.ts';
-import type { ConsumerTransition } from './consumer-transition.ts';
+import type { ConsumerGroupTransition } from './consumer-transition.ts';
 import { byTopicId, readAssignment, readSubscription } from './embedded-protocol.ts';
-import { metadataHash } from './subscriptions.ts';
+import { computeMetadataHash } from './subscriptions.ts';
 import type { TargetPartitions } from './member-partitions.ts';
 
 /** Converts the classic group. Returns an error if it cannot be upgraded. */
-export function upgrade(transition: ConsumerTransition, classic: ClassicGroup): Refusal | undefined {
-  const { groupId, settings } = transition;
-  const problem = (why: string): Refusal =>
-    refused(
+export function upgrade(transition: ConsumerGroupTransition, classic: ClassicGroup): GroupError | undefined {
+  const { groupId, config } = transition;
+  const upgradeError = (reason: string): GroupError =>
+    groupError(
       'GROUP_ID_NOT_FOUND',
-      `Cannot upgrade classic group ${groupId} to consumer group because ${why}.`,
+      `Cannot upgrade classic group ${groupId} to consumer group because ${reason}.`,
     );
-  const { migrationPolicy, maxSize } = settings.consumer;
+  const { migrationPolicy, maxSize } = config.consumer;
   if (migrationPolicy !== 'upgrade' && migrationPolicy !== 'bidirectional')
-    return problem('online upgrade is disabled');
+    return upgradeError('online upgrade is disabled');
   if (classic.protocolType !== CONSUMER_PROTOCOL_TYPE)
-    return problem('the group does not use the consumer embedded protocol');
+    return upgradeError('the group does not use the consumer embedded protocol');
   if (classic.members.size > maxSize)
-    return problem('the group size exceeds the consumer group maximum size');
+    return upgradeError('the group size exceeds the consumer group maximum size');
   const converted = convertMembers(transition, classic);
-  if (typeof converted === 'string') return problem(converted);
+  if (typeof converted === 'string') return upgradeError(converted);
   transition.records.push(groupTombstone(groupId));
-  for (const reply of repliesToWaiting(classic)) transition.replies.push(reply);
-  store(transition, classic.generationId, converted);
+  for (const reply of failPendingRequests(classic)) transition.replies.push(reply);
+  storeConvertedGroup(transition, classic.generationId, converted);
   return undefined;
 }
 
-interface Converted {
+interface ConvertedMember {
   readonly member: ConsumerMember;
   readonly target: TargetPartitions;
 }
 
-function convertMembers(transition: ConsumerTransition, classic: ClassicGroup): Converted[] | string {
-  const converted: Converted[] = [];
+function convertMembers(transition: ConsumerGroupTransition, classic: ClassicGroup): ConvertedMember[] | string {
+  const converted: ConvertedMember[] = [];
   const { generationId } = classic;
   for (const member of classic.members.values()) {
     const subscription = readSubscription(
@@ -79,10 +79,10 @@ function convertMembers(transition: ConsumerTransition, classic: ClassicGroup): 
   return converted;
 }
 
-function store(transition: ConsumerTransition, generationId: number, members: readonly Converted[]): void {
-  for (const { member } of members) transition.putIdentity(member);
+function storeConvertedGroup(transition: ConsumerGroupTransition, generationId: number, members: readonly ConvertedMember[]): void {
+  for (const { member } of members) transition.putMetadata(member);
   const epochs = { ...transition.epochs, groupEpoch: generationId, assignmentEpoch: generationId };
-  transition.adoptEpochs({ ...epochs, metadataHash: metadataHash(transition), assignedAtMs: 0 });
+  transition.adoptEpochs({ ...epochs, metadataHash: computeMetadataHash(transition), assignedAtMs: 0 });
   transition.storeEpoch();
   for (const { member, target } of members) transition.putTarget(member.memberId, target);
   transition.storeTargetEpoch();
@@ -96,11 +96,11 @@ function store(transition: ConsumerTransition, generationId: number, members: re
   }
 }
 
-function* repliesToWaiting(classic: ClassicGroup): Generator<Reply> {
+function* failPendingRequests(classic: ClassicGroup): Generator<Reply> {
   for (const { memberId, awaitingJoin, awaitingSync } of classic.members.values()) {
     const error = 'REBALANCE_IN_PROGRESS';
     if (awaitingJoin !== undefined)
-      yield { to: awaitingJoin, answer: { error, memberId } satisfies JoinAnswer };
-    if (awaitingSync !== undefined) yield { to: awaitingSync, answer: { error } satisfies SyncAnswer };
+      yield { to: awaitingJoin, response: { error, memberId } satisfies JoinGroupResult };
+    if (awaitingSync !== undefined) yield { to: awaitingSync, response: { error } satisfies SyncGroupResult };
   }
 }

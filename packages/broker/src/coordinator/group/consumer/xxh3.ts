@@ -25,10 +25,10 @@ const STRIPE = 64;
 const STRIPES_IN_BLOCK = 16;
 
 const u64 = (value: bigint): bigint => BigInt.asUintN(64, value);
-const secret = (at: number): bigint => SECRET.readBigUInt64LE(at);
-const rotated = (value: bigint, bits: bigint): bigint => u64((value << bits) | (value >> (64n - bits)));
+const secret = (offset: number): bigint => SECRET.readBigUInt64LE(offset);
+const rotateLeft = (value: bigint, bits: bigint): bigint => u64((value << bits) | (value >> (64n - bits)));
 
-function multiplied(left: bigint, right: bigint): bigint {
+function multiplyFold(left: bigint, right: bigint): bigint {
   const product = left * right;
   return u64(product) ^ (product >> 64n);
 }
@@ -41,32 +41,32 @@ function avalanche(value: bigint): bigint {
 export function xxh3(input: Buffer): bigint {
   const { length } = input;
   assert(length >= 4, 'xxh3 requires at least 4 bytes of input');
-  if (length <= 8) return ofFew(input);
+  if (length <= 8) return hashShort(input);
   if (length <= 16) {
     const low = input.readBigUInt64LE(0) ^ secret(24) ^ secret(32);
     const high = input.readBigUInt64LE(length - 8) ^ secret(40) ^ secret(48);
     const swapped = Buffer.alloc(8);
     swapped.writeBigUInt64LE(low);
-    return avalanche(u64(BigInt(length) + swapped.readBigUInt64BE() + high + multiplied(low, high)));
+    return avalanche(u64(BigInt(length) + swapped.readBigUInt64BE() + high + multiplyFold(low, high)));
   }
-  return length <= 240 ? ofSome(input) : ofMany(input);
+  return length <= 240 ? hashMedium(input) : hashLong(input);
 }
 
-function ofFew(input: Buffer): bigint {
+function hashShort(input: Buffer): bigint {
   const { length } = input;
   const both = BigInt(input.readUInt32LE(length - 4)) + (BigInt(input.readUInt32LE(0)) << 32n);
   const keyed = both ^ secret(8) ^ secret(16);
-  let hash = u64((keyed ^ rotated(keyed, 49n) ^ rotated(keyed, 24n)) * MIX_2);
+  let hash = u64((keyed ^ rotateLeft(keyed, 49n) ^ rotateLeft(keyed, 24n)) * MIX_2);
   hash = u64((hash ^ ((hash >> 35n) + BigInt(length))) * MIX_2);
   return hash ^ (hash >> 28n);
 }
 
-function ofSome(input: Buffer): bigint {
+function hashMedium(input: Buffer): bigint {
   const { length } = input;
-  const mix = (at: number, secretAt: number): bigint =>
-    multiplied(
-      input.readBigUInt64LE(at) ^ secret(secretAt),
-      input.readBigUInt64LE(at + 8) ^ secret(secretAt + 8),
+  const mix = (offset: number, secretOffset: number): bigint =>
+    multiplyFold(
+      input.readBigUInt64LE(offset) ^ secret(secretOffset),
+      input.readBigUInt64LE(offset + 8) ^ secret(secretOffset + 8),
     );
   let hash = BigInt(length) * P64_1;
   if (length <= 128) {
@@ -74,19 +74,19 @@ function ofSome(input: Buffer): bigint {
       hash += mix(16 * pair, 32 * pair) + mix(length - 16 * (pair + 1), 32 * pair + 16);
     return avalanche(u64(hash));
   }
-  for (let at = 0; at < 128; at += 16) hash += mix(at, at);
+  for (let offset = 0; offset < 128; offset += 16) hash += mix(offset, offset);
   hash = avalanche(u64(hash));
-  for (let at = 128; at + 16 <= length; at += 16) hash += mix(at, at - 128 + 3);
+  for (let offset = 128; offset + 16 <= length; offset += 16) hash += mix(offset, offset - 128 + 3);
   return avalanche(u64(hash + mix(length - 16, 136 - 17)));
 }
 
-function ofMany(input: Buffer): bigint {
+function hashLong(input: Buffer): bigint {
   const { length } = input;
   const sums = [P32_3, P64_1, P64_2, P64_3, P64_4, P32_2, P64_5, P32_1];
-  const add = (at: number, secretAt: number): void => {
+  const add = (offset: number, secretOffset: number): void => {
     for (let lane = 0; lane < 8; lane++) {
-      const value = input.readBigUInt64LE(at + 8 * lane);
-      const keyed = value ^ secret(secretAt + 8 * lane);
+      const value = input.readBigUInt64LE(offset + 8 * lane);
+      const keyed = value ^ secret(secretOffset + 8 * lane);
       sums[lane ^ 1] = u64((sums[lane ^ 1] ?? 0n) + value);
       sums[lane] = u64((sums[lane] ?? 0n) + (keyed & 0xffffffffn) * (keyed >> 32n));
     }
@@ -101,7 +101,7 @@ function ofMany(input: Buffer): bigint {
   add(length - STRIPE, SECRET.length - STRIPE - 7);
   let hash = BigInt(length) * P64_1;
   for (let lane = 0; lane < 8; lane += 2)
-    hash += multiplied(
+    hash += multiplyFold(
       (sums[lane] ?? 0n) ^ secret(11 + 8 * lane),
       (sums[lane + 1] ?? 0n) ^ secret(11 + 8 * lane + 8),
     );

@@ -27,47 +27,47 @@ import {
   shareGroupHeartbeatRequest,
   shareGroupHeartbeatResponse,
 } from '@moldau/protocol/generated/share-group-heartbeat.ts';
-import { asksOf } from '../../story-client.ts';
-import { findCoordinator, tellMemberStories } from '../kafka-member-stories.ts';
+import { createSenderFactory } from '../../story-client.ts';
+import { findCoordinator, runScenariosOnBroker } from '../kafka-member-stories.ts';
 import { SHARE_SCENARIOS } from './share-scenarios.ts';
-import { ShareTranscript, type AnyShareCoordinator } from './share-transcript.ts';
+import { ShareTranscript, type ShareGroupApi } from './share-transcript.ts';
 
 /** How long to wait for the share coordinator to initialize a topic. */
-const QUIET_MS = 500;
+const IDLE_MS = 500;
 
-const [address = '127.0.0.1:9092', part = ''] = process.argv.slice(2);
-const over = asksOf(address);
+const [address = '127.0.0.1:9092', filter = ''] = process.argv.slice(2);
+const senderFor = createSenderFactory(address);
 const newest = { apiVersion: 0 };
-const alter = over(alterShareGroupOffsetsRequest, alterShareGroupOffsetsResponse);
-const forget = over(deleteShareGroupOffsetsRequest, deleteShareGroupOffsetsResponse);
-const describe = over(shareGroupDescribeRequest, shareGroupDescribeResponse);
-const coordinator: AnyShareCoordinator = {
-  shareGroupHeartbeat: over(shareGroupHeartbeatRequest, shareGroupHeartbeatResponse),
+const alter = senderFor(alterShareGroupOffsetsRequest, alterShareGroupOffsetsResponse);
+const deleteOffsets = senderFor(deleteShareGroupOffsetsRequest, deleteShareGroupOffsetsResponse);
+const describe = senderFor(shareGroupDescribeRequest, shareGroupDescribeResponse);
+const coordinator: ShareGroupApi = {
+  shareGroupHeartbeat: senderFor(shareGroupHeartbeatRequest, shareGroupHeartbeatResponse),
   shareGroupDescribe: (request) => describe(request, { apiVersion: 1 }),
   alterShareGroupOffsets: (request) => alter(request, newest),
-  deleteShareGroupOffsets: (request) => forget(request, newest),
-  offsetCommit: over(offsetCommitRequest, offsetCommitResponse),
-  offsetFetch: over(offsetFetchRequest, offsetFetchResponse),
+  deleteShareGroupOffsets: (request) => deleteOffsets(request, newest),
+  offsetCommit: senderFor(offsetCommitRequest, offsetCommitResponse),
+  offsetFetch: senderFor(offsetFetchRequest, offsetFetchResponse),
 };
 /** Triggers creation of the share state topic, which would delay the first group by several seconds. */
 async function warmUp(): Promise<void> {
-  await findCoordinator(over);
+  await findCoordinator(senderFor);
   let memberEpoch = 0;
-  for (let reads = 0; reads === 0; await sleep(QUIET_MS)) {
+  for (let assignedTopics = 0; assignedTopics === 0; await sleep(IDLE_MS)) {
     const names = { subscribedTopicNames: memberEpoch === 0 ? ['orders', 'payments'] : null };
     const request = newShareGroupHeartbeatRequest({ groupId: 'first', memberId: 'a', memberEpoch, ...names });
-    const answer = await over(shareGroupHeartbeatRequest, shareGroupHeartbeatResponse)(request, {
+    const response = await senderFor(shareGroupHeartbeatRequest, shareGroupHeartbeatResponse)(request, {
       apiVersion: 1,
     });
-    memberEpoch = answer.memberEpoch;
-    reads = answer.assignment?.topicPartitions.length ?? 0;
+    memberEpoch = response.memberEpoch;
+    assignedTopics = response.assignment?.topicPartitions.length ?? 0;
   }
 }
 
 await warmUp();
-await tellMemberStories(
-  over,
+await runScenariosOnBroker(
+  senderFor,
   coordinator,
-  { scenarios: SHARE_SCENARIOS, part, quietMs: QUIET_MS },
-  (stage, groupId) => new ShareTranscript(stage, groupId),
+  { scenarios: SHARE_SCENARIOS, filter, idleMs: IDLE_MS },
+  (env, groupId) => new ShareTranscript(env, groupId),
 );

@@ -11,7 +11,7 @@ const members = (count: number, before?: ReadonlyMap<string, TargetPartitions>):
     current: before?.get(`m${at}`) ?? new Map(),
   }));
 
-const partitionsOf = (t: number, u: number): ReadonlyMap<string, number[]> =>
+const createPartitions = (t: number, u: number): ReadonlyMap<string, number[]> =>
   new Map([
     ['t', Array.from({ length: t }, (_, at) => at)],
     ['u', Array.from({ length: u }, (_, at) => at)],
@@ -24,29 +24,29 @@ test('spreads members evenly over partitions and gives every member at least one
       fc.integer({ min: 1, max: 12 }),
       fc.nat(9),
       fc.nat(9),
-      (few, many, t, u) => {
-        let assigned = assignShares(members(few), partitionsOf(t + 1, u));
+      (firstCount, secondCount, t, u) => {
+        let assigned = assignShares(members(firstCount), createPartitions(t + 1, u));
         // Reassign with another member count, starting from the first assignment.
-        assigned = assignShares(members(many, assigned), partitionsOf(t + 1, u));
+        assigned = assignShares(members(secondCount, assigned), createPartitions(t + 1, u));
         const sizes = [...assigned.values()].map(countPartitions);
-        const places = t + 1 + u;
-        const read = [...assigned.values()].flatMap((of) =>
-          [...of].flatMap(([id, all]) => [...all].map((one) => `${id}${one}`)),
+        const partitionCount = t + 1 + u;
+        const read = [...assigned.values()].flatMap((byTopic) =>
+          [...byTopic].flatMap(([id, all]) => [...all].map((one) => `${id}${one}`)),
         );
-        const readers = Math.ceil(many / places);
+        const readers = Math.ceil(secondCount / partitionCount);
         const counts = Map.groupBy(read, (one) => one);
-        assert.equal(counts.size, places);
+        assert.equal(counts.size, partitionCount);
         assert.ok([...counts.values()].every(({ length }) => length >= readers));
         assert.ok(Math.min(...sizes) >= 1);
-        assert.ok(Math.max(...sizes) <= Math.ceil((places * readers) / many));
+        assert.ok(Math.max(...sizes) <= Math.ceil((partitionCount * readers) / secondCount));
       },
     ),
   );
 });
 
 test('existing members keep their partitions when a new member joins and shares one', () => {
-  const one = assignShares(members(2), partitionsOf(4, 0));
-  const two = assignShares(members(3, one), partitionsOf(4, 0));
+  const one = assignShares(members(2), createPartitions(4, 0));
+  const two = assignShares(members(3, one), createPartitions(4, 0));
   const kept = [...one].flatMap(([memberId, before]) =>
     [...(before.get('t') ?? [])].filter((partition) => two.get(memberId)?.get('t')?.has(partition)),
   );
@@ -59,9 +59,9 @@ test('assigns only partitions of subscribed topics', () => {
     ...member,
     topicIds: new Set([at === 0 ? 't' : 'u']),
   }));
-  const assigned = assignShares(subscribers, partitionsOf(1, 5));
+  const assigned = assignShares(subscribers, createPartitions(1, 5));
   assert.deepEqual(
-    [...assigned.values()].map((of) => [...of].map(([id, all]) => `${id}:${all.size}`)),
+    [...assigned.values()].map((byTopic) => [...byTopic].map(([id, all]) => `${id}:${all.size}`)),
     [['t:1'], ['u:5']],
   );
 });

@@ -11,59 +11,59 @@ export interface ShareSubscriber {
   readonly current: TargetPartitions;
 }
 
-interface Place {
+interface PartitionLoad {
   readonly topicId: string;
   readonly partition: number;
-  readers: number;
+  memberCount: number;
 }
 
 export function assignShares(
   members: readonly ShareSubscriber[],
   partitions: ReadonlyMap<string, Iterable<number>>,
 ): ReadonlyMap<string, TargetPartitions> {
-  const places: Place[] = [];
+  const loads: PartitionLoad[] = [];
   for (const [topicId, numbers] of partitions)
-    for (const partition of numbers) places.push({ topicId, partition, readers: 0 });
-  const readersOf = Math.ceil(members.length / Math.max(1, places.length));
-  const placesOf = Math.ceil((places.length * readersOf) / Math.max(1, members.length));
+    for (const partition of numbers) loads.push({ topicId, partition, memberCount: 0 });
+  const membersPerPartition = Math.ceil(members.length / Math.max(1, loads.length));
+  const partitionsPerMember = Math.ceil((loads.length * membersPerPartition) / Math.max(1, members.length));
   const assigned = new Map(members.map(({ memberId }) => [memberId, new Map<string, Set<number>>()]));
   /** A min-heap of members by their number of partitions. */
   const sizes = new DeadlineQueue<ShareSubscriber>();
   for (const member of members) sizes.set(member, 0);
-  const sizeOf = (member: ShareSubscriber): number => sizes.get(member) ?? 0;
-  const give = (member: ShareSubscriber, place: Place): void => {
-    const of = assigned.get(member.memberId) as Map<string, Set<number>>;
-    of.set(place.topicId, (of.get(place.topicId) ?? new Set()).add(place.partition));
-    sizes.set(member, sizeOf(member) + 1);
-    place.readers++;
+  const assignedCount = (member: ShareSubscriber): number => sizes.get(member) ?? 0;
+  const assign = (member: ShareSubscriber, load: PartitionLoad): void => {
+    const byTopic = assigned.get(member.memberId) as Map<string, Set<number>>;
+    byTopic.set(load.topicId, (byTopic.get(load.topicId) ?? new Set()).add(load.partition));
+    sizes.set(member, assignedCount(member) + 1);
+    load.memberCount++;
   };
-  const mayRead = ({ memberId, topicIds }: ShareSubscriber, { topicId, partition }: Place): boolean =>
+  const canAssign = ({ memberId, topicIds }: ShareSubscriber, { topicId, partition }: PartitionLoad): boolean =>
     topicIds.has(topicId) && assigned.get(memberId)?.get(topicId)?.has(partition) !== true;
   for (const member of members)
-    for (const place of places) {
-      if (member.current.get(place.topicId)?.has(place.partition) !== true) continue;
-      const hasRoom = sizeOf(member) < placesOf && place.readers < readersOf;
-      if (hasRoom && mayRead(member, place)) give(member, place);
+    for (const load of loads) {
+      if (member.current.get(load.topicId)?.has(load.partition) !== true) continue;
+      const isWithinQuota = assignedCount(member) < partitionsPerMember && load.memberCount < membersPerPartition;
+      if (isWithinQuota && canAssign(member, load)) assign(member, load);
     }
-  const giveToLeastBusy = (place: Place): boolean => {
-    const passedOver = new Map<ShareSubscriber, number>();
-    let least = sizes.earliest()?.key;
-    while (least !== undefined && !mayRead(least, place)) {
-      passedOver.set(least, sizeOf(least));
-      sizes.delete(least);
-      least = sizes.earliest()?.key;
+  const assignToLeastLoaded = (load: PartitionLoad): boolean => {
+    const skipped = new Map<ShareSubscriber, number>();
+    let leastLoaded = sizes.earliest()?.key;
+    while (leastLoaded !== undefined && !canAssign(leastLoaded, load)) {
+      skipped.set(leastLoaded, assignedCount(leastLoaded));
+      sizes.delete(leastLoaded);
+      leastLoaded = sizes.earliest()?.key;
     }
-    for (const [member, size] of passedOver) sizes.set(member, size);
-    if (least !== undefined) give(least, place);
-    return least !== undefined;
+    for (const [member, size] of skipped) sizes.set(member, size);
+    if (leastLoaded !== undefined) assign(leastLoaded, load);
+    return leastLoaded !== undefined;
   };
-  for (const place of places) while (place.readers < readersOf && giveToLeastBusy(place));
+  for (const load of loads) while (load.memberCount < membersPerPartition && assignToLeastLoaded(load));
   // A member can still be empty, because the others kept all partitions or subscriptions differ.
-  for (const member of members.filter((one) => sizeOf(one) === 0)) {
-    let least: Place | undefined;
-    for (const place of places)
-      if (mayRead(member, place) && place.readers < (least?.readers ?? Infinity)) least = place;
-    if (least !== undefined) give(member, least);
+  for (const member of members.filter((candidate) => assignedCount(candidate) === 0)) {
+    let leastLoaded: PartitionLoad | undefined;
+    for (const load of loads)
+      if (canAssign(member, load) && load.memberCount < (leastLoaded?.memberCount ?? Infinity)) leastLoaded = load;
+    if (leastLoaded !== undefined) assign(member, leastLoaded);
   }
   return assigned;
 }

@@ -1,164 +1,164 @@
 // Turns share group requests and timeouts into decisions on the shard's state.
 import type { DecisionContext } from '../../coordinator-shard.ts';
-import { isRefusal, refused, type Refusal } from '../consumer/consumer-answer.ts';
+import { isGroupError, groupError, type GroupError } from '../consumer/consumer-answer.ts';
 import type { TimerStart } from '../consumer/member-timers.ts';
 import type { GroupChange, GroupDecision } from '../group-decision.ts';
-import type { GroupState } from '../group-state.ts';
-import { NO_ROOM, unknownMember } from '../member-refusals.ts';
+import type { GroupMetadataManager } from '../group-state.ts';
+import { MEMORY_LIMIT_ERROR, unknownMemberError } from '../member-refusals.ts';
 import {
   newShareGroup,
   withoutTopics,
   withTopics,
   type ShareGroup,
-  type SharedTopics,
+  type ShareTopics,
 } from './share-group.ts';
-import { SHARE_GROUP_FORMAT } from './share-group-records.ts';
-import { heartbeat, without, type ShareHeartbeat, type ShareWorld } from './share-membership.ts';
+import { SHARE_GROUP_SERDE } from './share-group-records.ts';
+import { shareHeartbeat, removeShareMembers, type ShareHeartbeat, type ShareGroupContext } from './share-membership.ts';
 import type { TargetPartitions } from '../consumer/member-partitions.ts';
 
-export interface SharePlace {
+export interface ShareHeartbeatResult {
   readonly memberId: string;
   readonly memberEpoch: number;
   readonly groupEpoch: number;
   readonly heartbeatIntervalMs: number;
   readonly assigned: TargetPartitions | undefined;
-  readonly unbegun: SharedTopics;
+  readonly uninitialized: ShareTopics;
 }
 
-const worldOf = (
-  { settings: { share }, topics }: GroupState,
+const createShareContext = (
+  { config: { share }, topics }: GroupMetadataManager,
   { nowMs }: DecisionContext,
   groupId: string,
-): ShareWorld => ({
+): ShareGroupContext => ({
   nowMs,
   topics,
   maxSize: share.maxSize,
-  assignmentIntervalMs: share.of(groupId).assignmentIntervalMs,
+  assignmentIntervalMs: share.forGroup(groupId).assignmentIntervalMs,
 });
 
-function decided(
+function toShareDecision(
   context: DecisionContext,
   groups: {
     readonly groupId: string;
     readonly before?: ShareGroup | undefined;
     readonly after?: ShareGroup | undefined;
   },
-  answer: unknown,
+  response: unknown,
   timers: readonly TimerStart[] = [],
 ): GroupDecision {
   const { groupId, before, after } = groups;
   const change: GroupChange = { kind: 'share', groupId, timers, nowMs: context.monotonicMs };
   return {
-    records: before === after ? [] : SHARE_GROUP_FORMAT.changes(groupId, before, after),
+    records: before === after ? [] : SHARE_GROUP_SERDE.diff(groupId, before, after),
     changes: [change],
-    replies: [{ to: context.reply, answer }],
+    replies: [{ to: context.reply, response }],
   };
 }
 
-const answer = (context: DecisionContext, said: unknown): GroupDecision => ({
+const respond = (context: DecisionContext, response: unknown): GroupDecision => ({
   records: [],
   changes: [],
-  replies: [{ to: context.reply, answer: said }],
+  replies: [{ to: context.reply, response }],
 });
 
 export function decideShareHeartbeat(
-  state: GroupState,
+  state: GroupMetadataManager,
   context: DecisionContext,
   groupId: string,
   request: ShareHeartbeat,
 ): GroupDecision {
-  const before = state.shares.get(groupId);
+  const before = state.shareGroups.get(groupId);
   if (before === undefined) {
-    const refusal = refusalOfNew(state, groupId, request.memberEpoch === 0);
-    if (refusal !== undefined) return answer(context, refusal);
+    const error = validateMissingGroup(state, groupId, request.memberEpoch === 0);
+    if (error !== undefined) return respond(context, error);
   }
-  const joined = heartbeat(before ?? newShareGroup(groupId), request, worldOf(state, context, groupId));
-  if (isRefusal(joined)) return answer(context, joined);
-  const { member, assigned, unbegun } = joined;
+  const update = shareHeartbeat(before ?? newShareGroup(groupId), request, createShareContext(state, context, groupId));
+  if (isGroupError(update)) return respond(context, update);
+  const { member, assigned, uninitialized } = update;
   // Persist the partitions before initializing them, so that deleting the group also deletes their state.
-  const isNew = withoutTopics(unbegun, joined.group.initializing).size > 0;
+  const isNew = withoutTopics(uninitialized, update.group.initializing).size > 0;
   const after = isNew
-    ? { ...joined.group, initializing: withTopics(joined.group.initializing, unbegun) }
-    : joined.group;
-  if (!state.hasRoomFor(state.shares.growthTo(after))) return answer(context, NO_ROOM);
-  const { heartbeatIntervalMs, sessionTimeoutMs } = state.settings.share.of(groupId);
+    ? { ...update.group, initializing: withTopics(update.group.initializing, uninitialized) }
+    : update.group;
+  if (!state.hasMemoryFor(state.shareGroups.growthTo(after))) return respond(context, MEMORY_LIMIT_ERROR);
+  const { heartbeatIntervalMs, sessionTimeoutMs } = state.config.share.forGroup(groupId);
   const { memberId, memberEpoch } = member;
-  const place: SharePlace = {
+  const result: ShareHeartbeatResult = {
     memberId,
     memberEpoch,
     groupEpoch: after.groupEpoch,
     heartbeatIntervalMs,
     assigned,
-    unbegun,
+    uninitialized,
   };
-  return decided(context, { groupId, before, after }, place, [
+  return toShareDecision(context, { groupId, before, after }, result, [
     { memberId, kind: 'session', timeoutMs: sessionTimeoutMs },
   ]);
 }
 
-function refusalOfNew(state: GroupState, groupId: string, joins: boolean): Refusal | undefined {
-  if (isOther(state, groupId)) return refused('GROUP_ID_NOT_FOUND', `Group ${groupId} is not a share group.`);
-  if (!joins) return refused('GROUP_ID_NOT_FOUND', `Share group ${groupId} not found.`);
-  return state.groupCount < state.settings.maxGroupsPerPartition && state.room > 0
+function validateMissingGroup(state: GroupMetadataManager, groupId: string, isJoining: boolean): GroupError | undefined {
+  if (isOtherGroupType(state, groupId)) return groupError('GROUP_ID_NOT_FOUND', `Group ${groupId} is not a share group.`);
+  if (!isJoining) return groupError('GROUP_ID_NOT_FOUND', `Share group ${groupId} not found.`);
+  return state.groupCount < state.config.maxGroupsPerPartition && state.availableStoredBytes > 0
     ? undefined
-    : refused('GROUP_MAX_SIZE_REACHED', `Cannot create group '${groupId}': the coordinator has reached ` + 'moldau.group.max.groups.per.partition or its memory limit.');
+    : groupError('GROUP_MAX_SIZE_REACHED', `Cannot create group '${groupId}': the coordinator has reached ` + 'moldau.group.max.groups.per.partition or its memory limit.');
 }
 
 /** Whether the ID belongs to another group type. Call it only for IDs that are not share groups. */
-export const isOther = (state: GroupState, groupId: string): boolean =>
-  state.group(groupId) !== undefined || state.isOfNewKind(groupId);
+export const isOtherGroupType = (state: GroupMetadataManager, groupId: string): boolean =>
+  state.classicGroup(groupId) !== undefined || state.isModernGroup(groupId);
 
 /** Marks partitions as initialized by the share coordinator, which makes them assignable. */
-export function decideBegun(
-  state: GroupState,
+export function decideInitialized(
+  state: GroupMetadataManager,
   context: DecisionContext,
   groupId: string,
-  begun: SharedTopics,
+  initializedTopics: ShareTopics,
 ): GroupDecision {
-  const before = state.shares.get(groupId);
-  if (before === undefined || begun.size === 0) return answer(context, undefined);
+  const before = state.shareGroups.get(groupId);
+  if (before === undefined || initializedTopics.size === 0) return respond(context, undefined);
   const after = {
     ...before,
-    initializing: withoutTopics(before.initializing, begun),
-    initialized: withTopics(before.initialized, begun),
+    initializing: withoutTopics(before.initializing, initializedTopics),
+    initialized: withTopics(before.initialized, initializedTopics),
   };
-  return decided(context, { groupId, before, after }, undefined);
+  return toShareDecision(context, { groupId, before, after }, undefined);
 }
 
 export function decideShareLeave(
-  state: GroupState,
+  state: GroupMetadataManager,
   context: DecisionContext,
   groupId: string,
   memberId: string,
 ): GroupDecision {
-  const before = state.shares.get(groupId);
-  if (before === undefined) return answer(context, refusalOfNew(state, groupId, false));
-  if (!before.members.has(memberId)) return answer(context, unknownMember(groupId, memberId));
-  const after = without(before, [memberId], worldOf(state, context, groupId));
-  return decided(context, { groupId, before, after }, undefined);
+  const before = state.shareGroups.get(groupId);
+  if (before === undefined) return respond(context, validateMissingGroup(state, groupId, false));
+  if (!before.members.has(memberId)) return respond(context, unknownMemberError(groupId, memberId));
+  const after = removeShareMembers(before, [memberId], createShareContext(state, context, groupId));
+  return toShareDecision(context, { groupId, before, after }, undefined);
 }
 
 /** Removes the members whose sessions have expired. */
 export function expireShareMembers(
-  state: GroupState,
+  state: GroupMetadataManager,
   context: DecisionContext,
   groupId: string,
 ): GroupDecision {
-  const before = state.shares.get(groupId);
-  const gone = state.shares.timers
-    .ended(groupId, context.monotonicMs)
+  const before = state.shareGroups.get(groupId);
+  const removed = state.shareGroups.timers
+    .expired(groupId, context.monotonicMs)
     .flatMap(({ memberId }) => (before?.members.has(memberId) === true ? [memberId] : []));
   const after =
-    before === undefined || gone.length === 0
+    before === undefined || removed.length === 0
       ? before
-      : without(before, gone, worldOf(state, context, groupId));
-  const { records } = decided(context, { groupId, before, after }, undefined);
+      : removeShareMembers(before, removed, createShareContext(state, context, groupId));
+  const { records } = toShareDecision(context, { groupId, before, after }, undefined);
   const change: GroupChange = {
     kind: 'share',
     groupId,
     timers: [],
     nowMs: context.monotonicMs,
-    settled: true,
+    deadlinesHandled: true,
   };
   return { records, changes: [change], replies: [] };
 }
@@ -167,52 +167,52 @@ export function expireShareMembers(
  * Marks topics of an empty group as being deleted, or all topics if `topicIds` is undefined. Responds with
  * the affected partitions or an error.
  */
-export function decideForgetting(
-  state: GroupState,
+export function decideDeleteStateStart(
+  state: GroupMetadataManager,
   context: DecisionContext,
   groupId: string,
   topicIds: ReadonlySet<string> | undefined,
 ): GroupDecision {
-  const before = state.shares.get(groupId);
-  if (before === undefined) return answer(context, refusalOfNew(state, groupId, false));
-  if (before.members.size > 0) return answer(context, refused('NON_EMPTY_GROUP', 'The group is not empty.'));
+  const before = state.shareGroups.get(groupId);
+  if (before === undefined) return respond(context, validateMissingGroup(state, groupId, false));
+  if (before.members.size > 0) return respond(context, groupError('NON_EMPTY_GROUP', 'The group is not empty.'));
   const known = withTopics(before.initialized, before.initializing);
-  const gone = topicIds === undefined ? known : new Map([...known].filter(([id]) => topicIds.has(id)));
-  if (gone.size === 0) return answer(context, gone);
-  const deleting = new Map([...before.deleting, ...[...gone].map(([id, { name }]) => [id, name] as const)]);
+  const removed = topicIds === undefined ? known : new Map([...known].filter(([id]) => topicIds.has(id)));
+  if (removed.size === 0) return respond(context, removed);
+  const deleting = new Map([...before.deleting, ...[...removed].map(([id, { name }]) => [id, name] as const)]);
   const after = {
     ...before,
-    initializing: withoutTopics(before.initializing, gone),
-    initialized: withoutTopics(before.initialized, gone),
+    initializing: withoutTopics(before.initializing, removed),
+    initialized: withoutTopics(before.initialized, removed),
     deleting,
   };
-  return decided(context, { groupId, before, after }, gone);
+  return toShareDecision(context, { groupId, before, after }, removed);
 }
 
 /** Records that the share coordinator has deleted the topics' state. */
-export function decideForgotten(
-  state: GroupState,
+export function decideDeleteStateEnd(
+  state: GroupMetadataManager,
   context: DecisionContext,
   groupId: string,
   topicIds: Iterable<string>,
 ): GroupDecision {
-  const before = state.shares.get(groupId);
-  if (before === undefined) return answer(context, undefined);
+  const before = state.shareGroups.get(groupId);
+  if (before === undefined) return respond(context, undefined);
   const deleting = new Map(before.deleting);
   for (const id of topicIds) deleting.delete(id);
-  return decided(context, { groupId, before, after: { ...before, deleting } }, undefined);
+  return toShareDecision(context, { groupId, before, after: { ...before, deleting } }, undefined);
 }
 
 /**
  * Prepares to reset the start offsets of an empty or new group. Responds with the new state epoch or an
  * error.
  */
-export function decideNewStart(state: GroupState, context: DecisionContext, groupId: string): GroupDecision {
-  const before = state.shares.get(groupId);
-  const refusal = before === undefined ? refusalOfNew(state, groupId, true) : undefined;
-  if (refusal !== undefined) return answer(context, refusal);
+export function decideOffsetReset(state: GroupMetadataManager, context: DecisionContext, groupId: string): GroupDecision {
+  const before = state.shareGroups.get(groupId);
+  const error = before === undefined ? validateMissingGroup(state, groupId, true) : undefined;
+  if (error !== undefined) return respond(context, error);
   const group = before ?? newShareGroup(groupId);
-  if (group.members.size > 0) return answer(context, refused('NON_EMPTY_GROUP', 'The group is not empty.'));
+  if (group.members.size > 0) return respond(context, groupError('NON_EMPTY_GROUP', 'The group is not empty.'));
   const after = { ...group, groupEpoch: group.groupEpoch + 1 };
-  return decided(context, { groupId, before, after }, { stateEpoch: after.groupEpoch });
+  return toShareDecision(context, { groupId, before, after }, { stateEpoch: after.groupEpoch });
 }

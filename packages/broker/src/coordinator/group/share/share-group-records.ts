@@ -45,13 +45,13 @@ import {
 } from '@moldau/protocol/generated/records/share-group-target-assignment-metadata.ts';
 import { uuidFromString, uuidToString } from '@moldau/protocol/uuid.ts';
 import type { TargetPartitions } from '../consumer/member-partitions.ts';
-import { GroupFormat, part, targetEpochPart, type Target } from '../group-format.ts';
-import { newShareGroup, type ShareGroup, type SharedTopics, type ShareMember } from './share-group.ts';
+import { ModernGroupSerde, defineRecordType, defineTargetEpochRecord, type Target } from '../group-format.ts';
+import { newShareGroup, type ShareGroup, type ShareTopics, type ShareMember } from './share-group.ts';
 
 /** The only state that share group members have. */
 const STABLE = 0;
 
-export const SHARE_GROUP_FORMAT = new GroupFormat<ShareMember, ShareGroup>({
+export const SHARE_GROUP_SERDE = new ModernGroupSerde<ShareMember, ShareGroup>({
   newGroup: newShareGroup,
   newMember: (memberId) => ({
     memberId,
@@ -63,7 +63,7 @@ export const SHARE_GROUP_FORMAT = new GroupFormat<ShareMember, ShareGroup>({
     previousMemberEpoch: -1,
     assigned: new Map(),
   }),
-  identity: part(shareGroupMemberMetadataType, shareGroupMemberMetadataKey, shareGroupMemberMetadataValue, {
+  metadata: defineRecordType(shareGroupMemberMetadataType, shareGroupMemberMetadataKey, shareGroupMemberMetadataValue, {
     write: ({ rackId, clientId, clientHost, subscribedTopics }: ShareMember) =>
       newShareGroupMemberMetadataValue({
         rackId,
@@ -78,17 +78,17 @@ export const SHARE_GROUP_FORMAT = new GroupFormat<ShareMember, ShareGroup>({
       subscribedTopics: subscribedTopicNames,
     }),
   }),
-  target: part(
+  target: defineRecordType(
     shareGroupTargetAssignmentMemberType,
     shareGroupTargetAssignmentMemberKey,
     shareGroupTargetAssignmentMemberValue,
     {
       write: ({ target }: Target) =>
-        newShareGroupTargetAssignmentMemberValue({ topicPartitions: listed(target) }),
-      read: ({ topicPartitions }) => ({ target: partitionsIn(topicPartitions) }),
+        newShareGroupTargetAssignmentMemberValue({ topicPartitions: toTopicPartitions(target) }),
+      read: ({ topicPartitions }) => ({ target: fromTopicPartitions(topicPartitions) }),
     },
   ),
-  assignment: part(
+  assignment: defineRecordType(
     shareGroupCurrentMemberAssignmentType,
     shareGroupCurrentMemberAssignmentKey,
     shareGroupCurrentMemberAssignmentValue,
@@ -98,67 +98,67 @@ export const SHARE_GROUP_FORMAT = new GroupFormat<ShareMember, ShareGroup>({
           memberEpoch,
           previousMemberEpoch,
           state: STABLE,
-          assignedPartitions: listed(assigned),
+          assignedPartitions: toTopicPartitions(assigned),
         }),
       read: ({ memberEpoch, previousMemberEpoch, assignedPartitions }) => ({
         memberEpoch,
         previousMemberEpoch,
-        assigned: partitionsIn(assignedPartitions),
+        assigned: fromTopicPartitions(assignedPartitions),
       }),
     },
   ),
-  epoch: part(shareGroupMetadataType, shareGroupMetadataKey, shareGroupMetadataValue, {
+  epoch: defineRecordType(shareGroupMetadataType, shareGroupMetadataKey, shareGroupMetadataValue, {
     write: ({ groupEpoch: epoch, metadataHash }: ShareGroup) =>
       newShareGroupMetadataValue({ epoch, metadataHash }),
     read: ({ epoch: groupEpoch, metadataHash }) => ({ groupEpoch, metadataHash }),
   }),
   others: [
-    targetEpochPart(
+    defineTargetEpochRecord(
       shareGroupTargetAssignmentMetadataType,
       shareGroupTargetAssignmentMetadataKey,
       shareGroupTargetAssignmentMetadataValue,
     ),
-    part(
+    defineRecordType(
       shareGroupStatePartitionMetadataType,
       shareGroupStatePartitionMetadataKey,
       shareGroupStatePartitionMetadataValue,
       {
         write: ({ initializing, initialized, deleting }: ShareGroup) =>
           newShareGroupStatePartitionMetadataValue({
-            initializingTopics: infoOf(initializing),
-            initializedTopics: infoOf(initialized),
+            initializingTopics: toTopicInfos(initializing),
+            initializedTopics: toTopicInfos(initialized),
             deletingTopics: [...deleting].map(([topicId, topicName]) => ({
               topicId: uuidFromString(topicId),
               topicName,
             })),
           }),
         read: (value) => ({
-          initializing: namedOf(value.initializingTopics),
-          initialized: namedOf(value.initializedTopics),
-          deleting: new Map(value.deletingTopics.map((one) => [uuidToString(one.topicId), one.topicName])),
+          initializing: fromTopicInfos(value.initializingTopics),
+          initialized: fromTopicInfos(value.initializedTopics),
+          deleting: new Map(value.deletingTopics.map((topic) => [uuidToString(topic.topicId), topic.topicName])),
         }),
       },
     ),
   ],
 });
 
-const listed = (partitions: TargetPartitions): { topicId: Uint8Array; partitions: number[] }[] =>
+const toTopicPartitions = (partitions: TargetPartitions): { topicId: Uint8Array; partitions: number[] }[] =>
   [...partitions].map(([topicId, numbers]) => ({
     topicId: uuidFromString(topicId),
     partitions: [...numbers],
   }));
 
-const partitionsIn = (topics: readonly { topicId: Uint8Array; partitions: number[] }[]): TargetPartitions =>
+const fromTopicPartitions = (topics: readonly { topicId: Uint8Array; partitions: number[] }[]): TargetPartitions =>
   new Map(topics.map(({ topicId, partitions }) => [uuidToString(topicId), new Set(partitions)]));
 
-const infoOf = (topics: SharedTopics): TopicPartitionsInfo[] =>
+const toTopicInfos = (topics: ShareTopics): TopicPartitionsInfo[] =>
   [...topics].map(([topicId, { name, partitions }]) => ({
     topicId: uuidFromString(topicId),
     topicName: name,
     partitions: [...partitions],
   }));
 
-const namedOf = (topics: readonly TopicPartitionsInfo[]): SharedTopics =>
+const fromTopicInfos = (topics: readonly TopicPartitionsInfo[]): ShareTopics =>
   new Map(
     topics.map(({ topicId, topicName, partitions }) => [
       uuidToString(topicId),

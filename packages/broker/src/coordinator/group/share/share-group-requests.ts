@@ -19,45 +19,45 @@ import {
   type ShareGroupHeartbeatResponse,
 } from '@moldau/protocol/generated/share-group-heartbeat.ts';
 import { uuidFromString } from '@moldau/protocol/uuid.ts';
-import { unanswered } from '../../unanswered.ts';
-import { isRefusal, refused, type Refusal } from '../consumer/consumer-answer.ts';
-import { describeEach } from '../describe-each.ts';
+import { toKafkaError } from '../../unanswered.ts';
+import { isGroupError, groupError, type GroupError } from '../consumer/consumer-answer.ts';
+import { describeGroupsByShard } from '../describe-each.ts';
 import type { GroupShards } from '../group-shards.ts';
-import { type GroupState } from '../group-state.ts';
+import { type GroupMetadataManager } from '../group-state.ts';
 import type { ClientContext } from '../membership-requests.ts';
-import { stateOf, type SharedTopics, type ShareMember } from './share-group.ts';
+import { getShareGroupState, type ShareTopics, type ShareMember } from './share-group.ts';
 import {
-  decideBegun,
+  decideInitialized,
   decideShareHeartbeat,
   decideShareLeave,
-  isOther,
-  type SharePlace,
+  isOtherGroupType,
+  type ShareHeartbeatResult,
 } from './share-group-decisions.ts';
 import type { ShareHeartbeat } from './share-membership.ts';
-import type { ShareStates } from './share-states.ts';
+import type { Persister } from './share-states.ts';
 
 const LEAVE_EPOCH = -1;
 const ASSIGNOR = 'simple';
 
 export async function handleShareGroupHeartbeat(
   shards: GroupShards,
-  states: ShareStates,
+  persister: Persister,
   message: ShareGroupHeartbeatRequest,
   client: ClientContext,
 ): Promise<ShareGroupHeartbeatResponse> {
   const { groupId, memberId, memberEpoch } = message;
-  const invalid = problemOf(message);
-  if (invalid !== undefined) return failed(invalid.error, invalid.message);
+  const invalid = validateHeartbeatRequest(message);
+  if (invalid !== undefined) return errorResponse(invalid.error, invalid.message);
   try {
     if (memberEpoch === LEAVE_EPOCH) {
-      const refusal = await shards.decide<Refusal | undefined>(groupId, (state, context) =>
+      const error = await shards.decide<GroupError | undefined>(groupId, (state, context) =>
         decideShareLeave(state, context, groupId, memberId),
       );
-      return refusal === undefined
+      return error === undefined
         ? newShareGroupHeartbeatResponse({ memberId, memberEpoch })
-        : failed(refusal.error, refusal.message);
+        : errorResponse(error.error, error.message);
     }
-    const place = await placeOf(shards, states, groupId, {
+    const result = await runHeartbeat(shards, persister, groupId, {
       memberId,
       memberEpoch,
       rackId: message.rackId ?? undefined,
@@ -68,56 +68,56 @@ export async function handleShareGroupHeartbeat(
           ? undefined
           : [...new Set(message.subscribedTopicNames)].toSorted(),
     });
-    return isRefusal(place) ? failed(place.error, place.message) : responseOf(place);
+    return isGroupError(result) ? errorResponse(result.error, result.message) : toHeartbeatResponse(result);
   } catch (error) {
-    return failed(unanswered(error), '');
+    return errorResponse(toKafkaError(error), '');
   }
 }
 
-async function placeOf(
+async function runHeartbeat(
   shards: GroupShards,
-  states: ShareStates,
+  persister: Persister,
   groupId: string,
   request: ShareHeartbeat,
-): Promise<SharePlace | Refusal> {
-  const ask = (heartbeat: ShareHeartbeat): Promise<SharePlace | Refusal> =>
+): Promise<ShareHeartbeatResult | GroupError> {
+  const submit = (heartbeat: ShareHeartbeat): Promise<ShareHeartbeatResult | GroupError> =>
     shards.decide(groupId, (state, context) => decideShareHeartbeat(state, context, groupId, heartbeat));
-  const place = await ask(request);
-  if (isRefusal(place) || place.unbegun.size === 0) return place;
-  const begun = await begin(states, groupId, place);
-  if (begun.size === 0) return place;
-  await shards.decide<void>(groupId, (state, context) => decideBegun(state, context, groupId, begun));
-  const again = await ask({ ...request, memberEpoch: place.memberEpoch, subscribedTopics: undefined });
-  return isRefusal(again) ? again : { ...again, assigned: again.assigned ?? place.assigned };
+  const result = await submit(request);
+  if (isGroupError(result) || result.uninitialized.size === 0) return result;
+  const initialized = await initializePartitions(persister, groupId, result);
+  if (initialized.size === 0) return result;
+  await shards.decide<void>(groupId, (state, context) => decideInitialized(state, context, groupId, initialized));
+  const repeated = await submit({ ...request, memberEpoch: result.memberEpoch, subscribedTopics: undefined });
+  return isGroupError(repeated) ? repeated : { ...repeated, assigned: repeated.assigned ?? result.assigned };
 }
 
 /**
  * Returns the partitions that the share coordinator initialized. The others are retried on the next
  * heartbeat.
  */
-async function begin(
-  states: ShareStates,
+async function initializePartitions(
+  persister: Persister,
   groupId: string,
-  { unbegun, groupEpoch: stateEpoch }: SharePlace,
-): Promise<SharedTopics> {
-  const begun = new Map<string, { name: string; partitions: Set<number> }>();
-  const all = [...unbegun].flatMap(([topicId, { name, partitions }]) =>
+  { uninitialized, groupEpoch: stateEpoch }: ShareHeartbeatResult,
+): Promise<ShareTopics> {
+  const initialized = new Map<string, { name: string; partitions: Set<number> }>();
+  const all = [...uninitialized].flatMap(([topicId, { name, partitions }]) =>
     [...partitions].map(async (partition) => {
-      const error = await states.begin({ groupId, topicId, partition, stateEpoch, startOffset: -1 });
+      const error = await persister.initializeState({ groupId, topicId, partition, stateEpoch, startOffset: -1 });
       if (error !== ErrorCode.NONE) return;
-      const topic = begun.get(topicId) ?? { name, partitions: new Set() };
+      const topic = initialized.get(topicId) ?? { name, partitions: new Set() };
       topic.partitions.add(partition);
-      begun.set(topicId, topic);
+      initialized.set(topicId, topic);
     }),
   );
   await Promise.all(all);
-  return begun;
+  return initialized;
 }
 
 /** Validates the fields that do not depend on the group's state. */
-function problemOf(message: ShareGroupHeartbeatRequest): Refusal | undefined {
+function validateHeartbeatRequest(message: ShareGroupHeartbeatRequest): GroupError | undefined {
   const { groupId, memberId, memberEpoch, rackId, subscribedTopicNames } = message;
-  const invalid = (text: string): Refusal => refused('INVALID_REQUEST', text);
+  const invalid = (text: string): GroupError => groupError('INVALID_REQUEST', text);
   if (memberId.trim() === '') return invalid("MemberId can't be empty.");
   if (groupId.trim() === '') return invalid("GroupId can't be empty.");
   if (rackId?.trim() === '') return invalid("RackId can't be empty.");
@@ -127,43 +127,43 @@ function problemOf(message: ShareGroupHeartbeatRequest): Refusal | undefined {
   return undefined;
 }
 
-const failed = (error: ErrorName, text: string): ShareGroupHeartbeatResponse =>
+const errorResponse = (error: ErrorName, text: string): ShareGroupHeartbeatResponse =>
   newShareGroupHeartbeatResponse({ errorCode: ErrorCode[error], errorMessage: text === '' ? null : text });
 
-const partitionsOf = (assigned: ShareMember['assigned']): { topicId: Uint8Array; partitions: number[] }[] =>
+const toTopicPartitions = (assigned: ShareMember['assigned']): { topicId: Uint8Array; partitions: number[] }[] =>
   [...assigned].map(([topicId, partitions]) => ({
     topicId: uuidFromString(topicId),
     partitions: [...partitions],
   }));
 
-const responseOf = ({ memberId, memberEpoch, heartbeatIntervalMs, assigned }: SharePlace) =>
+const toHeartbeatResponse = ({ memberId, memberEpoch, heartbeatIntervalMs, assigned }: ShareHeartbeatResult) =>
   newShareGroupHeartbeatResponse({
     memberId,
     memberEpoch,
     heartbeatIntervalMs,
-    assignment: assigned === undefined ? null : newAssignment({ topicPartitions: partitionsOf(assigned) }),
+    assignment: assigned === undefined ? null : newAssignment({ topicPartitions: toTopicPartitions(assigned) }),
   });
 
 export async function handleShareGroupDescribe(
   shards: GroupShards,
   message: ShareGroupDescribeRequest,
 ): Promise<ShareGroupDescribeResponse> {
-  const groups = await describeEach(shards, message.groupIds, describe, newDescribedGroup);
+  const groups = await describeGroupsByShard(shards, message.groupIds, describe, newDescribedGroup);
   return newShareGroupDescribeResponse({ groups });
 }
 
-function describe(state: GroupState, groupId: string): DescribedGroup {
-  const group = state.shares.get(groupId);
+function describe(state: GroupMetadataManager, groupId: string): DescribedGroup {
+  const group = state.shareGroups.get(groupId);
   if (group === undefined)
     return newDescribedGroup({
       groupId,
       errorCode: ErrorCode.GROUP_ID_NOT_FOUND,
-      errorMessage: `Group ${groupId} ${isOther(state, groupId) ? 'is not a share group' : 'not found'}.`,
+      errorMessage: `Group ${groupId} ${isOtherGroupType(state, groupId) ? 'is not a share group' : 'not found'}.`,
     });
   const { groupEpoch, assignmentEpoch, members } = group;
   return newDescribedGroup({
     groupId,
-    groupState: stateOf(group),
+    groupState: getShareGroupState(group),
     groupEpoch,
     assignmentEpoch,
     assignorName: ASSIGNOR,
@@ -177,9 +177,9 @@ function describe(state: GroupState, groupId: string): DescribedGroup {
         subscribedTopicNames: [...subscribedTopics],
         assignment: {
           // Omit deleted topics.
-          topicPartitions: partitionsOf(assigned).flatMap((one, at) => {
+          topicPartitions: toTopicPartitions(assigned).flatMap((topic, at) => {
             const topicName = state.topics.topicName([...assigned.keys()][at] ?? '');
-            return topicName === undefined ? [] : [{ ...one, topicName }];
+            return topicName === undefined ? [] : [{ ...topic, topicName }];
           }),
         },
       }),

@@ -7,7 +7,7 @@
 //
 // Invariant: a partition is assigned only after the share coordinator has initialized its state.
 import type { TargetPartitions } from '../consumer/member-partitions.ts';
-import { NEW_MEMBER_GROUP, type MemberGroup } from '../member-group.ts';
+import { NEW_MODERN_GROUP, type ModernGroup } from '../member-group.ts';
 
 export interface ShareMember {
   readonly memberId: string;
@@ -23,21 +23,21 @@ export interface ShareMember {
 }
 
 /** Topic names and partitions, by topic ID. */
-export type SharedTopics = ReadonlyMap<
+export type ShareTopics = ReadonlyMap<
   string,
   { readonly name: string; readonly partitions: ReadonlySet<number> }
 >;
 
-export interface ShareGroup extends MemberGroup<ShareMember> {
+export interface ShareGroup extends ModernGroup<ShareMember> {
   /** Partitions whose initialization was requested. The share coordinator may already have state for them. */
-  readonly initializing: SharedTopics;
-  readonly initialized: SharedTopics;
+  readonly initializing: ShareTopics;
+  readonly initialized: ShareTopics;
   /** The names of the topics whose state is being deleted, by topic ID. */
   readonly deleting: ReadonlyMap<string, string>;
 }
 
 export const newShareGroup = (groupId: string): ShareGroup => ({
-  ...NEW_MEMBER_GROUP,
+  ...NEW_MODERN_GROUP,
   groupId,
   initializing: new Map(),
   initialized: new Map(),
@@ -46,24 +46,24 @@ export const newShareGroup = (groupId: string): ShareGroup => ({
 
 export type ShareGroupState = 'Empty' | 'Stable';
 
-export const stateOf = ({ members }: ShareGroup): ShareGroupState =>
+export const getShareGroupState = ({ members }: ShareGroup): ShareGroupState =>
   members.size === 0 ? 'Empty' : 'Stable';
 
-export function withTopics(topics: SharedTopics, more: SharedTopics): SharedTopics {
+export function withTopics(topics: ShareTopics, added: ShareTopics): ShareTopics {
   const all = new Map(topics);
-  for (const [id, { name, partitions }] of more)
+  for (const [id, { name, partitions }] of added)
     all.set(id, { name, partitions: new Set([...(all.get(id)?.partitions ?? []), ...partitions]) });
   return all;
 }
 
-export function withoutTopics(topics: SharedTopics, less: SharedTopics): SharedTopics {
-  const left = new Map(topics);
-  for (const [id, { partitions: gone }] of less) {
-    const topic = left.get(id);
+export function withoutTopics(topics: ShareTopics, removed: ShareTopics): ShareTopics {
+  const remaining = new Map(topics);
+  for (const [id, { partitions: removedPartitions }] of removed) {
+    const topic = remaining.get(id);
     if (topic === undefined) continue;
-    const partitions = new Set([...topic.partitions].filter((partition) => !gone.has(partition)));
-    if (partitions.size === 0) left.delete(id);
-    else left.set(id, { ...topic, partitions });
+    const partitions = new Set([...topic.partitions].filter((partition) => !removedPartitions.has(partition)));
+    if (partitions.size === 0) remaining.delete(id);
+    else remaining.set(id, { ...topic, partitions });
   }
-  return left;
+  return remaining;
 }

@@ -3,12 +3,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { TopicCatalog } from '../commit-partitions.ts';
-import { isRefusal } from '../consumer/consumer-answer.ts';
+import { isGroupError } from '../consumer/consumer-answer.ts';
 import { countPartitions } from '../consumer/member-partitions.ts';
 import { newShareGroup, type ShareGroup } from './share-group.ts';
-import { heartbeat, type Joined } from './share-membership.ts';
+import { shareHeartbeat, type ShareGroupUpdate } from './share-membership.ts';
 
-function catalogOf(partitions: number): TopicCatalog {
+function createCatalog(partitions: number): TopicCatalog {
   const topic = { id: 'id', partitions };
   return {
     topic: () => topic,
@@ -21,25 +21,25 @@ function catalogOf(partitions: number): TopicCatalog {
   };
 }
 
-function beat(group: ShareGroup, memberEpoch: number, topics: TopicCatalog): Joined {
+function sendHeartbeat(group: ShareGroup, memberEpoch: number, topics: TopicCatalog): ShareGroupUpdate {
   const member = { memberId: 'a', rackId: undefined, clientId: 'client', clientHost: 'host' };
-  const joined = heartbeat(
+  const joined = shareHeartbeat(
     group,
     { ...member, memberEpoch, subscribedTopics: ['jobs'] },
     { nowMs: 1, topics, maxSize: 10, assignmentIntervalMs: 0 },
   );
-  assert.ok(!isRefusal(joined));
+  assert.ok(!isGroupError(joined));
   return joined;
 }
 
 test('an unchanged heartbeat returns the same group until the topic metadata changes', () => {
   const initialized = new Map([['id', { name: 'jobs', partitions: new Set([0, 1, 2]) }]]);
-  const topics = catalogOf(3);
-  const { group, member } = beat({ ...newShareGroup('g'), initialized }, 0, topics);
+  const topics = createCatalog(3);
+  const { group, member } = sendHeartbeat({ ...newShareGroup('g'), initialized }, 0, topics);
   assert.equal(countPartitions(member.assigned), 3);
-  beat(group, member.memberEpoch, topics);
-  assert.equal(beat(group, member.memberEpoch, topics).group, group);
-  const later = beat(group, member.memberEpoch, catalogOf(4));
-  assert.deepEqual(later.unbegun.get('id')?.partitions, new Set([3]));
+  sendHeartbeat(group, member.memberEpoch, topics);
+  assert.equal(sendHeartbeat(group, member.memberEpoch, topics).group, group);
+  const later = sendHeartbeat(group, member.memberEpoch, createCatalog(4));
+  assert.deepEqual(later.uninitialized.get('id')?.partitions, new Set([3]));
   assert.equal(later.member.memberEpoch, member.memberEpoch + 1);
 });

@@ -1,6 +1,6 @@
 // Pure functions that compute a share group's next state after a heartbeat, a leave or a session expiry.
 import { groupHash } from '../consumer/topic-hash.ts';
-import { refused, type Refusal } from '../consumer/consumer-answer.ts';
+import { groupError, type GroupError } from '../consumer/consumer-answer.ts';
 import { sameTopics } from '../consumer/consumer-member.ts';
 import {
   eachPartition,
@@ -10,9 +10,9 @@ import {
 } from '../consumer/member-partitions.ts';
 import type { TopicCatalog } from '../commit-partitions.ts';
 import { withoutMembers } from '../member-group.ts';
-import { fencedEpoch, unknownMember } from '../member-refusals.ts';
+import { fencedEpochError, unknownMemberError } from '../member-refusals.ts';
 import { assignShares } from './share-assignor.ts';
-import type { ShareGroup, SharedTopics, ShareMember } from './share-group.ts';
+import type { ShareGroup, ShareTopics, ShareMember } from './share-group.ts';
 
 export interface ShareHeartbeat {
   readonly memberId: string;
@@ -26,7 +26,7 @@ export interface ShareHeartbeat {
 }
 
 /** The inputs of a share group update other than the group itself. */
-export interface ShareWorld {
+export interface ShareGroupContext {
   readonly nowMs: number;
   readonly topics: TopicCatalog;
   /** `group.share.max.size` */
@@ -34,31 +34,31 @@ export interface ShareWorld {
   readonly assignmentIntervalMs: number;
 }
 
-export interface Joined {
+export interface ShareGroupUpdate {
   readonly group: ShareGroup;
   readonly member: ShareMember;
   /** Undefined if the assignment is unchanged. */
   readonly assigned: TargetPartitions | undefined;
   /** Subscribed partitions that must be initialized before they can be assigned. */
-  readonly unbegun: SharedTopics;
+  readonly uninitialized: ShareTopics;
 }
 
 /**
  * The topic metadata version at which each group was last found up to date. It lets an unchanged heartbeat
  * skip the scan of the other members, of which there may be a thousand.
  */
-const SETTLED = new WeakMap<ShareGroup, object>();
+const UP_TO_DATE_GROUPS = new WeakMap<ShareGroup, object>();
 
-export function heartbeat(group: ShareGroup, request: ShareHeartbeat, world: ShareWorld): Joined | Refusal {
-  const { memberId, memberEpoch: claimed } = request;
-  const known = group.members.get(memberId);
-  const refusal = problemOf(group, known, request, world);
-  if (refusal !== undefined) return refusal;
-  const { version } = world.topics;
-  const asBefore = known !== undefined && saysNothingNew(group, known, request);
-  if (asBefore && SETTLED.get(group) === version)
-    return { group, member: known, assigned: undefined, unbegun: new Map() };
-  const before: ShareMember = known ?? { ...NOBODY, memberId };
+export function shareHeartbeat(group: ShareGroup, request: ShareHeartbeat, groupContext: ShareGroupContext): ShareGroupUpdate | GroupError {
+  const { memberId, memberEpoch: receivedEpoch } = request;
+  const existingMember = group.members.get(memberId);
+  const error = validateMember(group, existingMember, request, groupContext);
+  if (error !== undefined) return error;
+  const { version } = groupContext.topics;
+  const isUnchanged = existingMember !== undefined && isUnchangedHeartbeat(group, existingMember, request);
+  if (isUnchanged && UP_TO_DATE_GROUPS.get(group) === version)
+    return { group, member: existingMember, assigned: undefined, uninitialized: new Map() };
+  const before: ShareMember = existingMember ?? { ...NEW_MEMBER, memberId };
   const subscribing: ShareMember = {
     ...before,
     rackId: request.rackId ?? before.rackId,
@@ -66,14 +66,14 @@ export function heartbeat(group: ShareGroup, request: ShareHeartbeat, world: Sha
     clientHost: request.clientHost,
     subscribedTopics: request.subscribedTopics ?? before.subscribedTopics,
   };
-  const existing = withoutDeleted(group, world.topics);
+  const existing = withoutDeletedTopics(group, groupContext.topics);
   const subscribed = {
     ...existing,
     members: new Map(group.members).set(memberId, subscribing),
   };
-  const isChanged = known === undefined || !sameTopics(known.subscribedTopics, subscribing.subscribedTopics);
-  const current = maybeReassign(withEpoch(subscribed, isChanged, world), world);
-  const target = current.targets.get(memberId) ?? NONE;
+  const isChanged = existingMember === undefined || !sameTopics(existingMember.subscribedTopics, subscribing.subscribedTopics);
+  const current = maybeReassign(maybeBumpEpoch(subscribed, isChanged, groupContext), groupContext);
+  const target = current.targets.get(memberId) ?? NO_ASSIGNMENT;
   const { assignmentEpoch } = current;
   const isNew = subscribing.memberEpoch !== assignmentEpoch;
   const member: ShareMember = {
@@ -82,20 +82,20 @@ export function heartbeat(group: ShareGroup, request: ShareHeartbeat, world: Sha
     previousMemberEpoch: isNew ? subscribing.memberEpoch : subscribing.previousMemberEpoch,
     assigned: target,
   };
-  const isTold = claimed === member.memberEpoch && samePartitions(before.assigned, target);
-  const unbegun = unbegunOf(current, world.topics);
-  const isSettled =
-    asBefore && existing === group && current.groupEpoch === assignmentEpoch && unbegun.size === 0;
-  if (isSettled && current.groupEpoch === group.groupEpoch) SETTLED.set(group, version);
+  const isAssignmentKnown = receivedEpoch === member.memberEpoch && samePartitions(before.assigned, target);
+  const uninitialized = findUninitialized(current, groupContext.topics);
+  const isUpToDate =
+    isUnchanged && existing === group && current.groupEpoch === assignmentEpoch && uninitialized.size === 0;
+  if (isUpToDate && current.groupEpoch === group.groupEpoch) UP_TO_DATE_GROUPS.set(group, version);
   return {
     group: { ...current, members: new Map(current.members).set(memberId, member) },
     member,
-    assigned: isTold ? undefined : target,
-    unbegun,
+    assigned: isAssignmentKnown ? undefined : target,
+    uninitialized,
   };
 }
 
-const saysNothingNew = (
+const isUnchangedHeartbeat = (
   { assignmentEpoch }: ShareGroup,
   { memberEpoch, rackId, clientId, clientHost, subscribedTopics }: ShareMember,
   request: ShareHeartbeat,
@@ -107,41 +107,41 @@ const saysNothingNew = (
   request.clientHost === clientHost &&
   (request.subscribedTopics === undefined || sameTopics(request.subscribedTopics, subscribedTopics));
 
-const NONE: TargetPartitions = new Map();
-const NOBODY: Omit<ShareMember, 'memberId'> = {
+const NO_ASSIGNMENT: TargetPartitions = new Map();
+const NEW_MEMBER: Omit<ShareMember, 'memberId'> = {
   rackId: null,
   clientId: '',
   clientHost: '',
   subscribedTopics: [],
   memberEpoch: 0,
   previousMemberEpoch: 0,
-  assigned: NONE,
+  assigned: NO_ASSIGNMENT,
 };
 
-function problemOf(
+function validateMember(
   { groupId, members }: ShareGroup,
-  known: ShareMember | undefined,
-  { memberId, memberEpoch: claimed }: ShareHeartbeat,
-  { maxSize }: ShareWorld,
-): Refusal | undefined {
-  if (known === undefined) {
-    if (claimed !== 0) return unknownMember(groupId, memberId);
+  existingMember: ShareMember | undefined,
+  { memberId, memberEpoch: receivedEpoch }: ShareHeartbeat,
+  { maxSize }: ShareGroupContext,
+): GroupError | undefined {
+  if (existingMember === undefined) {
+    if (receivedEpoch !== 0) return unknownMemberError(groupId, memberId);
     return members.size < maxSize
       ? undefined
-      : refused(
+      : groupError(
           'GROUP_MAX_SIZE_REACHED',
           `The share group has reached its maximum capacity of ${maxSize} members.`,
         );
   }
-  const { memberEpoch, previousMemberEpoch } = known;
-  if (claimed === 0 || claimed === memberEpoch || claimed === previousMemberEpoch) return undefined;
-  return fencedEpoch('share', claimed, memberEpoch, previousMemberEpoch);
+  const { memberEpoch, previousMemberEpoch } = existingMember;
+  if (receivedEpoch === 0 || receivedEpoch === memberEpoch || receivedEpoch === previousMemberEpoch) return undefined;
+  return fencedEpochError('share', receivedEpoch, memberEpoch, previousMemberEpoch);
 }
 
 /** Removes members, so that their partitions are reassigned. */
-export function without(group: ShareGroup, memberIds: readonly string[], { topics }: ShareWorld): ShareGroup {
-  const left = withoutMembers(group, memberIds);
-  return { ...left, metadataHash: hashOf(left, topics) };
+export function removeShareMembers(group: ShareGroup, memberIds: readonly string[], { topics }: ShareGroupContext): ShareGroup {
+  const remaining = withoutMembers(group, memberIds);
+  return { ...remaining, metadataHash: computeMetadataHash(remaining, topics) };
 }
 
 function subscribedNames({ members }: ShareGroup): ReadonlySet<string> {
@@ -150,7 +150,7 @@ function subscribedNames({ members }: ShareGroup): ReadonlySet<string> {
   return names;
 }
 
-function hashOf(group: ShareGroup, topics: TopicCatalog): bigint {
+function computeMetadataHash(group: ShareGroup, topics: TopicCatalog): bigint {
   const hashes = new Map<string, bigint>();
   for (const name of subscribedNames(group)) {
     const hash = topics.hash(name);
@@ -160,33 +160,33 @@ function hashOf(group: ShareGroup, topics: TopicCatalog): bigint {
 }
 
 /** Bumps the group epoch if a subscription or topic changed, or if an initialized partition is unassigned. */
-function withEpoch(group: ShareGroup, subscriptionChanged: boolean, { topics }: ShareWorld): ShareGroup {
-  const metadataHash = hashOf(group, topics);
+function maybeBumpEpoch(group: ShareGroup, subscriptionChanged: boolean, { topics }: ShareGroupContext): ShareGroup {
+  const metadataHash = computeMetadataHash(group, topics);
   const isCurrent = group.groupEpoch === group.assignmentEpoch;
-  const hasNews =
+  const hasChanged =
     subscriptionChanged ||
     metadataHash !== group.metadataHash ||
     (isCurrent && !isAllAssigned(group, topics));
-  return hasNews ? { ...group, metadataHash, groupEpoch: group.groupEpoch + 1 } : group;
+  return hasChanged ? { ...group, metadataHash, groupEpoch: group.groupEpoch + 1 } : group;
 }
 
 /** Returns the initialized partitions of the subscribed topics. */
-function assignableOf(group: ShareGroup, topics: TopicCatalog): Map<string, ReadonlySet<number>> {
+function assignablePartitions(group: ShareGroup, topics: TopicCatalog): Map<string, ReadonlySet<number>> {
   const assignable = new Map<string, ReadonlySet<number>>();
   for (const name of subscribedNames(group)) {
     const id = topics.topic(name)?.id;
-    const begun = id === undefined ? undefined : group.initialized.get(id);
-    if (id !== undefined && begun !== undefined) assignable.set(id, begun.partitions);
+    const initializedState = id === undefined ? undefined : group.initialized.get(id);
+    if (id !== undefined && initializedState !== undefined) assignable.set(id, initializedState.partitions);
   }
   return assignable;
 }
 
 function isAllAssigned(group: ShareGroup, topics: TopicCatalog): boolean {
-  const read = new Set<string>();
+  const assignedKeys = new Set<string>();
   for (const target of group.targets.values())
-    for (const [topicId, partition] of eachPartition(target)) read.add(`${topicId} ${partition}`);
-  for (const [topicId, partitions] of assignableOf(group, topics))
-    for (const partition of partitions) if (!read.has(`${topicId} ${partition}`)) return false;
+    for (const [topicId, partition] of eachPartition(target)) assignedKeys.add(`${topicId} ${partition}`);
+  for (const [topicId, partitions] of assignablePartitions(group, topics))
+    for (const partition of partitions) if (!assignedKeys.has(`${topicId} ${partition}`)) return false;
   return true;
 }
 
@@ -194,41 +194,41 @@ function isAllAssigned(group: ShareGroup, topics: TopicCatalog): boolean {
  * Computes a new assignment if the group epoch has advanced. Respects the assignment interval unless a
  * partition is unassigned.
  */
-function maybeReassign(group: ShareGroup, { nowMs, topics, assignmentIntervalMs }: ShareWorld): ShareGroup {
+function maybeReassign(group: ShareGroup, { nowMs, topics, assignmentIntervalMs }: ShareGroupContext): ShareGroup {
   if (group.assignmentEpoch === group.groupEpoch) return group;
   const isTooSoon = group.assignedAtMs !== 0 && nowMs < group.assignedAtMs + assignmentIntervalMs;
   if (isTooSoon && isAllAssigned(group, topics)) return group;
   const members = [...group.members.values()].map(({ memberId, subscribedTopics }) => ({
     memberId,
     topicIds: new Set(subscribedTopics.flatMap((name) => topics.topic(name)?.id ?? [])),
-    current: group.targets.get(memberId) ?? NONE,
+    current: group.targets.get(memberId) ?? NO_ASSIGNMENT,
   }));
-  const targets = assignShares(members, assignableOf(group, topics));
+  const targets = assignShares(members, assignablePartitions(group, topics));
   return { ...group, targets, assignmentEpoch: group.groupEpoch, assignedAtMs: nowMs };
 }
 
 /** Drops deleted topics from the initializing and initialized sets. */
-function withoutDeleted(group: ShareGroup, topics: TopicCatalog): ShareGroup {
-  const isThere = ([id]: readonly [string, unknown]): boolean => topics.topicName(id) !== undefined;
+function withoutDeletedTopics(group: ShareGroup, topics: TopicCatalog): ShareGroup {
+  const exists = ([id]: readonly [string, unknown]): boolean => topics.topicName(id) !== undefined;
   const { initialized, initializing } = group;
-  if ([...initialized].every(isThere) && [...initializing].every(isThere)) return group;
+  if ([...initialized].every(exists) && [...initializing].every(exists)) return group;
   return {
     ...group,
-    initialized: new Map([...initialized].filter(isThere)),
-    initializing: new Map([...initializing].filter(isThere)),
+    initialized: new Map([...initialized].filter(exists)),
+    initializing: new Map([...initializing].filter(exists)),
   };
 }
 
-function unbegunOf(group: ShareGroup, topics: TopicCatalog): SharedTopics {
-  const unbegun = new Map<string, { name: string; partitions: Set<number> }>();
-  const begun = new Map([...group.initialized].map(([id, { partitions }]) => [id, partitions]));
+function findUninitialized(group: ShareGroup, topics: TopicCatalog): ShareTopics {
+  const uninitialized = new Map<string, { name: string; partitions: Set<number> }>();
+  const initializedState = new Map([...group.initialized].map(([id, { partitions }]) => [id, partitions]));
   for (const name of subscribedNames(group)) {
     const topic = topics.topic(name);
     if (topic === undefined || group.deleting.has(topic.id)) continue;
     const partitions = new Set<number>();
     for (let partition = 0; partition < topic.partitions; partition++)
-      if (!hasPartition(begun, topic.id, partition)) partitions.add(partition);
-    if (partitions.size > 0) unbegun.set(topic.id, { name, partitions });
+      if (!hasPartition(initializedState, topic.id, partition)) partitions.add(partition);
+    if (partitions.size > 0) uninitialized.set(topic.id, { name, partitions });
   }
-  return unbegun;
+  return uninitialized;
 }

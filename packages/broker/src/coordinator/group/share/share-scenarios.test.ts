@@ -1,18 +1,18 @@
 // Compares the share group scenarios with their golden file.
-import { testStories } from '../../golden-stories.ts';
-import { CoordinatorWorld } from '../coordinator-world.ts';
-import { DEFAULT_SHARE_GROUP_SETTINGS } from './share-groups.ts';
-import { SHARE_SCENARIO_SETTINGS, SHARE_SCENARIOS } from './share-scenarios.ts';
+import { testGoldenScenarios } from '../../golden-stories.ts';
+import { GroupCoordinatorFixture } from '../coordinator-world.ts';
+import { DEFAULT_SHARE_GROUP_COORDINATOR_CONFIG } from './share-groups.ts';
+import { SHARE_SCENARIO_CONFIG, SHARE_SCENARIOS } from './share-scenarios.ts';
 import { ShareTranscript } from './share-transcript.ts';
 
-await testStories(
+await testGoldenScenarios(
   new URL('share-scenarios.golden.txt', import.meta.url),
   Object.keys(SHARE_SCENARIOS),
   async (name) => {
-    const world = await CoordinatorWorld.start({
-      share: { ...DEFAULT_SHARE_GROUP_SETTINGS, of: () => SHARE_SCENARIO_SETTINGS },
+    const fixture = await GroupCoordinatorFixture.start({
+      share: { ...DEFAULT_SHARE_GROUP_COORDINATOR_CONFIG, forGroup: () => SHARE_SCENARIO_CONFIG },
     });
-    const transcript = new ShareTranscript(world.shareStage());
+    const transcript = new ShareTranscript(fixture.shareEnv());
     await SHARE_SCENARIOS[name]?.(transcript);
     return transcript.read();
   },

@@ -3,14 +3,14 @@
 import type { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { SharePartitionId } from '../../share/share-records.ts';
 
-export interface ShareBeginning extends SharePartitionId {
+export interface InitializeStateRequest extends SharePartitionId {
   /** Increases each time the group initializes the partition. */
   readonly stateEpoch: number;
   /** -1 means that the group's `share.auto.offset.reset` applies. */
   readonly startOffset: number;
 }
 
-export interface ShareSummary {
+export interface ShareStateSummary {
   readonly errorCode: ErrorCode;
   readonly stateEpoch: number;
   /** -1 if the group has not fetched from the partition yet. */
@@ -21,10 +21,10 @@ export interface ShareSummary {
 }
 
 /** The methods never reject. A timeout is returned as an error code. */
-export interface ShareStates {
-  begin(beginning: ShareBeginning): Promise<ErrorCode>;
-  forget(id: SharePartitionId): Promise<ErrorCode>;
-  summarize(id: SharePartitionId): Promise<ShareSummary>;
+export interface Persister {
+  initializeState(request: InitializeStateRequest): Promise<ErrorCode>;
+  deleteState(id: SharePartitionId): Promise<ErrorCode>;
+  readSummary(id: SharePartitionId): Promise<ShareStateSummary>;
   /** Returns the partition's end offset, or undefined if it is currently unavailable. */
-  endOffsetOf(topicId: string, partition: number): Promise<number | undefined>;
+  getEndOffset(topicId: string, partition: number): Promise<number | undefined>;
 }

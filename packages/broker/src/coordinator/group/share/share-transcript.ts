@@ -26,9 +26,9 @@ import {
 } from '@moldau/protocol/generated/share-group-heartbeat.ts';
 import { uuidToString } from '@moldau/protocol/uuid.ts';
 import type { GroupCoordinator } from '../group-coordinator.ts';
-import { MemberTranscript, type OffsetCoordinator } from '../member-transcript.ts';
+import { ModernGroupTranscript, type OffsetCoordinator } from '../member-transcript.ts';
 
-export type AnyShareCoordinator = OffsetCoordinator &
+export type ShareGroupApi = OffsetCoordinator &
   Pick<
     GroupCoordinator,
     'shareGroupHeartbeat' | 'shareGroupDescribe' | 'alterShareGroupOffsets' | 'deleteShareGroupOffsets'
@@ -36,17 +36,17 @@ export type AnyShareCoordinator = OffsetCoordinator &
 
 const TOPICS = ['orders', 'payments'];
 
-const inWords = (topics: readonly (readonly [topic: string, partitions: readonly number[]])[]): string =>
+const formatCounts = (topics: readonly (readonly [topic: string, partitions: readonly number[]])[]): string =>
   topics
     .map(([topic, { length }]) => `${length} of ${topic}`)
     .toSorted()
     .join(', ') || 'nothing';
 
-export class ShareTranscript extends MemberTranscript<AnyShareCoordinator> {
-  readonly #told = new Map<string, number>();
+export class ShareTranscript extends ModernGroupTranscript<ShareGroupApi> {
+  readonly #epochs = new Map<string, number>();
 
-  override epochOf(name: string): number | undefined {
-    return this.#told.get(name);
+  override getEpoch(name: string): number | undefined {
+    return this.#epochs.get(name);
   }
 
   /** @param topics comma-separated topic names */
@@ -55,19 +55,19 @@ export class ShareTranscript extends MemberTranscript<AnyShareCoordinator> {
   }
 
   async subscribe(name: string, topics: string): Promise<void> {
-    await this.#subscribe(`${name} subscribes to ${topics}`, name, topics, this.epochOf(name) ?? 1);
+    await this.#subscribe(`${name} subscribes to ${topics}`, name, topics, this.getEpoch(name) ?? 1);
   }
 
-  async beat(name: string, more: { readonly memberEpoch?: number } = {}, how = ''): Promise<void> {
-    const request = { memberEpoch: this.epochOf(name) ?? 1, ...more };
-    await this.tell(`${name} beats${how}`, this.#ask(name, request), (response) =>
-      this.#hear(name, response),
+  async heartbeat(name: string, overrides: { readonly memberEpoch?: number } = {}, suffix = ''): Promise<void> {
+    const request = { memberEpoch: this.getEpoch(name) ?? 1, ...overrides };
+    await this.logRequest(`${name} beats${suffix}`, this.#send(name, request), (response) =>
+      this.#onHeartbeatResponse(name, response),
     );
   }
 
   async leave(name: string): Promise<void> {
-    await this.tell(`${name} leaves`, this.#ask(name, { memberEpoch: -1 }), (response) =>
-      this.#hear(name, response),
+    await this.logRequest(`${name} leaves`, this.#send(name, { memberEpoch: -1 }), (response) =>
+      this.#onHeartbeatResponse(name, response),
     );
   }
 
@@ -76,11 +76,11 @@ export class ShareTranscript extends MemberTranscript<AnyShareCoordinator> {
     const partitions = [newAlterShareGroupOffsetsRequestPartition({ partitionIndex: 0, startOffset })];
     const topics = [newAlterShareGroupOffsetsRequestTopic({ topicName: 'orders', partitions })];
     const request = newAlterShareGroupOffsetsRequest({ groupId: this.groupId, topics });
-    await this.tell(
+    await this.logRequest(
       `orders-0 is to begin at ${startOffset}`,
-      this.stage.coordinator.alterShareGroupOffsets(request),
+      this.env.coordinator.alterShareGroupOffsets(request),
       ({ errorCode, responses }) =>
-        [errorCode, ...responses.flatMap((topic) => topic.partitions.map((one) => one.errorCode))]
+        [errorCode, ...responses.flatMap((topic) => topic.partitions.map((result) => result.errorCode))]
           .map(errorName)
           .join(' '),
     );
@@ -89,9 +89,9 @@ export class ShareTranscript extends MemberTranscript<AnyShareCoordinator> {
   async deleteOffsets(): Promise<void> {
     const topics = [newDeleteShareGroupOffsetsRequestTopic({ topicName: 'orders' })];
     const request = newDeleteShareGroupOffsetsRequest({ groupId: this.groupId, topics });
-    await this.tell(
+    await this.logRequest(
       'orders is to be forgotten',
-      this.stage.coordinator.deleteShareGroupOffsets(request),
+      this.env.coordinator.deleteShareGroupOffsets(request),
       ({ errorCode, responses }) =>
         [errorCode, ...responses.map((topic) => topic.errorCode)].map(errorName).join(' '),
     );
@@ -99,14 +99,14 @@ export class ShareTranscript extends MemberTranscript<AnyShareCoordinator> {
 
   async describe(): Promise<void> {
     const request = newShareGroupDescribeRequest({ groupIds: [this.groupId] });
-    await this.tell('describe', this.stage.coordinator.shareGroupDescribe(request), ({ groups: [group] }) => {
+    await this.logRequest('describe', this.env.coordinator.shareGroupDescribe(request), ({ groups: [group] }) => {
       if (group === undefined || group.errorCode !== ErrorCode.NONE) return errorName(group?.errorCode ?? 0);
       const members = group.members
         .map(({ memberId, memberEpoch, assignment, subscribedTopicNames }) => {
-          const reads = inWords(
+          const assigned = formatCounts(
             assignment.topicPartitions.map(({ topicName, partitions }) => [topicName, partitions]),
           );
-          return `${memberId}(${memberEpoch}: ${reads}; ${subscribedTopicNames.toSorted().join(',')})`;
+          return `${memberId}(${memberEpoch}: ${assigned}; ${subscribedTopicNames.toSorted().join(',')})`;
         })
         .toSorted();
       const { groupState, groupEpoch, assignmentEpoch } = group;
@@ -115,36 +115,36 @@ export class ShareTranscript extends MemberTranscript<AnyShareCoordinator> {
   }
 
   async #subscribe(line: string, name: string, topics: string, memberEpoch: number): Promise<void> {
-    const first = this.#ask(name, { memberEpoch, subscribedTopicNames: topics.split(',') });
-    await this.stage.quiet();
+    const first = this.#send(name, { memberEpoch, subscribedTopicNames: topics.split(',') });
+    await this.env.waitUntilIdle();
     const response = await first;
-    this.#hear(name, response);
-    const isTold = response.errorCode === ErrorCode.NONE;
-    const second = isTold ? this.#ask(name, { memberEpoch: response.memberEpoch }) : first;
-    await this.tell(line, second, (last) => {
+    this.#onHeartbeatResponse(name, response);
+    const succeeded = response.errorCode === ErrorCode.NONE;
+    const second = succeeded ? this.#send(name, { memberEpoch: response.memberEpoch }) : first;
+    await this.logRequest(line, second, (last) => {
       const { assignment } = last.assignment === null ? response : last;
-      if (last.errorCode !== ErrorCode.NONE) return this.#hear(name, last);
-      const reads = (assignment?.topicPartitions ?? []).map(
-        ({ topicId, partitions }) => [this.#nameOf(topicId), partitions] as const,
+      if (last.errorCode !== ErrorCode.NONE) return this.#onHeartbeatResponse(name, last);
+      const assigned = (assignment?.topicPartitions ?? []).map(
+        ({ topicId, partitions }) => [this.#topicName(topicId), partitions] as const,
       );
-      return `${this.#hear(name, last)}, reads ${inWords(reads)}`;
+      return `${this.#onHeartbeatResponse(name, last)}, reads ${formatCounts(assigned)}`;
     });
   }
 
-  #nameOf(topicId: Uint8Array): string {
-    return TOPICS.find((topic) => this.stage.topicIdOf(topic) === uuidToString(topicId)) ?? '?';
+  #topicName(topicId: Uint8Array): string {
+    return TOPICS.find((topic) => this.env.getTopicId(topic) === uuidToString(topicId)) ?? '?';
   }
 
-  #ask(memberId: string, more: Partial<ShareGroupHeartbeatRequest>): Promise<ShareGroupHeartbeatResponse> {
-    const request = newShareGroupHeartbeatRequest({ groupId: this.groupId, memberId, ...more });
-    return this.stage.coordinator.shareGroupHeartbeat(request, this.client(1));
+  #send(memberId: string, overrides: Partial<ShareGroupHeartbeatRequest>): Promise<ShareGroupHeartbeatResponse> {
+    const request = newShareGroupHeartbeatRequest({ groupId: this.groupId, memberId, ...overrides });
+    return this.env.coordinator.shareGroupHeartbeat(request, this.client(1));
   }
 
-  #hear(name: string, response: ShareGroupHeartbeatResponse): string {
+  #onHeartbeatResponse(name: string, response: ShareGroupHeartbeatResponse): string {
     const { errorCode, errorMessage, memberEpoch } = response;
     if (errorCode !== ErrorCode.NONE)
       return `${name}: ${errorName(errorCode)} ${errorMessage ?? ''}`.trimEnd();
-    this.#told.set(name, memberEpoch);
+    this.#epochs.set(name, memberEpoch);
     return `${name}: epoch ${memberEpoch}`;
   }
 }

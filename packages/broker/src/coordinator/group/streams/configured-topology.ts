@@ -1,11 +1,11 @@
 // Resolves a Kafka Streams topology against the existing topics. Determines the number of tasks per
 // subtopology and the internal topics that must be created.
-import type { Refusal } from '../consumer/consumer-answer.ts';
+import type { GroupError } from '../consumer/consumer-answer.ts';
 import { groupHash } from '../consumer/topic-hash.ts';
 import type { TopicCatalog } from '../commit-partitions.ts';
 import type { Topology } from './streams-group.ts';
 import { status, type Status } from './streams-status.ts';
-import { largest, partitionsOfTopics } from './topic-partitions.ts';
+import { largest, computeInternalPartitions } from './topic-partitions.ts';
 
 /** A repartition or changelog topic, which the broker creates for the application. */
 export interface InternalTopic {
@@ -31,7 +31,7 @@ export interface ConfiguredTopology {
   readonly partitions: ReadonlyMap<string, number>;
   readonly missing: readonly InternalTopic[];
   /** Set if tasks cannot be assigned yet. */
-  readonly problem: Status | undefined;
+  readonly notReadyStatus: Status | undefined;
 }
 
 /**
@@ -41,57 +41,57 @@ export interface ConfiguredTopology {
 const MAX_TASKS = 20_000;
 
 /** Every heartbeat needs the result, so it is cached until the topic metadata changes. */
-const KNOWN = new WeakMap<Topology, { readonly version: object; readonly configured: Configured }>();
+const CONFIGURED_CACHE = new WeakMap<Topology, { readonly version: object; readonly configured: Configured }>();
 
-type Configured = ConfiguredTopology | Refusal;
+type Configured = ConfiguredTopology | GroupError;
 
 export function configureTopology(topology: Topology, topics: TopicCatalog): Configured {
   const { version } = topics;
-  const known = KNOWN.get(topology);
-  if (known?.version === version) return known.configured;
+  const cached = CONFIGURED_CACHE.get(topology);
+  if (cached?.version === version) return cached.configured;
   const configured = configure(topology, topics);
-  KNOWN.set(topology, { version, configured });
+  CONFIGURED_CACHE.set(topology, { version, configured });
   return configured;
 }
 
 function configure(topology: Topology, topics: TopicCatalog): Configured {
   const existing = (topic: string): number | undefined => topics.topic(topic)?.partitions;
-  const metadataHash = hashOfTopics(topology, topics);
-  const unfit = (problem: Status): ConfiguredTopology => ({
+  const metadataHash = hashTopologyTopics(topology, topics);
+  const notReady = (notReadyStatus: Status): ConfiguredTopology => ({
     metadataHash,
     subtopologies: undefined,
     partitions: new Map(),
     missing: [],
-    problem,
+    notReadyStatus,
   });
   const sources = new Set(topology.subtopologies.flatMap(({ sourceTopics }) => sourceTopics));
   const absent = [...sources].filter((topic) => existing(topic) === undefined).toSorted();
   if (absent.length > 0)
-    return unfit(status('MISSING_SOURCE_TOPICS', `Source topics ${summaryOf(absent)} are missing.`));
-  const decided = partitionsOfTopics(topology, existing);
-  if ('error' in decided) return decided;
-  if ('statusCode' in decided) return unfit(decided);
+    return notReady(status('MISSING_SOURCE_TOPICS', `Source topics ${summarizeTopics(absent)} are missing.`));
+  const internalPartitions = computeInternalPartitions(topology, existing);
+  if ('error' in internalPartitions) return internalPartitions;
+  if ('statusCode' in internalPartitions) return notReady(internalPartitions);
   const partitions = new Map([...sources].map((topic) => [topic, existing(topic) ?? 0]));
   const missing: InternalTopic[] = [];
-  for (const topic of internalTopicsOf(topology)) {
+  for (const topic of listInternalTopics(topology)) {
     const { name } = topic;
-    const wanted = topic.partitions === 0 ? (decided.get(name) ?? 0) : topic.partitions;
+    const expected = topic.partitions === 0 ? (internalPartitions.get(name) ?? 0) : topic.partitions;
     const found = existing(name);
-    if (found === undefined) missing.push({ ...topic, partitions: wanted });
-    else if (found !== wanted)
-      return unfit(
+    if (found === undefined) missing.push({ ...topic, partitions: expected });
+    else if (found !== expected)
+      return notReady(
         status(
           'INCORRECTLY_PARTITIONED_TOPICS',
-          `Existing topic ${name} has different number of partitions: expected ${wanted}, found ${found}`,
+          `Existing topic ${name} has different number of partitions: expected ${expected}, found ${found}`,
         ),
       );
-    partitions.set(name, wanted);
+    partitions.set(name, expected);
   }
   const names = missing.map(({ name }) => name).toSorted();
-  const configured = subtopologiesOf(topology, partitions);
-  const tasks = configured.values().reduce((sum, one) => sum + one.tasks, 0);
+  const configured = configureSubtopologies(topology, partitions);
+  const tasks = configured.values().reduce((sum, subtopology) => sum + subtopology.tasks, 0);
   if (tasks > MAX_TASKS)
-    return unfit(
+    return notReady(
       status(
         'INCORRECTLY_PARTITIONED_TOPICS',
         `The topology has ${tasks} tasks at the current partition counts, which exceeds the limit of ` + `${MAX_TASKS} per group.`,
@@ -102,22 +102,22 @@ function configure(topology: Topology, topics: TopicCatalog): Configured {
     subtopologies: configured,
     partitions,
     missing,
-    problem:
+    notReadyStatus:
       names.length === 0
         ? undefined
-        : status('MISSING_INTERNAL_TOPICS', `Internal topics are missing: ${summaryOf(names)}`),
+        : status('MISSING_INTERNAL_TOPICS', `Internal topics are missing: ${summarizeTopics(names)}`),
   };
 }
 
 /** Returns the distinct internal topics. */
-const internalTopicsOf = ({ subtopologies }: Topology): Iterable<InternalTopic> =>
+const listInternalTopics = ({ subtopologies }: Topology): Iterable<InternalTopic> =>
   new Map(
     subtopologies
-      .flatMap((part) => [...part.repartitionSourceTopics, ...part.stateChangelogTopics])
+      .flatMap((subtopology) => [...subtopology.repartitionSourceTopics, ...subtopology.stateChangelogTopics])
       .map((topic) => [topic.name, topic]),
   ).values();
 
-const subtopologiesOf = (
+const configureSubtopologies = (
   { subtopologies }: Topology,
   partitions: ReadonlyMap<string, number>,
 ): ReadonlyMap<string, Subtopology> =>
@@ -125,21 +125,21 @@ const subtopologiesOf = (
     subtopologies
       .toSorted((left, right) => (left.subtopologyId < right.subtopologyId ? -1 : 1))
       .map(({ subtopologyId, sourceTopics, repartitionSourceTopics, stateChangelogTopics }) => {
-        const reads = [...sourceTopics, ...repartitionSourceTopics.map(({ name }) => name)];
-        const tasks = largest(reads.map((name) => partitions.get(name) ?? 0));
+        const inputTopics = [...sourceTopics, ...repartitionSourceTopics.map(({ name }) => name)];
+        const tasks = largest(inputTopics.map((name) => partitions.get(name) ?? 0));
         return [subtopologyId, { tasks, isStateful: stateChangelogTopics.length > 0 }];
       }),
   );
 
-const SHOWN = 3;
+const MAX_LISTED_TOPICS = 3;
 
-const summaryOf = (topics: readonly string[]): string =>
-  topics.slice(0, SHOWN).join(', ') +
-  (topics.length > SHOWN ? ` and ${topics.length - SHOWN} additional topics` : '');
+const summarizeTopics = (topics: readonly string[]): string =>
+  topics.slice(0, MAX_LISTED_TOPICS).join(', ') +
+  (topics.length > MAX_LISTED_TOPICS ? ` and ${topics.length - MAX_LISTED_TOPICS} additional topics` : '');
 
-function hashOfTopics(topology: Topology, topics: TopicCatalog): bigint {
+function hashTopologyTopics(topology: Topology, topics: TopicCatalog): bigint {
   const names = topology.subtopologies.flatMap(({ sourceTopics }) => sourceTopics);
-  for (const { name } of internalTopicsOf(topology)) names.push(name);
+  for (const { name } of listInternalTopics(topology)) names.push(name);
   const hashes = new Map<string, bigint>();
   for (const name of names) {
     const hash = topics.hash(name);

@@ -24,29 +24,29 @@ import {
   streamsGroupTopologyDescriptionUpdateRequest,
   streamsGroupTopologyDescriptionUpdateResponse,
 } from '@moldau/protocol/generated/streams-group-topology-description-update.ts';
-import { asksOf } from '../../story-client.ts';
-import { tellMemberStories } from '../kafka-member-stories.ts';
+import { createSenderFactory } from '../../story-client.ts';
+import { runScenariosOnBroker } from '../kafka-member-stories.ts';
 import { STREAMS_SCENARIOS } from './streams-scenarios.ts';
-import { StreamsTranscript, type AnyStreamsCoordinator } from './streams-transcript.ts';
+import { StreamsTranscript, type StreamsGroupApi } from './streams-transcript.ts';
 
 /** How long to wait for Kafka to create internal topics. */
-const QUIET_MS = 200;
+const IDLE_MS = 200;
 
-const [address = '127.0.0.1:9092', part = ''] = process.argv.slice(2);
-const over = asksOf(address);
-const coordinator: AnyStreamsCoordinator = {
-  streamsGroupHeartbeat: over(streamsGroupHeartbeatRequest, streamsGroupHeartbeatResponse),
-  streamsGroupDescribe: over(streamsGroupDescribeRequest, streamsGroupDescribeResponse),
-  streamsGroupTopologyDescriptionUpdate: over(
+const [address = '127.0.0.1:9092', filter = ''] = process.argv.slice(2);
+const senderFor = createSenderFactory(address);
+const coordinator: StreamsGroupApi = {
+  streamsGroupHeartbeat: senderFor(streamsGroupHeartbeatRequest, streamsGroupHeartbeatResponse),
+  streamsGroupDescribe: senderFor(streamsGroupDescribeRequest, streamsGroupDescribeResponse),
+  streamsGroupTopologyDescriptionUpdate: senderFor(
     streamsGroupTopologyDescriptionUpdateRequest,
     streamsGroupTopologyDescriptionUpdateResponse,
   ),
-  offsetCommit: over(offsetCommitRequest, offsetCommitResponse),
-  offsetFetch: over(offsetFetchRequest, offsetFetchResponse),
+  offsetCommit: senderFor(offsetCommitRequest, offsetCommitResponse),
+  offsetFetch: senderFor(offsetFetchRequest, offsetFetchResponse),
 };
-await tellMemberStories(
-  over,
+await runScenariosOnBroker(
+  senderFor,
   coordinator,
-  { scenarios: STREAMS_SCENARIOS, part, quietMs: QUIET_MS },
-  (stage, groupId) => new StreamsTranscript(stage, groupId),
+  { scenarios: STREAMS_SCENARIOS, filter, idleMs: IDLE_MS },
+  (env, groupId) => new StreamsTranscript(env, groupId),
 );

@@ -5,9 +5,9 @@
 //   join with the same instance id     a new member id replaces it and inherits its tasks and its target
 //
 // Invariants: an instance id belongs to at most one member. Error messages are Kafka's.
-import { refused, type Refusal } from '../consumer/consumer-answer.ts';
-import { sinceEpochZero } from '../consumer/consumer-leave.ts';
-import { AWAY_EPOCH } from '../consumer/consumer-member.ts';
+import { groupError, type GroupError } from '../consumer/consumer-answer.ts';
+import { resetAssignmentEpochs } from '../consumer/consumer-leave.ts';
+import { LEAVE_GROUP_STATIC_MEMBER_EPOCH } from '../consumer/consumer-member.ts';
 import { NO_PARTITIONS } from '../consumer/member-partitions.ts';
 import type { StreamsGroup, StreamsMember } from './streams-group.ts';
 
@@ -17,16 +17,16 @@ function findInstance({ members }: StreamsGroup, instanceId: string): StreamsMem
 }
 
 /** Returns the member that owns the instance id, provided that it is `memberId`. */
-export function staticMember(
+export function validateStaticMember(
   group: StreamsGroup,
   memberId: string,
   instanceId: string,
-): StreamsMember | Refusal {
+): StreamsMember | GroupError {
   const owner = findInstance(group, instanceId);
-  if (owner === undefined) return refused('UNKNOWN_MEMBER_ID', `Instance id ${instanceId} is unknown.`);
+  if (owner === undefined) return groupError('UNKNOWN_MEMBER_ID', `Instance id ${instanceId} is unknown.`);
   return owner.memberId === memberId
     ? owner
-    : refused(
+    : groupError(
         'FENCED_INSTANCE_ID',
         `Static member ${memberId} with instance id ${instanceId} was fenced by member ${owner.memberId}.`,
       );
@@ -37,11 +37,11 @@ export function withRejoinedInstance(
   group: StreamsGroup,
   memberId: string,
   instanceId: string,
-): StreamsGroup | Refusal {
+): StreamsGroup | GroupError {
   const previous = findInstance(group, instanceId);
   if (previous === undefined) return group;
-  if (previous.memberEpoch !== AWAY_EPOCH)
-    return refused(
+  if (previous.memberEpoch !== LEAVE_GROUP_STATIC_MEMBER_EPOCH)
+    return groupError(
       'UNRELEASED_INSTANCE_ID',
       `Static member ${memberId} with instance id ${instanceId} cannot join the group because the instance id is owned by ${previous.memberId} member.`,
     );
@@ -57,7 +57,7 @@ export function withRejoinedInstance(
 /** Marks a member as temporarily absent. The tasks that it was revoking are released. */
 export function withAbsentMember(group: StreamsGroup, member: StreamsMember): StreamsGroup {
   // The successor starts at epoch 0 and must be able to commit offsets for these tasks.
-  const assigned = sinceEpochZero(member.assigned);
-  const absent = { ...member, memberEpoch: AWAY_EPOCH, assigned, revoking: NO_PARTITIONS };
+  const assigned = resetAssignmentEpochs(member.assigned);
+  const absent = { ...member, memberEpoch: LEAVE_GROUP_STATIC_MEMBER_EPOCH, assigned, revoking: NO_PARTITIONS };
   return { ...group, members: new Map(group.members).set(member.memberId, absent) };
 }

@@ -1,28 +1,28 @@
 // Turns streams group requests and timeouts into decisions on the shard's state.
 import type { DecisionContext } from '../../coordinator-shard.ts';
-import { isRefusal, refused, type Refusal } from '../consumer/consumer-answer.ts';
-import { AWAY_EPOCH } from '../consumer/consumer-member.ts';
+import { isGroupError, groupError, type GroupError } from '../consumer/consumer-answer.ts';
+import { LEAVE_GROUP_STATIC_MEMBER_EPOCH } from '../consumer/consumer-member.ts';
 import type { TimerStart } from '../consumer/member-timers.ts';
-import { answered, type GroupChange, type GroupDecision } from '../group-decision.ts';
+import { respondWith, type GroupChange, type GroupDecision } from '../group-decision.ts';
 import { groupTombstone } from '../group-records.ts';
-import type { GroupState } from '../group-state.ts';
-import { NO_ROOM, unknownMember } from '../member-refusals.ts';
+import type { GroupMetadataManager } from '../group-state.ts';
+import { MEMORY_LIMIT_ERROR, unknownMemberError } from '../member-refusals.ts';
 import { configureTopology, type InternalTopic } from './configured-topology.ts';
-import { staticMember, withAbsentMember } from './static-members.ts';
-import { endpointsOf, type EndpointTasks } from './streams-endpoints.ts';
+import { validateStaticMember, withAbsentMember } from './static-members.ts';
+import { listEndpointTasks, type EndpointTasks } from './streams-endpoints.ts';
 import { newStreamsGroup, type StreamsGroup, type StreamsMember } from './streams-group.ts';
-import { STREAMS_GROUP_FORMAT } from './streams-group-records.ts';
+import { STREAMS_GROUP_SERDE } from './streams-group-records.ts';
 import {
-  heartbeat,
-  without,
-  withTarget,
+  streamsHeartbeat,
+  removeStreamsMembers,
+  maybeReassign,
   type StreamsHeartbeat,
-  type StreamsWorld,
+  type StreamsGroupContext,
 } from './streams-membership.ts';
 import type { Status } from './streams-status.ts';
 import { isDescriptionDue } from './topology-description.ts';
 
-export interface StreamsPlace {
+export interface StreamsHeartbeatResult {
   readonly memberId: string;
   readonly memberEpoch: number;
   readonly heartbeatIntervalMs: number;
@@ -41,15 +41,15 @@ export interface StreamsPlace {
 }
 
 /** The member ID under which group-level timers are stored. */
-const GROUP = '';
+const GROUP_TIMER_ID = '';
 
-function worldOf(
-  { settings: { streams }, topics }: GroupState,
+function createStreamsContext(
+  { config: { streams }, topics }: GroupMetadataManager,
   { nowMs }: DecisionContext,
   groupId: string,
   isDelayed: boolean,
-): StreamsWorld {
-  const { assignmentIntervalMs, standbyReplicas, rackAwareTags } = streams.of(groupId);
+): StreamsGroupContext {
+  const { assignmentIntervalMs, standbyReplicas, rackAwareTags } = streams.forGroup(groupId);
   return {
     nowMs,
     topics,
@@ -61,59 +61,59 @@ function worldOf(
   };
 }
 
-function decided(
+function toStreamsDecision(
   context: DecisionContext,
   before: StreamsGroup | undefined,
   after: StreamsGroup,
   timers: readonly TimerStart[] = [],
-  settled = false,
+  deadlinesHandled = false,
 ): Omit<GroupDecision, 'replies'> {
-  const { groupId, endpointEpoch, shutdownBy, reportedOffsets, descriptionRequestedAtMs } = after;
-  const unstored = { endpointEpoch, shutdownBy, reportedOffsets, descriptionRequestedAtMs };
+  const { groupId, endpointEpoch, shutdownRequestedBy, reportedOffsets, descriptionRequestedAtMs } = after;
+  const transient = { endpointEpoch, shutdownRequestedBy, reportedOffsets, descriptionRequestedAtMs };
   const change: GroupChange = {
     kind: 'streams',
     groupId,
     timers,
     nowMs: context.monotonicMs,
-    settled,
-    ...(before === after ? {} : { unstored }),
+    deadlinesHandled,
+    ...(before === after ? {} : { transient }),
   };
-  const records = before === after ? [] : STREAMS_GROUP_FORMAT.changes(groupId, before, after);
+  const records = before === after ? [] : STREAMS_GROUP_SERDE.diff(groupId, before, after);
   return { records, changes: [change] };
 }
 
 export function decideStreamsHeartbeat(
-  state: GroupState,
+  state: GroupMetadataManager,
   context: DecisionContext,
   groupId: string,
   request: StreamsHeartbeat,
 ): GroupDecision {
-  const before = state.streams.get(groupId);
+  const before = state.streamsGroups.get(groupId);
   if (before === undefined) {
-    const refusal = refusalOfNew(state, groupId, request.memberEpoch === 0);
-    if (refusal !== undefined) return answered(context, refusal);
+    const error = validateMissingGroup(state, groupId, request.memberEpoch === 0);
+    if (error !== undefined) return respondWith(context, error);
   }
-  const config = state.settings.streams.of(groupId);
+  const config = state.config.streams.forGroup(groupId);
   const delayMs = config.initialRebalanceDelayMs;
   const isFirst = (before?.members.size ?? 0) === 0 && delayMs > 0;
-  const isDelayed = isFirst || state.streams.timers.isRunning(groupId, GROUP, 'delay');
-  const joined = heartbeat(
+  const isDelayed = isFirst || state.streamsGroups.timers.isRunning(groupId, GROUP_TIMER_ID, 'delay');
+  const update = streamsHeartbeat(
     before ?? newStreamsGroup(groupId),
     request,
-    worldOf(state, context, groupId, isDelayed),
+    createStreamsContext(state, context, groupId, isDelayed),
   );
-  if (isRefusal(joined)) return answered(context, joined);
-  const { member, isTold, statuses, topology } = joined;
+  if (isGroupError(update)) return respondWith(context, update);
+  const { member, sendsAssignment, statuses, topology } = update;
   const requestsDescription =
-    state.settings.streams.storesDescriptions &&
-    isDescriptionDue(joined.group, member, request.apiVersion, context.monotonicMs);
+    state.config.streams.storesDescriptions &&
+    isDescriptionDue(update.group, member, request.apiVersion, context.monotonicMs);
   const group = requestsDescription
-    ? { ...joined.group, descriptionRequestedAtMs: context.monotonicMs }
-    : joined.group;
-  if (!state.hasRoomFor(state.streams.growthTo(group))) return answered(context, NO_ROOM);
+    ? { ...update.group, descriptionRequestedAtMs: context.monotonicMs }
+    : update.group;
+  if (!state.hasMemoryFor(state.streamsGroups.growthTo(group))) return respondWith(context, MEMORY_LIMIT_ERROR);
   const { memberId, memberEpoch, assigned } = member;
   const timers: TimerStart[] = [{ memberId, kind: 'session', timeoutMs: config.sessionTimeoutMs }];
-  if (isFirst) timers.push({ memberId: GROUP, kind: 'delay', timeoutMs: delayMs, unlessRunning: true });
+  if (isFirst) timers.push({ memberId: GROUP_TIMER_ID, kind: 'delay', timeoutMs: delayMs, unlessRunning: true });
   if (before?.members.get(memberId)?.state !== member.state)
     timers.push({
       memberId,
@@ -121,7 +121,7 @@ export function decideStreamsHeartbeat(
       timeoutMs: member.state === 'UNREVOKED' ? member.rebalanceTimeoutMs : undefined,
     });
   const { endpointEpoch } = group;
-  const place: StreamsPlace = {
+  const result: StreamsHeartbeatResult = {
     memberId,
     memberEpoch,
     heartbeatIntervalMs: config.heartbeatIntervalMs,
@@ -129,50 +129,50 @@ export function decideStreamsHeartbeat(
     acceptableRecoveryLag: config.acceptableRecoveryLag,
     requestsDescription,
     statuses,
-    assigned: isTold ? assigned : undefined,
+    assigned: sendsAssignment ? assigned : undefined,
     endpointEpoch,
-    endpoints: endpointEpoch === request.endpointEpoch ? undefined : endpointsOf(group, topology),
+    endpoints: endpointEpoch === request.endpointEpoch ? undefined : listEndpointTasks(group, topology),
     missing: topology.missing,
   };
-  const decision = decided(context, before, group, timers);
+  const decision = toStreamsDecision(context, before, group, timers);
   // Replace the empty classic group. Its committed offsets are retained.
   const records =
-    state.group(groupId) === undefined ? decision.records : [groupTombstone(groupId), ...decision.records];
-  return { ...decision, records, replies: [{ to: context.reply, answer: place }] };
+    state.classicGroup(groupId) === undefined ? decision.records : [groupTombstone(groupId), ...decision.records];
+  return { ...decision, records, replies: [{ to: context.reply, response: result }] };
 }
 
-function refusalOfNew(state: GroupState, groupId: string, joins: boolean): Refusal | undefined {
-  const classic = state.group(groupId);
-  const isOther = classic !== undefined ? !joins || classic.state !== 'Empty' : state.isOfNewKind(groupId);
-  if (isOther) return refused('GROUP_ID_NOT_FOUND', `Group ${groupId} is not a streams group.`);
-  if (!joins) return refused('GROUP_ID_NOT_FOUND', `Streams group ${groupId} not found.`);
-  return classic !== undefined || (state.groupCount < state.settings.maxGroupsPerPartition && state.room > 0)
+function validateMissingGroup(state: GroupMetadataManager, groupId: string, isJoining: boolean): GroupError | undefined {
+  const classic = state.classicGroup(groupId);
+  const isOtherType = classic !== undefined ? !isJoining || classic.state !== 'Empty' : state.isModernGroup(groupId);
+  if (isOtherType) return groupError('GROUP_ID_NOT_FOUND', `Group ${groupId} is not a streams group.`);
+  if (!isJoining) return groupError('GROUP_ID_NOT_FOUND', `Streams group ${groupId} not found.`);
+  return classic !== undefined || (state.groupCount < state.config.maxGroupsPerPartition && state.availableStoredBytes > 0)
     ? undefined
-    : refused('GROUP_MAX_SIZE_REACHED', `Cannot create group '${groupId}': the coordinator has reached ` + 'moldau.group.max.groups.per.partition or its memory limit.');
+    : groupError('GROUP_MAX_SIZE_REACHED', `Cannot create group '${groupId}': the coordinator has reached ` + 'moldau.group.max.groups.per.partition or its memory limit.');
 }
 
 export function decideStreamsLeave(
-  state: GroupState,
+  state: GroupMetadataManager,
   context: DecisionContext,
   groupId: string,
-  request: Pick<StreamsHeartbeat, 'memberId' | 'memberEpoch' | 'instanceId' | 'shutsDown'>,
+  request: Pick<StreamsHeartbeat, 'memberId' | 'memberEpoch' | 'instanceId' | 'shutdownApplication'>,
 ): GroupDecision {
-  const { memberId, memberEpoch, instanceId, shutsDown } = request;
-  const before = state.streams.get(groupId);
+  const { memberId, memberEpoch, instanceId, shutdownApplication } = request;
+  const before = state.streamsGroups.get(groupId);
   if (before === undefined) {
-    const isOther = state.group(groupId) !== undefined || state.isOfNewKind(groupId);
-    const problem = isOther ? 'is not a streams group' : 'not found';
-    return answered(context, refused('GROUP_ID_NOT_FOUND', `Group ${groupId} ${problem}.`));
+    const isOtherType = state.classicGroup(groupId) !== undefined || state.isModernGroup(groupId);
+    const reason = isOtherType ? 'is not a streams group' : 'not found';
+    return respondWith(context, groupError('GROUP_ID_NOT_FOUND', `Group ${groupId} ${reason}.`));
   }
   const member =
     instanceId === undefined
-      ? (before.members.get(memberId) ?? unknownMember(groupId, memberId))
-      : staticMember(before, memberId, instanceId);
-  if (isRefusal(member)) return answered(context, member);
-  const shutdownBy = before.shutdownBy ?? (shutsDown ? memberId : undefined);
-  const group = { ...before, shutdownBy };
-  const after = memberEpoch === AWAY_EPOCH ? withAbsentMember(group, member) : without(group, [memberId]);
-  return { ...decided(context, before, after), replies: [{ to: context.reply, answer: undefined }] };
+      ? (before.members.get(memberId) ?? unknownMemberError(groupId, memberId))
+      : validateStaticMember(before, memberId, instanceId);
+  if (isGroupError(member)) return respondWith(context, member);
+  const shutdownRequestedBy = before.shutdownRequestedBy ?? (shutdownApplication ? memberId : undefined);
+  const group = { ...before, shutdownRequestedBy };
+  const after = memberEpoch === LEAVE_GROUP_STATIC_MEMBER_EPOCH ? withAbsentMember(group, member) : removeStreamsMembers(group, [memberId]);
+  return { ...toStreamsDecision(context, before, after), replies: [{ to: context.reply, response: undefined }] };
 }
 
 /**
@@ -180,31 +180,31 @@ export function decideStreamsLeave(
  * delay ends.
  */
 export function expireStreamsTimers(
-  state: GroupState,
+  state: GroupMetadataManager,
   context: DecisionContext,
   groupId: string,
 ): GroupDecision {
-  const before = state.streams.get(groupId);
-  const ended = state.streams.timers.ended(groupId, context.monotonicMs);
+  const before = state.streamsGroups.get(groupId);
+  const expired = state.streamsGroups.timers.expired(groupId, context.monotonicMs);
   if (before === undefined) {
     const change: GroupChange = { kind: 'streams', groupId, timers: [], nowMs: context.monotonicMs };
     return { records: [], changes: [change], replies: [] };
   }
-  const gone = ended.flatMap(({ memberId, kind }) => {
+  const removed = expired.flatMap(({ memberId, kind }) => {
     const member = before.members.get(memberId);
     // An absent static member has released the tasks that it was revoking.
-    const isRevoking = member?.state === 'UNREVOKED' && member.memberEpoch !== AWAY_EPOCH;
+    const isRevoking = member?.state === 'UNREVOKED' && member.memberEpoch !== LEAVE_GROUP_STATIC_MEMBER_EPOCH;
     return member !== undefined && (kind === 'session' || isRevoking) ? [memberId] : [];
   });
-  let after = gone.length === 0 ? before : without(before, [...new Set(gone)]);
+  let after = removed.length === 0 ? before : removeStreamsMembers(before, [...new Set(removed)]);
   const { topology, members } = after;
-  if (topology !== undefined && members.size > 0 && ended.some(({ kind }) => kind === 'delay')) {
+  if (topology !== undefined && members.size > 0 && expired.some(({ kind }) => kind === 'delay')) {
     const configured = configureTopology(topology, state.topics);
-    const assigned = isRefusal(configured)
+    const assigned = isGroupError(configured)
       ? after
-      : withTarget(after, configured, worldOf(state, context, groupId, false));
+      : maybeReassign(after, configured, createStreamsContext(state, context, groupId, false));
     // If the assignment exceeds the memory limit, the next heartbeat retries it and gets the error.
-    if (state.hasRoomFor(state.streams.growthTo(assigned))) after = assigned;
+    if (state.hasMemoryFor(state.streamsGroups.growthTo(assigned))) after = assigned;
   }
-  return { ...decided(context, before, after, [], true), replies: [] };
+  return { ...toStreamsDecision(context, before, after, [], true), replies: [] };
 }

@@ -12,13 +12,13 @@ import {
   type Topology as DescribedTopology,
 } from '@moldau/protocol/generated/streams-group-describe.ts';
 import { STICKY_ASSIGNOR } from '../../../settings/streams-group-config.ts';
-import { isRefusal } from '../consumer/consumer-answer.ts';
+import { isGroupError } from '../consumer/consumer-answer.ts';
 import type { TopicCatalog } from '../commit-partitions.ts';
-import { describeEach } from '../describe-each.ts';
+import { describeGroupsByShard } from '../describe-each.ts';
 import type { GroupShards } from '../group-shards.ts';
-import type { GroupState } from '../group-state.ts';
+import type { GroupMetadataManager } from '../group-state.ts';
 import { configureTopology } from './configured-topology.ts';
-import { streamsStateOf, type StreamsGroup, type StreamsMember, type Topology } from './streams-group.ts';
+import { getStreamsGroupState, type StreamsGroup, type StreamsMember, type Topology } from './streams-group.ts';
 import { listTasks, type TaskOffset } from './tasks.ts';
 import { describedTopologyFields } from './topology-description.ts';
 
@@ -26,7 +26,7 @@ export async function handleStreamsGroupDescribe(
   shards: GroupShards,
   message: StreamsGroupDescribeRequest,
 ): Promise<StreamsGroupDescribeResponse> {
-  const groups = await describeEach(
+  const groups = await describeGroupsByShard(
     shards,
     message.groupIds,
     (state, groupId) => describe(state, groupId, message.includeTopologyDescription),
@@ -35,20 +35,20 @@ export async function handleStreamsGroupDescribe(
   return newStreamsGroupDescribeResponse({ groups });
 }
 
-function describe(state: GroupState, groupId: string, withDescription: boolean): DescribedGroup {
-  const group = state.streams.get(groupId);
+function describe(state: GroupMetadataManager, groupId: string, withDescription: boolean): DescribedGroup {
+  const group = state.streamsGroups.get(groupId);
   if (group === undefined) {
-    const isOther = state.group(groupId) !== undefined || state.isOfNewKind(groupId);
+    const isOtherType = state.classicGroup(groupId) !== undefined || state.isModernGroup(groupId);
     return newDescribedGroup({
       groupId,
       errorCode: ErrorCode.GROUP_ID_NOT_FOUND,
-      errorMessage: `Group ${groupId} ${isOther ? 'is not a streams group' : 'not found'}.`,
+      errorMessage: `Group ${groupId} ${isOtherType ? 'is not a streams group' : 'not found'}.`,
     });
   }
   const { groupEpoch, assignmentEpoch, topology, members } = group;
   return newDescribedGroup({
     groupId,
-    groupState: streamsStateOf(group),
+    groupState: getStreamsGroupState(group),
     groupEpoch,
     assignmentEpoch,
     topology: topology === undefined ? null : describeTopology(topology, group, state.topics),
@@ -67,8 +67,8 @@ function describeTopology(
   topics: TopicCatalog,
 ): DescribedTopology {
   const configured = configureTopology(topology, topics);
-  const isReady = validatedTopologyEpoch === topology.epoch && !isRefusal(configured);
-  const infoOf = (all: readonly TopicInfo[]): TopicInfo[] =>
+  const isReady = validatedTopologyEpoch === topology.epoch && !isGroupError(configured);
+  const describeTopics = (all: readonly TopicInfo[]): TopicInfo[] =>
     all
       .map(({ name, partitions, replicationFactor, topicConfigs }) => ({
         name,
@@ -81,12 +81,12 @@ function describeTopology(
     epoch: topology.epoch,
     subtopologies: topology.subtopologies
       .toSorted((left, right) => (left.subtopologyId < right.subtopologyId ? -1 : 1))
-      .map((part) => ({
-        subtopologyId: part.subtopologyId,
-        sourceTopics: part.sourceTopics.toSorted(),
-        repartitionSinkTopics: part.repartitionSinkTopics.toSorted(),
-        repartitionSourceTopics: infoOf(part.repartitionSourceTopics),
-        stateChangelogTopics: infoOf(part.stateChangelogTopics),
+      .map((subtopology) => ({
+        subtopologyId: subtopology.subtopologyId,
+        sourceTopics: subtopology.sourceTopics.toSorted(),
+        repartitionSinkTopics: subtopology.repartitionSinkTopics.toSorted(),
+        repartitionSourceTopics: describeTopics(subtopology.repartitionSourceTopics),
+        stateChangelogTopics: describeTopics(subtopology.stateChangelogTopics),
       })),
   };
 }

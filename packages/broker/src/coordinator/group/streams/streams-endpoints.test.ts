@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { newSubtopology } from '@moldau/protocol/generated/streams-group-heartbeat.ts';
-import { endpointsOf } from './streams-endpoints.ts';
+import { listEndpointTasks } from './streams-endpoints.ts';
 import { newStreamsGroup, newStreamsMember } from './streams-group.ts';
 import { taskKey } from './tasks.ts';
 
 test('visits each subtopology once and lists each input topic once', () => {
-  let looks = 0;
+  let accesses = 0;
   const ids = Array.from({ length: 100 }, (_, index) => `${index}`);
   const subtopologies = ids.map((id) => ({
     ...newSubtopology({ sourceTopics: ['large', 'small', 'large'] }),
     get subtopologyId() {
-      looks += 1;
+      accesses += 1;
       return id;
     },
   }));
@@ -21,17 +21,17 @@ test('visits each subtopology once and lists each input topic once', () => {
     userEndpoint: { host: 'a', port: 1 },
     assigned: new Map(ids.map((id) => [taskKey('active', id), tasks])),
   };
-  const [endpoint] = endpointsOf(
+  const [endpoint] = listEndpointTasks(
     { ...newStreamsGroup('g'), topology: { epoch: 0, subtopologies }, members: new Map([['a', member]]) },
     {
       metadataHash: 0n,
       subtopologies: undefined,
       partitions: new Map(Object.entries({ large: 3, small: 2 })),
       missing: [],
-      problem: undefined,
+      notReadyStatus: undefined,
     },
   );
-  assert.equal(looks, ids.length);
+  assert.equal(accesses, ids.length);
   assert.deepEqual(
     endpoint?.activePartitions,
     ids.flatMap(() => [

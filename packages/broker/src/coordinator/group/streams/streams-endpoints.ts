@@ -10,7 +10,7 @@ export interface EndpointTasks {
   readonly standbyPartitions: { topic: string; partitions: number[] }[];
 }
 
-export function endpointsOf(group: StreamsGroup, configured: ConfiguredTopology): EndpointTasks[] {
+export function listEndpointTasks(group: StreamsGroup, configured: ConfiguredTopology): EndpointTasks[] {
   const members = [...group.members.values()].filter(({ userEndpoint }) => userEndpoint !== null);
   if (members.length === 0) return [];
   const topicsRead = new Map(
@@ -21,27 +21,27 @@ export function endpointsOf(group: StreamsGroup, configured: ConfiguredTopology)
   );
   return members.map((member) => ({
     userEndpoint: member.userEndpoint as Endpoint,
-    activePartitions: partitionsRead(topicsRead, configured, member, 'active'),
-    standbyPartitions: partitionsRead(topicsRead, configured, member, 'standby'),
+    activePartitions: hostedPartitions(topicsRead, configured, member, 'active'),
+    standbyPartitions: hostedPartitions(topicsRead, configured, member, 'standby'),
   }));
 }
 
 /** @param topicsRead the input topics, by subtopology ID */
-function partitionsRead(
+function hostedPartitions(
   topicsRead: ReadonlyMap<string, readonly string[]>,
   { partitions }: ConfiguredTopology,
   { assigned }: StreamsMember,
-  wanted: TaskRole,
+  taskRole: TaskRole,
 ): { topic: string; partitions: number[] }[] {
   return [...assigned].flatMap(([key, tasks]) => {
     const { role, subtopologyId } = readTaskKey(key);
-    if (role !== wanted) return [];
-    const inOrder = [...tasks.keys()].toSorted((a, b) => a - b);
+    if (role !== taskRole) return [];
+    const sorted = [...tasks.keys()].toSorted((a, b) => a - b);
     return (topicsRead.get(subtopologyId) ?? []).map((topic) => {
       // A topic with fewer partitions has none for the highest tasks.
       const count = partitions.get(topic) ?? 0;
-      const end = inOrder.findIndex((task) => task >= count);
-      return { topic, partitions: inOrder.slice(0, end < 0 ? undefined : end) };
+      const end = sorted.findIndex((task) => task >= count);
+      return { topic, partitions: sorted.slice(0, end < 0 ? undefined : end) };
     });
   });
 }

@@ -43,20 +43,20 @@ import {
   streamsGroupTopologyType,
   streamsGroupTopologyValue,
 } from '@moldau/protocol/generated/records/streams-group-topology.ts';
-import type { ReconcileState } from '../consumer/consumer-member.ts';
+import type { MemberState } from '../consumer/consumer-member.ts';
 import type { OwnedPartitions } from '../consumer/member-partitions.ts';
-import { GroupFormat, part, targetEpochPart, type Target } from '../group-format.ts';
+import { ModernGroupSerde, defineRecordType, defineTargetEpochRecord, type Target } from '../group-format.ts';
 import { newStreamsGroup, newStreamsMember, type StreamsGroup, type StreamsMember } from './streams-group.ts';
 import { listTasks, readTasks, taskKey } from './tasks.ts';
 
-const STATES: Readonly<Record<ReconcileState, number>> = { STABLE: 1, UNREVOKED: 2, UNRELEASED: 3 };
-const stateOf = (value: number): ReconcileState =>
-  (['UNREVOKED', 'UNRELEASED'] as const).find((name) => STATES[name] === value) ?? 'STABLE';
+const STATE_CODES: Readonly<Record<MemberState, number>> = { STABLE: 1, UNREVOKED: 2, UNRELEASED: 3 };
+const decodeMemberState = (value: number): MemberState =>
+  (['UNREVOKED', 'UNRELEASED'] as const).find((name) => STATE_CODES[name] === value) ?? 'STABLE';
 
 const STANDBY_REPLICAS = 'num.standby.replicas';
 const RACK_AWARE_TAGS = 'rack.aware.assignment.tags';
 
-const identity = part(
+const MEMBER_METADATA_RECORD = defineRecordType(
   streamsGroupMemberMetadataType,
   streamsGroupMemberMetadataKey,
   streamsGroupMemberMetadataValue,
@@ -87,7 +87,7 @@ const identity = part(
   },
 );
 
-const target = part(
+const target = defineRecordType(
   streamsGroupTargetAssignmentMemberType,
   streamsGroupTargetAssignmentMemberKey,
   streamsGroupTargetAssignmentMemberValue,
@@ -97,27 +97,27 @@ const target = part(
   },
 );
 
-const assignment = part(
+const assignment = defineRecordType(
   streamsGroupCurrentMemberAssignmentType,
   streamsGroupCurrentMemberAssignmentKey,
   streamsGroupCurrentMemberAssignmentValue,
   {
     write({ memberEpoch, previousMemberEpoch, state, assigned, revoking }: StreamsMember) {
-      const [has, givesUp] = [assigned, revoking].map(listTasksWithEpochs) as [OwnedLists, OwnedLists];
+      const [assignedTasks, revokingTasks] = [assigned, revoking].map(listTasksWithEpochs) as [OwnedLists, OwnedLists];
       return newStreamsGroupCurrentMemberAssignmentValue({
         memberEpoch,
         previousMemberEpoch,
-        state: STATES[state],
-        ...has,
-        activeTasksPendingRevocation: givesUp.activeTasks,
-        standbyTasksPendingRevocation: givesUp.standbyTasks,
-        warmupTasksPendingRevocation: givesUp.warmupTasks,
+        state: STATE_CODES[state],
+        ...assignedTasks,
+        activeTasksPendingRevocation: revokingTasks.activeTasks,
+        standbyTasksPendingRevocation: revokingTasks.standbyTasks,
+        warmupTasksPendingRevocation: revokingTasks.warmupTasks,
       });
     },
     read: ({ memberEpoch, previousMemberEpoch, state, ...value }) => ({
       memberEpoch,
       previousMemberEpoch,
-      state: stateOf(state),
+      state: decodeMemberState(state),
       assigned: readOwned(value, memberEpoch),
       revoking: readOwned(
         {
@@ -141,7 +141,7 @@ interface OwnedLists {
 function listTasksWithEpochs(tasks: OwnedPartitions): OwnedLists {
   const { activeTasks, standbyTasks, warmupTasks } = listTasks(tasks);
   const withoutEpochs = (ids: typeof standbyTasks): TaskIds[] =>
-    ids.map((one) => ({ ...one, assignmentEpochs: null }));
+    ids.map((taskIds) => ({ ...taskIds, assignmentEpochs: null }));
   return {
     activeTasks: activeTasks.map(({ subtopologyId, partitions }) => {
       const epochs = tasks.get(taskKey('active', subtopologyId));
@@ -174,7 +174,7 @@ function readOwned(lists: OwnedLists, memberEpoch: number): OwnedPartitions {
   );
 }
 
-const epoch = part(streamsGroupMetadataType, streamsGroupMetadataKey, streamsGroupMetadataValue, {
+const epoch = defineRecordType(streamsGroupMetadataType, streamsGroupMetadataKey, streamsGroupMetadataValue, {
   write: ({
     groupEpoch,
     metadataHash,
@@ -199,29 +199,29 @@ const epoch = part(streamsGroupMetadataType, streamsGroupMetadataKey, streamsGro
   },
 });
 
-export const topologyPart = part(
+export const TOPOLOGY_RECORD = defineRecordType(
   streamsGroupTopologyType,
   streamsGroupTopologyKey,
   streamsGroupTopologyValue,
   {
-    write: ({ topology: is }: StreamsGroup) => newStreamsGroupTopologyValue(is),
+    write: ({ topology }: StreamsGroup) => newStreamsGroupTopologyValue(topology),
     read: (value): Partial<StreamsGroup> => ({ topology: value }),
   },
 );
 
-export const STREAMS_GROUP_FORMAT = new GroupFormat<StreamsMember, StreamsGroup>({
+export const STREAMS_GROUP_SERDE = new ModernGroupSerde<StreamsMember, StreamsGroup>({
   newGroup: newStreamsGroup,
   newMember: newStreamsMember,
-  identity,
+  metadata: MEMBER_METADATA_RECORD,
   target,
   assignment,
   epoch,
   others: [
-    targetEpochPart(
+    defineTargetEpochRecord(
       streamsGroupTargetAssignmentMetadataType,
       streamsGroupTargetAssignmentMetadataKey,
       streamsGroupTargetAssignmentMetadataValue,
     ),
-    topologyPart,
+    TOPOLOGY_RECORD,
   ],
 });

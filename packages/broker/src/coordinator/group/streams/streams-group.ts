@@ -16,9 +16,9 @@
 // - No process has the same task in two roles.
 import type { StreamsGroupTopologyValue } from '@moldau/protocol/generated/records/streams-group-topology.ts';
 import type { TopologyDescription } from '@moldau/protocol/generated/streams-group-describe.ts';
-import { isReconciledTo, type MemberProgress } from '../consumer/consumer-member.ts';
+import { isReconciledTo, type CurrentAssignment } from '../consumer/consumer-member.ts';
 import { NO_PARTITIONS } from '../consumer/member-partitions.ts';
-import { NEW_MEMBER_GROUP, type MemberGroup } from '../member-group.ts';
+import { NEW_MODERN_GROUP, type ModernGroup } from '../member-group.ts';
 import type { TaskOffset } from './tasks.ts';
 
 /** The application's subtopologies with their source, changelog and repartition topics. Never mutated. */
@@ -30,7 +30,7 @@ export interface Endpoint {
   readonly port: number;
 }
 
-export interface StreamsMember extends MemberProgress {
+export interface StreamsMember extends CurrentAssignment {
   readonly memberId: string;
   /** `group.instance.id` of a static member. */
   readonly instanceId: string | null;
@@ -59,7 +59,7 @@ export interface StoredDescription {
   readonly bytes: number;
 }
 
-export interface StreamsGroup extends MemberGroup<StreamsMember> {
+export interface StreamsGroup extends ModernGroup<StreamsMember> {
   readonly topology: Topology | undefined;
   /** The epoch of the topology whose topics were last found valid, or -1 if they are invalid. */
   readonly validatedTopologyEpoch: number;
@@ -78,11 +78,11 @@ export interface StreamsGroup extends MemberGroup<StreamsMember> {
    */
   readonly endpointEpoch: number;
   /** Not persisted. The member that requested a shutdown of the whole application. */
-  readonly shutdownBy: string | undefined;
+  readonly shutdownRequestedBy: string | undefined;
 }
 
 export const newStreamsGroup = (groupId: string): StreamsGroup => ({
-  ...NEW_MEMBER_GROUP,
+  ...NEW_MODERN_GROUP,
   groupId,
   topology: undefined,
   validatedTopologyEpoch: 0,
@@ -92,7 +92,7 @@ export const newStreamsGroup = (groupId: string): StreamsGroup => ({
   description: undefined,
   descriptionRequestedAtMs: -Infinity,
   endpointEpoch: 0,
-  shutdownBy: undefined,
+  shutdownRequestedBy: undefined,
 });
 
 export const newStreamsMember = (memberId: string): StreamsMember => ({
@@ -115,7 +115,7 @@ export const newStreamsMember = (memberId: string): StreamsMember => ({
 
 export type StreamsGroupState = 'Empty' | 'NotReady' | 'Assigning' | 'Reconciling' | 'Stable';
 
-export function streamsStateOf(group: StreamsGroup): StreamsGroupState {
+export function getStreamsGroupState(group: StreamsGroup): StreamsGroupState {
   const { members, topology, validatedTopologyEpoch, groupEpoch, assignmentEpoch } = group;
   if (members.size === 0) return 'Empty';
   if (topology?.epoch !== validatedTopologyEpoch) return 'NotReady';
@@ -124,21 +124,21 @@ export function streamsStateOf(group: StreamsGroup): StreamsGroupState {
   return 'Stable';
 }
 
-const READERS = new WeakMap<Topology, ReadonlyMap<string, string>>();
+const SUBTOPOLOGY_BY_TOPIC_CACHE = new WeakMap<Topology, ReadonlyMap<string, string>>();
 
 /** Returns the ID of the subtopology that consumes the topic, if any. */
-export function subtopologyOf({ topology }: StreamsGroup, topic: string): string | undefined {
+export function findSubtopologyForTopic({ topology }: StreamsGroup, topic: string): string | undefined {
   if (topology === undefined) return undefined;
-  let readers = READERS.get(topology);
-  if (readers === undefined) {
-    readers = new Map(
+  let byTopic = SUBTOPOLOGY_BY_TOPIC_CACHE.get(topology);
+  if (byTopic === undefined) {
+    byTopic = new Map(
       topology.subtopologies.flatMap(({ subtopologyId, sourceTopics, repartitionSourceTopics }) =>
         [...sourceTopics, ...repartitionSourceTopics.map(({ name }) => name)].map(
           (name) => [name, subtopologyId] as const,
         ),
       ),
     );
-    READERS.set(topology, readers);
+    SUBTOPOLOGY_BY_TOPIC_CACHE.set(topology, byTopic);
   }
-  return readers.get(topic);
+  return byTopic.get(topic);
 }

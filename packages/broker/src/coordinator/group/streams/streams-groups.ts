@@ -4,21 +4,21 @@ import type { StreamsGroupConfig } from '../../../settings/streams-group-config.
 import type { UndoLog } from '../../undo-log.ts';
 import { partitionBytes } from '../consumer/consumer-memory.ts';
 import type { TimerStart } from '../consumer/member-timers.ts';
-import { MemberGroups } from '../member-groups.ts';
+import { ModernGroupStore } from '../member-groups.ts';
 import { textBytes } from '../member-memory.ts';
 import type { ReportedOffsets, StreamsGroup, StreamsMember, Topology } from './streams-group.ts';
-import { STREAMS_GROUP_FORMAT, topologyPart } from './streams-group-records.ts';
+import { STREAMS_GROUP_SERDE, TOPOLOGY_RECORD } from './streams-group-records.ts';
 
 /** The coordinator's `group.streams.*` config. */
-export interface StreamsGroupSettings {
+export interface StreamsCoordinatorConfig {
   readonly maxSize: number;
   /** Whether `group.streams.topology.description.plugin.class` is set. */
   readonly storesDescriptions: boolean;
   /** Returns a group's current config, including its `GROUP` config overrides. */
-  of(groupId: string): StreamsGroupConfig;
+  forGroup(groupId: string): StreamsGroupConfig;
 }
 
-const DEFAULTS_OF_GROUP: StreamsGroupConfig = {
+const DEFAULT_STREAMS_GROUP_CONFIG: StreamsGroupConfig = {
   sessionTimeoutMs: 45_000,
   heartbeatIntervalMs: 5_000,
   assignmentIntervalMs: 1_000,
@@ -29,18 +29,18 @@ const DEFAULTS_OF_GROUP: StreamsGroupConfig = {
   acceptableRecoveryLag: 10_000,
 };
 
-export const DEFAULT_STREAMS_SETTINGS: StreamsGroupSettings = {
+export const DEFAULT_STREAMS_COORDINATOR_CONFIG: StreamsCoordinatorConfig = {
   maxSize: 2_147_483_647,
   storesDescriptions: false,
-  of: () => DEFAULTS_OF_GROUP,
+  forGroup: () => DEFAULT_STREAMS_GROUP_CONFIG,
 };
 
 const MEMBER_BYTES = 2000;
 
-export type StreamsGroups = MemberGroups<StreamsMember, StreamsGroup>;
+export type StreamsGroupStore = ModernGroupStore<StreamsMember, StreamsGroup>;
 
-export const newStreamsGroups = (undo: UndoLog): StreamsGroups =>
-  new MemberGroups(undo, STREAMS_GROUP_FORMAT, (group) => {
+export const newStreamsGroupStore = (undo: UndoLog): StreamsGroupStore =>
+  new ModernGroupStore(undo, STREAMS_GROUP_SERDE, (group) => {
     let bytes = group.members.size * MEMBER_BYTES + topologyBytes(group) + (group.description?.bytes ?? 0);
     for (const reported of group.reportedOffsets.values()) bytes += reportedBytes(reported);
     for (const member of group.members.values()) {
@@ -55,15 +55,15 @@ export const newStreamsGroups = (undo: UndoLog): StreamsGroups =>
 const EXPANSION = 4;
 /** Estimated size of an object and its arrays, which may be only three bytes when serialized. */
 const OBJECT_BYTES = 200;
-const SIZES = new WeakMap<Topology | ReportedOffsets, number>();
+const SIZE_CACHE = new WeakMap<Topology | ReportedOffsets, number>();
 
 function reportedBytes(reported: ReportedOffsets): number {
-  let bytes = SIZES.get(reported);
+  let bytes = SIZE_CACHE.get(reported);
   if (bytes === undefined) {
     bytes = 0;
     for (const { subtopologyId } of [...reported.taskOffsets, ...reported.taskEndOffsets])
       bytes += OBJECT_BYTES + 2 * subtopologyId.length;
-    SIZES.set(reported, bytes);
+    SIZE_CACHE.set(reported, bytes);
   }
   return bytes;
 }
@@ -71,15 +71,15 @@ function reportedBytes(reported: ReportedOffsets): number {
 function topologyBytes(group: StreamsGroup): number {
   const { topology } = group;
   if (topology === undefined) return 0;
-  let bytes = SIZES.get(topology);
+  let bytes = SIZE_CACHE.get(topology);
   if (bytes === undefined) {
-    bytes = topologyPart.write(group).byteLength * EXPANSION + objectsOf(topology) * OBJECT_BYTES;
-    SIZES.set(topology, bytes);
+    bytes = TOPOLOGY_RECORD.write(group).byteLength * EXPANSION + countObjects(topology) * OBJECT_BYTES;
+    SIZE_CACHE.set(topology, bytes);
   }
   return bytes;
 }
 
-function objectsOf({ subtopologies }: Topology): number {
+function countObjects({ subtopologies }: Topology): number {
   let objects = subtopologies.length;
   for (const { copartitionGroups, repartitionSourceTopics, stateChangelogTopics } of subtopologies) {
     objects += copartitionGroups.length;
@@ -90,10 +90,10 @@ function objectsOf({ subtopologies }: Topology): number {
 }
 
 /** Returns a function that creates the timers of a loaded or restored member. */
-export const streamsTimersOf =
-  (settings: StreamsGroupSettings) =>
+export const streamsMemberTimers =
+  (config: StreamsCoordinatorConfig) =>
   (groupId: string, { memberId, state, rebalanceTimeoutMs }: StreamsMember): readonly TimerStart[] => [
-    { memberId, kind: 'session', timeoutMs: settings.of(groupId).sessionTimeoutMs },
+    { memberId, kind: 'session', timeoutMs: config.forGroup(groupId).sessionTimeoutMs },
     ...(state === 'UNREVOKED'
       ? [{ memberId, kind: 'revocation' as const, timeoutMs: rebalanceTimeoutMs }]
       : []),

@@ -6,7 +6,7 @@
 // - Compute a new target assignment if the current one is older than the group epoch.
 // - Reconcile the member's tasks one step towards its target.
 import { isDeepStrictEqual } from 'node:util';
-import { isRefusal, refused, type Refusal } from '../consumer/consumer-answer.ts';
+import { isGroupError, groupError, type GroupError } from '../consumer/consumer-answer.ts';
 import {
   eachPartition,
   hasPartition,
@@ -16,7 +16,7 @@ import {
 } from '../consumer/member-partitions.ts';
 import type { TopicCatalog } from '../commit-partitions.ts';
 import { withoutMembers } from '../member-group.ts';
-import { fencedEpoch, unknownMember } from '../member-refusals.ts';
+import { fencedEpochError, unknownMemberError } from '../member-refusals.ts';
 import { configureTopology, type ConfiguredTopology } from './configured-topology.ts';
 import {
   newStreamsMember,
@@ -25,7 +25,7 @@ import {
   type StreamsMember,
   type Topology,
 } from './streams-group.ts';
-import { staticMember, withRejoinedInstance } from './static-members.ts';
+import { validateStaticMember, withRejoinedInstance } from './static-members.ts';
 import { status, type Status } from './streams-status.ts';
 import { assignTasks } from './task-assignor.ts';
 import { reconcileTasks } from './task-reconciliation.ts';
@@ -54,11 +54,11 @@ export interface StreamsHeartbeat {
   /** Version of StreamsGroupHeartbeat. */
   readonly apiVersion: number;
   /** True if the member requests a shutdown of the whole application. */
-  readonly shutsDown: boolean;
+  readonly shutdownApplication: boolean;
 }
 
 /** The inputs of a streams group update other than the group itself. */
-export interface StreamsWorld {
+export interface StreamsGroupContext {
   readonly nowMs: number;
   readonly topics: TopicCatalog;
   /** `group.streams.max.size` */
@@ -71,11 +71,11 @@ export interface StreamsWorld {
   readonly isDelayed: boolean;
 }
 
-export interface Joined {
+export interface StreamsGroupUpdate {
   readonly group: StreamsGroup;
   readonly member: StreamsMember;
   /** Whether the response must include the member's tasks. */
-  readonly isTold: boolean;
+  readonly sendsAssignment: boolean;
   readonly statuses: readonly Status[];
   readonly topology: ConfiguredTopology;
 }
@@ -83,64 +83,64 @@ export interface Joined {
 /** Older clients do not know the status MISSING_CLIENT_TAGS. */
 const MISSING_TAGS_VERSION = 1;
 
-export function heartbeat(
+export function streamsHeartbeat(
   stored: StreamsGroup,
   request: StreamsHeartbeat,
-  world: StreamsWorld,
-): Joined | Refusal {
+  groupContext: StreamsGroupContext,
+): StreamsGroupUpdate | GroupError {
   const { memberId, memberEpoch, instanceId } = request;
   const admitted =
     memberEpoch === 0 && instanceId !== undefined
       ? withRejoinedInstance(stored, memberId, instanceId)
       : stored;
-  if (isRefusal(admitted)) return admitted;
+  if (isGroupError(admitted)) return admitted;
   const group = withReportedOffsets(admitted, request);
-  const before = memberOf(group, request, world);
-  if (isRefusal(before)) return before;
-  const topology = topologyOf(group, request);
-  if (isRefusal(topology)) return topology;
-  const configured = configureTopology(topology, world.topics);
-  if (isRefusal(configured)) return configured;
-  const invalid = invalidTask(configured, request.reported);
+  const before = getOrCreateMember(group, request, groupContext);
+  if (isGroupError(before)) return before;
+  const topology = resolveTopology(group, request);
+  if (isGroupError(topology)) return topology;
+  const configured = configureTopology(topology, groupContext.topics);
+  if (isGroupError(configured)) return configured;
+  const invalid = validateReportedTasks(configured, request.reported);
   if (invalid !== undefined) return invalid;
 
   const updated = updatedMember(before, request);
-  const statuses = staleness(updated, topology);
-  const current = withEpoch(
+  const statuses = staleTopologyStatus(updated, topology);
+  const current = maybeBumpEpoch(
     group.topology === topology ? group : { ...group, topology },
     updated,
     instanceId === undefined ? updated !== group.members.get(memberId) : affectsAssignment(before, updated),
     configured,
-    world,
+    groupContext,
   );
-  const assigned = withTarget(current, configured, world, statuses);
-  const member = reconcileTasks(group, assigned, updated, request.reported, world.isDelayed);
-  if (configured.problem !== undefined) statuses.push(configured.problem);
+  const assigned = maybeReassign(current, configured, groupContext, statuses);
+  const member = reconcileTasks(group, assigned, updated, request.reported, groupContext.isDelayed);
+  if (configured.notReadyStatus !== undefined) statuses.push(configured.notReadyStatus);
   const hasNewTasks = !sameOwned(before.assigned, member.assigned);
-  const shutdownBy = group.shutdownBy ?? (request.shutsDown ? member.memberId : undefined);
-  if (shutdownBy !== undefined)
+  const shutdownRequestedBy = group.shutdownRequestedBy ?? (request.shutdownApplication ? member.memberId : undefined);
+  if (shutdownRequestedBy !== undefined)
     statuses.push(
       status(
         'SHUTDOWN_APPLICATION',
-        `Streams group member ${shutdownBy} encountered a fatal error and requested a shutdown for the entire application.`,
+        `Streams group member ${shutdownRequestedBy} encountered a fatal error and requested a shutdown for the entire application.`,
       ),
     );
-  if (request.apiVersion >= MISSING_TAGS_VERSION) statuses.push(...missingTags(member, world));
-  const isMoved =
+  if (request.apiVersion >= MISSING_TAGS_VERSION) statuses.push(...missingTags(member, groupContext));
+  const endpointsChanged =
     (hasNewTasks && member.userEndpoint !== null) ||
     !isDeepStrictEqual(before.userEndpoint, member.userEndpoint);
   return {
     group:
-      assigned === group && member === before && !isMoved && shutdownBy === group.shutdownBy
+      assigned === group && member === before && !endpointsChanged && shutdownRequestedBy === group.shutdownRequestedBy
         ? group
         : {
             ...assigned,
             members: new Map(assigned.members).set(member.memberId, member),
-            endpointEpoch: group.endpointEpoch + (isMoved ? 1 : 0),
-            shutdownBy,
+            endpointEpoch: group.endpointEpoch + (endpointsChanged ? 1 : 0),
+            shutdownRequestedBy,
           },
     member,
-    isTold: memberEpoch === 0 || hasNewTasks,
+    sendsAssignment: memberEpoch === 0 || hasNewTasks,
     statuses,
     topology: configured,
   };
@@ -164,7 +164,7 @@ const affectsAssignment = (before: StreamsMember, after: StreamsMember): boolean
   before.processId !== after.processId ||
   !isDeepStrictEqual(before.clientTags, after.clientTags);
 
-function missingTags({ clientTags }: StreamsMember, { rackAwareTags }: StreamsWorld): Status[] {
+function missingTags({ clientTags }: StreamsMember, { rackAwareTags }: StreamsGroupContext): Status[] {
   const missing = rackAwareTags.filter((tag) => !clientTags.some(({ key }) => key === tag));
   if (missing.length === 0) return [];
   return [
@@ -175,7 +175,7 @@ function missingTags({ clientTags }: StreamsMember, { rackAwareTags }: StreamsWo
   ];
 }
 
-const staleness = ({ topologyEpoch }: StreamsMember, { epoch }: Topology): Status[] =>
+const staleTopologyStatus = ({ topologyEpoch }: StreamsMember, { epoch }: Topology): Status[] =>
   topologyEpoch >= epoch
     ? []
     : [
@@ -185,64 +185,64 @@ const staleness = ({ topologyEpoch }: StreamsMember, { epoch }: Topology): Statu
         ),
       ];
 
-function memberOf(
+function getOrCreateMember(
   group: StreamsGroup,
-  { memberId, instanceId, memberEpoch: claimed, reported }: StreamsHeartbeat,
-  { maxSize }: StreamsWorld,
-): StreamsMember | Refusal {
+  { memberId, instanceId, memberEpoch: receivedEpoch, reported }: StreamsHeartbeat,
+  { maxSize }: StreamsGroupContext,
+): StreamsMember | GroupError {
   const { groupId, members } = group;
-  if (claimed === 0)
+  if (receivedEpoch === 0)
     return members.size < maxSize || members.has(memberId)
       ? (members.get(memberId) ?? newStreamsMember(memberId))
-      : refused(
+      : groupError(
           'GROUP_MAX_SIZE_REACHED',
           `The streams group has reached its maximum capacity of ${maxSize} members.`,
         );
-  const known = instanceId === undefined ? members.get(memberId) : staticMember(group, memberId, instanceId);
-  if (known === undefined) return unknownMember(groupId, memberId);
-  if (isRefusal(known)) return known;
-  const { memberEpoch, previousMemberEpoch, assigned } = known;
+  const member = instanceId === undefined ? members.get(memberId) : validateStaticMember(group, memberId, instanceId);
+  if (member === undefined) return unknownMemberError(groupId, memberId);
+  if (isGroupError(member)) return member;
+  const { memberEpoch, previousMemberEpoch, assigned } = member;
   // Accept the previous epoch, because the response with the new one may have been lost.
-  const isBehind = claimed === previousMemberEpoch && claimed < memberEpoch;
-  const hasOnlyIts =
+  const isPreviousEpoch = receivedEpoch === previousMemberEpoch && receivedEpoch < memberEpoch;
+  const reportsOnlyAssigned =
     reported !== undefined &&
     [...eachPartition(reported)].every(([key, partition]) => hasPartition(assigned, key, partition));
-  if (claimed === memberEpoch || (isBehind && hasOnlyIts)) return known;
-  return fencedEpoch('streams', claimed, memberEpoch);
+  if (receivedEpoch === memberEpoch || (isPreviousEpoch && reportsOnlyAssigned)) return member;
+  return fencedEpochError('streams', receivedEpoch, memberEpoch);
 }
 
 /**
  * Returns the group's topology, which the first member supplies. A member with an older topology remains in
  * the group and gets the STALE_TOPOLOGY status.
  */
-function topologyOf({ topology }: StreamsGroup, { topology: brought }: StreamsHeartbeat): Topology | Refusal {
-  if (brought === undefined)
+function resolveTopology({ topology }: StreamsGroup, { topology: received }: StreamsHeartbeat): Topology | GroupError {
+  if (received === undefined)
     return (
-      topology ?? refused('UNKNOWN_SERVER_ERROR', 'The group has no topology and the request does not include one. Rejoin with a topology.')
+      topology ?? groupError('UNKNOWN_SERVER_ERROR', 'The group has no topology and the request does not include one. Rejoin with a topology.')
     );
-  if (topology === undefined) return brought;
-  if (topology.epoch > brought.epoch || isSameTopology(topology, brought)) return topology;
-  return refused('INVALID_REQUEST', 'Topology updates are not supported yet.');
+  if (topology === undefined) return received;
+  if (topology.epoch > received.epoch || isSameTopology(topology, received)) return topology;
+  return groupError('INVALID_REQUEST', 'Topology updates are not supported yet.');
 }
 
 /** Ignores the order of subtopologies. */
 const isSameTopology = (left: Topology, right: Topology): boolean => {
-  const byId = ({ subtopologies }: Topology) => new Map(subtopologies.map((one) => [one.subtopologyId, one]));
+  const byId = ({ subtopologies }: Topology) => new Map(subtopologies.map((subtopology) => [subtopology.subtopologyId, subtopology]));
   return left.epoch === right.epoch && isDeepStrictEqual(byId(left), byId(right));
 };
 
-function invalidTask(
-  { subtopologies, problem }: ConfiguredTopology,
+function validateReportedTasks(
+  { subtopologies, notReadyStatus }: ConfiguredTopology,
   reported: TargetPartitions | undefined,
-): Refusal | undefined {
-  if (subtopologies === undefined || problem !== undefined || reported === undefined) return undefined;
+): GroupError | undefined {
+  if (subtopologies === undefined || notReadyStatus !== undefined || reported === undefined) return undefined;
   for (const [key, partition] of eachPartition(reported)) {
     const { subtopologyId } = readTaskKey(key);
     const tasks = subtopologies.get(subtopologyId)?.tasks;
     if (tasks === undefined)
-      return refused('INVALID_REQUEST', `Subtopology ${subtopologyId} does not exist in the topology.`);
+      return groupError('INVALID_REQUEST', `Subtopology ${subtopologyId} does not exist in the topology.`);
     if (partition < 0 || partition >= tasks)
-      return refused(
+      return groupError(
         'INVALID_REQUEST',
         `Task ${partition} for subtopology ${subtopologyId} is invalid. Number of tasks for this subtopology: ${tasks}`,
       );
@@ -268,23 +268,23 @@ function updatedMember(before: StreamsMember, request: StreamsHeartbeat): Stream
 }
 
 /** Stores the member and bumps the group epoch if anything that affects the assignment has changed. */
-function withEpoch(
+function maybeBumpEpoch(
   group: StreamsGroup,
   member: StreamsMember,
   isMemberChanged: boolean,
-  { problem, metadataHash }: ConfiguredTopology,
-  { standbyReplicas, rackAwareTags: tags }: StreamsWorld,
+  { notReadyStatus, metadataHash }: ConfiguredTopology,
+  { standbyReplicas, rackAwareTags: tags }: StreamsGroupContext,
 ): StreamsGroup {
   const rackAwareTags = tags.join(',');
   const { topology, groupEpoch } = group;
-  const validatedTopologyEpoch = problem === undefined ? (topology?.epoch ?? -1) : -1;
-  const isNews =
+  const validatedTopologyEpoch = notReadyStatus === undefined ? (topology?.epoch ?? -1) : -1;
+  const hasChanged =
     isMemberChanged ||
     rackAwareTags !== group.rackAwareTags ||
     metadataHash !== group.metadataHash ||
     validatedTopologyEpoch !== group.validatedTopologyEpoch ||
     standbyReplicas !== group.standbyReplicas;
-  if (!isNews) return group;
+  if (!hasChanged) return group;
   return {
     ...group,
     members: new Map(group.members).set(member.memberId, member),
@@ -300,15 +300,15 @@ function withEpoch(
  * Computes a new target assignment if the group epoch has advanced, subject to the initial delay and the
  * assignment interval.
  */
-export function withTarget(
+export function maybeReassign(
   group: StreamsGroup,
-  { subtopologies, problem }: ConfiguredTopology,
-  { nowMs, assignmentIntervalMs, isDelayed }: StreamsWorld,
+  { subtopologies, notReadyStatus }: ConfiguredTopology,
+  { nowMs, assignmentIntervalMs, isDelayed }: StreamsGroupContext,
   statuses: Status[] = [],
 ): StreamsGroup {
   const { groupEpoch, assignmentEpoch, assignedAtMs } = group;
-  const delayed = (why: string): StreamsGroup => {
-    statuses.push(status('ASSIGNMENT_DELAYED', `Assignment delayed due to the configured ${why}.`));
+  const delayed = (reason: string): StreamsGroup => {
+    statuses.push(status('ASSIGNMENT_DELAYED', `Assignment delayed due to the configured ${reason}.`));
     return group;
   };
   if (isDelayed) return delayed('initial rebalance delay');
@@ -322,16 +322,16 @@ export function withTarget(
     taskOffsets: group.reportedOffsets.get(memberId)?.taskOffsets ?? [],
   }));
   const targets =
-    subtopologies === undefined || problem !== undefined
+    subtopologies === undefined || notReadyStatus !== undefined
       ? new Map(members.map(({ memberId }) => [memberId, NO_PARTITIONS]))
       : assignTasks(members, subtopologies, group.standbyReplicas ?? 0);
   return { ...group, targets, assignmentEpoch: groupEpoch, assignedAtMs: nowMs };
 }
 
 /** Removes members. The shutdown request is cleared when the last member is removed. */
-export function without(group: StreamsGroup, memberIds: readonly string[]): StreamsGroup {
+export function removeStreamsMembers(group: StreamsGroup, memberIds: readonly string[]): StreamsGroup {
   const reportedOffsets = new Map(group.reportedOffsets);
   for (const memberId of memberIds) reportedOffsets.delete(memberId);
-  const left = withoutMembers({ ...group, reportedOffsets }, memberIds);
-  return left.members.size === 0 ? { ...left, shutdownBy: undefined } : left;
+  const remaining = withoutMembers({ ...group, reportedOffsets }, memberIds);
+  return remaining.members.size === 0 ? { ...remaining, shutdownRequestedBy: undefined } : remaining;
 }

@@ -5,7 +5,7 @@ import {
   newSubtopology,
   newTopology,
 } from '@moldau/protocol/generated/streams-group-heartbeat.ts';
-import { problemOfStreamsHeartbeat } from './streams-request-problem.ts';
+import { validateStreamsHeartbeat } from './streams-request-problem.ts';
 
 function joinWith(topics: number): string | undefined {
   const sourceTopics = Array.from({ length: topics }, (_, index) => `topic-${index}`);
@@ -19,7 +19,7 @@ function joinWith(topics: number): string | undefined {
     warmupTasks: [],
     topology: newTopology({ subtopologies: [newSubtopology({ subtopologyId: '0', sourceTopics })] }),
   });
-  return problemOfStreamsHeartbeat(request)?.message;
+  return validateStreamsHeartbeat(request)?.message;
 }
 
 test('rejects a topology that exceeds the topic limit', () => {

@@ -1,10 +1,10 @@
 // Validates the fields of a StreamsGroupHeartbeat that do not depend on the group's state. Messages match
 // Kafka's.
 import type { StreamsGroupHeartbeatRequest } from '@moldau/protocol/generated/streams-group-heartbeat.ts';
-import { topicNameProblem } from '../../../image/topic-rules.ts';
+import { validateTopicName } from '../../../image/topic-rules.ts';
 import { INTERNAL_TOPICS } from '../../../settings/internal-topics.ts';
-import { refused, type Refusal } from '../consumer/consumer-answer.ts';
-import { AWAY_EPOCH } from '../consumer/consumer-member.ts';
+import { groupError, type GroupError } from '../consumer/consumer-answer.ts';
+import { LEAVE_GROUP_STATIC_MEMBER_EPOCH } from '../consumer/consumer-member.ts';
 import type { Topology } from './streams-group.ts';
 import type { TaskOffset } from './tasks.ts';
 
@@ -16,35 +16,35 @@ const MAX_TOPICS = 10_000;
 
 const isBlank = (text: string | null): boolean => text?.trim() === '';
 const isSet = (value: unknown): boolean => value !== null;
-const invalid = (text: string): Refusal => refused('INVALID_REQUEST', text);
+const invalid = (text: string): GroupError => groupError('INVALID_REQUEST', text);
 
-export function problemOfStreamsHeartbeat(message: StreamsGroupHeartbeatRequest): Refusal | undefined {
+export function validateStreamsHeartbeat(message: StreamsGroupHeartbeatRequest): GroupError | undefined {
   const { topology, memberEpoch, activeTasks, standbyTasks, warmupTasks } = message;
-  const problem = (topology === null ? undefined : problemOfNames(topology)) ?? unsupported(message);
-  if (problem !== undefined) return problem;
+  const error = (topology === null ? undefined : validateTopicNames(topology)) ?? rejectUnsupported(message);
+  if (error !== undefined) return error;
   if (isBlank(message.memberId)) return invalid("MemberId can't be empty.");
   if (isBlank(message.groupId)) return invalid("GroupId can't be empty.");
   if (isBlank(message.instanceId)) return invalid("InstanceId can't be empty.");
   if (isBlank(message.rackId)) return invalid("RackId can't be empty.");
-  const duplicate = duplicateTask(message.taskOffsets) ?? duplicateTask(message.taskEndOffsets);
+  const duplicate = findDuplicateTask(message.taskOffsets) ?? findDuplicateTask(message.taskEndOffsets);
   if (duplicate !== undefined) return duplicate;
-  if (memberEpoch === 0) return problemOfJoin(message);
-  if (memberEpoch === AWAY_EPOCH && message.instanceId === null) return invalid("InstanceId can't be null.");
-  if (memberEpoch < AWAY_EPOCH)
+  if (memberEpoch === 0) return validateJoin(message);
+  if (memberEpoch === LEAVE_GROUP_STATIC_MEMBER_EPOCH && message.instanceId === null) return invalid("InstanceId can't be null.");
+  if (memberEpoch < LEAVE_GROUP_STATIC_MEMBER_EPOCH)
     return invalid(`MemberEpoch is ${memberEpoch}, but must be greater than or equal to -2.`);
-  const given = [activeTasks, standbyTasks, warmupTasks].filter(isSet).length;
-  if (given === 1 || given === 2) return invalid('If one task-type is non-null, all must be non-null.');
+  const nonNullCount = [activeTasks, standbyTasks, warmupTasks].filter(isSet).length;
+  if (nonNullCount === 1 || nonNullCount === 2) return invalid('If one task-type is non-null, all must be non-null.');
   return topology === null ? undefined : invalid('Topology can only be provided when (re-)joining.');
 }
 
 /** Kafka 4.4 defines source topic patterns in the request but rejects them. */
-function unsupported(message: StreamsGroupHeartbeatRequest): Refusal | undefined {
+function rejectUnsupported(message: StreamsGroupHeartbeatRequest): GroupError | undefined {
   return message.topology?.subtopologies.some(({ sourceTopicRegex }) => sourceTopicRegex.length > 0) === true
     ? invalid('Regular expressions for source topics are not supported yet.')
     : undefined;
 }
 
-function duplicateTask(offsets: readonly TaskOffset[] | null): Refusal | undefined {
+function findDuplicateTask(offsets: readonly TaskOffset[] | null): GroupError | undefined {
   const seen = new Set<string>();
   for (const { subtopologyId, partition } of offsets ?? []) {
     const task = `${partition} ${subtopologyId}`;
@@ -57,7 +57,7 @@ function duplicateTask(offsets: readonly TaskOffset[] | null): Refusal | undefin
   return undefined;
 }
 
-function problemOfJoin(message: StreamsGroupHeartbeatRequest): Refusal | undefined {
+function validateJoin(message: StreamsGroupHeartbeatRequest): GroupError | undefined {
   const { topology, activeTasks, standbyTasks, warmupTasks } = message;
   if (message.rebalanceTimeoutMs === -1)
     return invalid('RebalanceTimeoutMs must be provided in first request.');
@@ -73,28 +73,28 @@ function problemOfJoin(message: StreamsGroupHeartbeatRequest): Refusal | undefin
     .find(({ partitions }) => partitions !== 0);
   return fixed === undefined
     ? undefined
-    : refused(
+    : groupError(
         'STREAMS_INVALID_TOPOLOGY',
         `Changelog topic ${fixed.name} must have an undefined partition count, but it is set to ${fixed.partitions}.`,
       );
 }
 
-function problemOfNames(topology: Topology): Refusal | undefined {
-  const count = topology.subtopologies.reduce((sum, part) => sum + 1 + topicCountOf(part), 0);
+function validateTopicNames(topology: Topology): GroupError | undefined {
+  const count = topology.subtopologies.reduce((sum, subtopology) => sum + 1 + countTopics(subtopology), 0);
   if (count > MAX_TOPICS)
-    return refused(
+    return groupError(
       'STREAMS_INVALID_TOPOLOGY',
       `The topology has ${count} subtopologies and topics, which exceeds the limit of ${MAX_TOPICS}.`,
     );
-  const names = [...topicsOfTopology(topology)];
-  const own = names.filter((name) => INTERNAL_TOPICS.has(name));
-  const wrong = names.filter((name) => topicNameProblem(name) !== undefined);
-  if (own.length === 0 && wrong.length === 0) return undefined;
-  return refused(
+  const names = [...topologyTopicNames(topology)];
+  const internal = names.filter((name) => INTERNAL_TOPICS.has(name));
+  const illegal = names.filter((name) => validateTopicName(name) !== undefined);
+  if (internal.length === 0 && illegal.length === 0) return undefined;
+  return groupError(
     'STREAMS_INVALID_TOPOLOGY',
-    own.length > 0
-      ? `Use of Kafka internal topics ${own.join(',')} in a Kafka Streams topology is prohibited.`
-      : `Topic names ${wrong.join(',')} are not valid topic names.`,
+    internal.length > 0
+      ? `Use of Kafka internal topics ${internal.join(',')} in a Kafka Streams topology is prohibited.`
+      : `Topic names ${illegal.join(',')} are not valid topic names.`,
   );
 }
 
@@ -105,23 +105,23 @@ interface NamedTopics {
   readonly stateChangelogTopics: readonly { readonly name: string }[];
 }
 
-const topicCountOf = (part: NamedTopics): number =>
-  part.sourceTopics.length +
-  part.repartitionSinkTopics.length +
-  part.repartitionSourceTopics.length +
-  part.stateChangelogTopics.length;
+const countTopics = (subtopology: NamedTopics): number =>
+  subtopology.sourceTopics.length +
+  subtopology.repartitionSinkTopics.length +
+  subtopology.repartitionSourceTopics.length +
+  subtopology.stateChangelogTopics.length;
 
 /** Returns the distinct names of all topics in the topology. */
-export const topicsOfTopology = ({
+export const topologyTopicNames = ({
   subtopologies,
 }: {
   readonly subtopologies: readonly NamedTopics[];
 }): ReadonlySet<string> =>
   new Set(
-    subtopologies.flatMap((part) => [
-      ...part.sourceTopics,
-      ...part.repartitionSinkTopics,
-      ...part.repartitionSourceTopics.map(({ name }) => name),
-      ...part.stateChangelogTopics.map(({ name }) => name),
+    subtopologies.flatMap((subtopology) => [
+      ...subtopology.sourceTopics,
+      ...subtopology.repartitionSinkTopics,
+      ...subtopology.repartitionSourceTopics.map(({ name }) => name),
+      ...subtopology.stateChangelogTopics.map(({ name }) => name),
     ]),
   );

@@ -5,18 +5,18 @@ import {
   type StreamsGroupHeartbeatRequest,
   type StreamsGroupHeartbeatResponse,
 } from '@moldau/protocol/generated/streams-group-heartbeat.ts';
-import { unanswered } from '../../unanswered.ts';
-import { isRefusal, refused, type Refusal } from '../consumer/consumer-answer.ts';
-import { AWAY_EPOCH, LEAVE_EPOCH } from '../consumer/consumer-member.ts';
+import { toKafkaError } from '../../unanswered.ts';
+import { isGroupError, groupError, type GroupError } from '../consumer/consumer-answer.ts';
+import { LEAVE_GROUP_STATIC_MEMBER_EPOCH, LEAVE_GROUP_MEMBER_EPOCH } from '../consumer/consumer-member.ts';
 import type { GroupShards } from '../group-shards.ts';
 import type { ClientContext } from '../membership-requests.ts';
 import type { InternalTopic } from './configured-topology.ts';
-import { decideStreamsHeartbeat, decideStreamsLeave, type StreamsPlace } from './streams-decisions.ts';
+import { decideStreamsHeartbeat, decideStreamsLeave, type StreamsHeartbeatResult } from './streams-decisions.ts';
 import type { StreamsHeartbeat } from './streams-membership.ts';
-import { problemOfStreamsHeartbeat } from './streams-request-problem.ts';
+import { validateStreamsHeartbeat } from './streams-request-problem.ts';
 import { listTasks, readTasks } from './tasks.ts';
 
-export interface StreamsHeartbeatAnswer {
+export interface StreamsHeartbeatOutcome {
   readonly response: StreamsGroupHeartbeatResponse;
   /** Internal topics to create, if the client is authorized to create them. */
   readonly missing: readonly InternalTopic[];
@@ -26,34 +26,34 @@ export async function handleStreamsGroupHeartbeat(
   shards: GroupShards,
   message: StreamsGroupHeartbeatRequest,
   client: ClientContext,
-): Promise<StreamsHeartbeatAnswer> {
+): Promise<StreamsHeartbeatOutcome> {
   const { groupId, memberId, memberEpoch } = message;
-  const problem = problemOfStreamsHeartbeat(message);
-  if (problem !== undefined) return failed(problem);
-  const request = requestOf(message, client);
+  const validationError = validateStreamsHeartbeat(message);
+  if (validationError !== undefined) return errorOutcome(validationError);
+  const request = toStreamsHeartbeat(message, client);
   try {
-    if (memberEpoch === LEAVE_EPOCH || memberEpoch === AWAY_EPOCH) {
-      const refusal = await shards.decide<Refusal | undefined>(groupId, (state, context) =>
+    if (memberEpoch === LEAVE_GROUP_MEMBER_EPOCH || memberEpoch === LEAVE_GROUP_STATIC_MEMBER_EPOCH) {
+      const leaveError = await shards.decide<GroupError | undefined>(groupId, (state, context) =>
         decideStreamsLeave(state, context, groupId, request),
       );
-      if (refusal !== undefined) return failed(refusal);
+      if (leaveError !== undefined) return errorOutcome(leaveError);
       return {
         response: newStreamsGroupHeartbeatResponse({ memberId, memberEpoch, status: [] }),
         missing: [],
       };
     }
-    const place = await shards.decide<StreamsPlace | Refusal>(groupId, (state, context) =>
+    const result = await shards.decide<StreamsHeartbeatResult | GroupError>(groupId, (state, context) =>
       decideStreamsHeartbeat(state, context, groupId, request),
     );
-    return isRefusal(place) ? failed(place) : { response: responseOf(place), missing: place.missing };
+    return isGroupError(result) ? errorOutcome(result) : { response: toHeartbeatResponse(result), missing: result.missing };
   } catch (error) {
-    return failed(refused(unanswered(error), ''));
+    return errorOutcome(groupError(toKafkaError(error), ''));
   }
 }
 
-function requestOf(message: StreamsGroupHeartbeatRequest, client: ClientContext): StreamsHeartbeat {
+function toStreamsHeartbeat(message: StreamsGroupHeartbeatRequest, client: ClientContext): StreamsHeartbeat {
   const { activeTasks, standbyTasks, warmupTasks, userEndpoint, clientTags, rebalanceTimeoutMs } = message;
-  const saysTasks = activeTasks !== null && standbyTasks !== null && warmupTasks !== null;
+  const reportsTasks = activeTasks !== null && standbyTasks !== null && warmupTasks !== null;
   return {
     memberId: message.memberId,
     memberEpoch: message.memberEpoch,
@@ -69,15 +69,15 @@ function requestOf(message: StreamsGroupHeartbeatRequest, client: ClientContext)
     clientTags: clientTags
       ?.map(({ key, value }) => ({ key, value }))
       .toSorted((left, right) => (left.key < right.key ? -1 : 1)),
-    reported: saysTasks ? readTasks({ activeTasks, standbyTasks, warmupTasks }) : undefined,
+    reported: reportsTasks ? readTasks({ activeTasks, standbyTasks, warmupTasks }) : undefined,
     taskOffsets: message.taskOffsets ?? undefined,
     taskEndOffsets: message.taskEndOffsets ?? undefined,
     apiVersion: client.apiVersion,
-    shutsDown: message.shutdownApplication,
+    shutdownApplication: message.shutdownApplication,
   };
 }
 
-const failed = ({ error, message }: Refusal): StreamsHeartbeatAnswer => ({
+const errorOutcome = ({ error, message }: GroupError): StreamsHeartbeatOutcome => ({
   response: newStreamsGroupHeartbeatResponse({
     errorCode: ErrorCode[error],
     errorMessage: message === '' ? null : message,
@@ -85,17 +85,17 @@ const failed = ({ error, message }: Refusal): StreamsHeartbeatAnswer => ({
   missing: [],
 });
 
-const responseOf = (place: StreamsPlace): StreamsGroupHeartbeatResponse =>
+const toHeartbeatResponse = (result: StreamsHeartbeatResult): StreamsGroupHeartbeatResponse =>
   newStreamsGroupHeartbeatResponse({
-    memberId: place.memberId,
-    memberEpoch: place.memberEpoch,
-    heartbeatIntervalMs: place.heartbeatIntervalMs,
-    taskOffsetIntervalMs: place.taskOffsetIntervalMs,
-    acceptableRecoveryLag: place.acceptableRecoveryLag,
-    topologyDescriptionRequired: place.requestsDescription,
-    status: place.statuses.map((one) => ({ ...one })),
-    ...(place.assigned === undefined ? {} : listTasks(place.assigned)),
-    endpointInformationEpoch: place.endpointEpoch,
+    memberId: result.memberId,
+    memberEpoch: result.memberEpoch,
+    heartbeatIntervalMs: result.heartbeatIntervalMs,
+    taskOffsetIntervalMs: result.taskOffsetIntervalMs,
+    acceptableRecoveryLag: result.acceptableRecoveryLag,
+    topologyDescriptionRequired: result.requestsDescription,
+    status: result.statuses.map((entry) => ({ ...entry })),
+    ...(result.assigned === undefined ? {} : listTasks(result.assigned)),
+    endpointInformationEpoch: result.endpointEpoch,
     partitionsByUserEndpoint:
-      place.endpoints?.map((one) => ({ ...one, userEndpoint: { ...one.userEndpoint } })) ?? null,
+      result.endpoints?.map((entry) => ({ ...entry, userEndpoint: { ...entry.userEndpoint } })) ?? null,
   });

@@ -1,18 +1,18 @@
 // Compares the streams group scenarios with their golden file.
-import { testStories } from '../../golden-stories.ts';
-import { CoordinatorWorld } from '../coordinator-world.ts';
-import { DEFAULT_STREAMS_SETTINGS } from './streams-groups.ts';
-import { STREAMS_SCENARIO_SETTINGS, STREAMS_SCENARIOS } from './streams-scenarios.ts';
+import { testGoldenScenarios } from '../../golden-stories.ts';
+import { GroupCoordinatorFixture } from '../coordinator-world.ts';
+import { DEFAULT_STREAMS_COORDINATOR_CONFIG } from './streams-groups.ts';
+import { STREAMS_SCENARIO_CONFIG, STREAMS_SCENARIOS } from './streams-scenarios.ts';
 import { StreamsTranscript } from './streams-transcript.ts';
 
-await testStories(
+await testGoldenScenarios(
   new URL('streams-scenarios.golden.txt', import.meta.url),
   Object.keys(STREAMS_SCENARIOS),
   async (name) => {
-    const world = await CoordinatorWorld.start({
-      streams: { ...DEFAULT_STREAMS_SETTINGS, storesDescriptions: true, of: () => STREAMS_SCENARIO_SETTINGS },
+    const fixture = await GroupCoordinatorFixture.start({
+      streams: { ...DEFAULT_STREAMS_COORDINATOR_CONFIG, storesDescriptions: true, forGroup: () => STREAMS_SCENARIO_CONFIG },
     });
-    const transcript = new StreamsTranscript(world.streamsStage());
+    const transcript = new StreamsTranscript(fixture.streamsEnv());
     await STREAMS_SCENARIOS[name]?.(transcript);
     return transcript.read();
   },

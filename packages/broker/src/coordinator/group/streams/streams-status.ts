@@ -1,6 +1,6 @@
 // Statuses in a heartbeat response explain why a member has no tasks, or ask it to act. They are not errors,
 // and the member remains in the group.
-const CODES = {
+const STATUS_CODES = {
   STALE_TOPOLOGY: 0,
   MISSING_SOURCE_TOPICS: 1,
   INCORRECTLY_PARTITIONED_TOPICS: 2,
@@ -15,10 +15,10 @@ export interface Status {
   readonly statusDetail: string;
 }
 
-export const status = (name: keyof typeof CODES, statusDetail: string): Status => ({
-  statusCode: CODES[name],
+export const status = (name: keyof typeof STATUS_CODES, statusDetail: string): Status => ({
+  statusCode: STATUS_CODES[name],
   statusDetail,
 });
 
 export const isMissingInternalTopics = ({ statusCode }: Status): boolean =>
-  statusCode === CODES.MISSING_INTERNAL_TOPICS;
+  statusCode === STATUS_CODES.MISSING_INTERNAL_TOPICS;

@@ -25,9 +25,9 @@ import type {
   StreamsGroupTopologyDescriptionUpdateResponse,
 } from '@moldau/protocol/generated/streams-group-topology-description-update.ts';
 import type { GroupCoordinator } from '../group-coordinator.ts';
-import { MemberTranscript, type OffsetCoordinator } from '../member-transcript.ts';
+import { ModernGroupTranscript, type OffsetCoordinator } from '../member-transcript.ts';
 
-export interface AnyStreamsCoordinator extends OffsetCoordinator {
+export interface StreamsGroupApi extends OffsetCoordinator {
   /** Missing internal topics are created after the response. */
   streamsGroupHeartbeat(
     request: StreamsGroupHeartbeatRequest,
@@ -46,21 +46,21 @@ export interface AnyStreamsCoordinator extends OffsetCoordinator {
 /** Test topologies. The names of internal topics start with the group ID. */
 export const TOPOLOGIES = {
   /** Consumes `orders` and has no state. */
-  stateless: () => newTopology({ subtopologies: [reading('0', ['orders'])] }),
+  stateless: () => newTopology({ subtopologies: [sourceSubtopology('0', ['orders'])] }),
   /** Consumes `orders` and has a state store. */
   counting: (group) =>
     newTopology({
       subtopologies: [
-        { ...reading('0', ['orders']), stateChangelogTopics: [newTopicInfo({ name: `${group}counts` })] },
+        { ...sourceSubtopology('0', ['orders']), stateChangelogTopics: [newTopicInfo({ name: `${group}counts` })] },
       ],
     }),
   /** Repartitions `orders` by another key. */
   regrouping: (group) =>
     newTopology({
       subtopologies: [
-        { ...reading('0', ['orders']), repartitionSinkTopics: [`${group}by-customer`] },
+        { ...sourceSubtopology('0', ['orders']), repartitionSinkTopics: [`${group}by-customer`] },
         {
-          ...reading('1', []),
+          ...sourceSubtopology('1', []),
           repartitionSourceTopics: [newTopicInfo({ name: `${group}by-customer` })],
         },
       ],
@@ -70,19 +70,19 @@ export const TOPOLOGIES = {
     newTopology({
       subtopologies: [
         {
-          ...reading('0', ['orders']),
+          ...sourceSubtopology('0', ['orders']),
           repartitionSinkTopics: [`${group}odd`],
           repartitionSourceTopics: [newTopicInfo({ name: `${group}odd`, partitions: 5 })],
           copartitionGroups: [newCopartitionGroup({ sourceTopics: [0], repartitionSourceTopics: [0] })],
         },
       ],
     }),
-  sourceless: () => newTopology({ subtopologies: [reading('0', ['no-such-topic', 'orders'])] }),
+  sourceless: () => newTopology({ subtopologies: [sourceSubtopology('0', ['no-such-topic', 'orders'])] }),
   endless: (group) =>
     newTopology({
       subtopologies: [
         {
-          ...reading('0', []),
+          ...sourceSubtopology('0', []),
           repartitionSinkTopics: [`${group}loop`],
           repartitionSourceTopics: [newTopicInfo({ name: `${group}loop` })],
         },
@@ -90,71 +90,71 @@ export const TOPOLOGIES = {
     }),
 } satisfies Record<string, (group: string) => Topology>;
 
-const reading = (subtopologyId: string, sourceTopics: string[]) =>
+const sourceSubtopology = (subtopologyId: string, sourceTopics: string[]) =>
   newSubtopology({ subtopologyId, sourceTopics });
 
 type TaskLists = Pick<StreamsGroupHeartbeatRequest, 'activeTasks' | 'standbyTasks' | 'warmupTasks'>;
 
-const NOTHING: TaskLists = { activeTasks: [], standbyTasks: [], warmupTasks: [] };
+const NO_TASKS: TaskLists = { activeTasks: [], standbyTasks: [], warmupTasks: [] };
 
-interface Told {
+interface ReceivedState {
   readonly epoch: number;
-  readonly has: TaskLists;
+  readonly owned: TaskLists;
 }
 
-export class StreamsTranscript extends MemberTranscript<AnyStreamsCoordinator> {
+export class StreamsTranscript extends ModernGroupTranscript<StreamsGroupApi> {
   /** The version of the heartbeats. */
   apiVersion = 0;
-  readonly #told = new Map<string, Told>();
+  readonly #received = new Map<string, ReceivedState>();
 
-  override epochOf(name: string): number | undefined {
-    return this.#told.get(name)?.epoch;
+  override getEpoch(name: string): number | undefined {
+    return this.#received.get(name)?.epoch;
   }
 
   async join(
     name: string,
     topology: keyof typeof TOPOLOGIES = 'stateless',
-    more: Partial<StreamsGroupHeartbeatRequest> = {},
+    overrides: Partial<StreamsGroupHeartbeatRequest> = {},
   ): Promise<void> {
-    await this.#beat(`${name} joins, ${topology}`, name, {
+    await this.#heartbeat(`${name} joins, ${topology}`, name, {
       memberEpoch: 0,
-      rebalanceTimeoutMs: 2_000 * this.stage.timeScale,
+      rebalanceTimeoutMs: 2_000 * this.env.timeScale,
       topology: TOPOLOGIES[topology](this.groupId),
       processId: `process of ${name}`,
       clientTags: [],
-      ...NOTHING,
-      ...more,
+      ...NO_TASKS,
+      ...overrides,
     });
   }
 
   /** Sends a heartbeat that reports the last received tasks as owned, unless `overrides` replaces them. */
-  async beat(name: string, more: Partial<StreamsGroupHeartbeatRequest> = {}, how = ''): Promise<void> {
-    const told = this.#told.get(name);
-    await this.#beat(`${name} beats${how}`, name, {
-      memberEpoch: told?.epoch ?? 1,
-      ...(told?.has ?? NOTHING),
-      ...more,
+  async heartbeat(name: string, overrides: Partial<StreamsGroupHeartbeatRequest> = {}, suffix = ''): Promise<void> {
+    const received = this.#received.get(name);
+    await this.#heartbeat(`${name} beats${suffix}`, name, {
+      memberEpoch: received?.epoch ?? 1,
+      ...(received?.owned ?? NO_TASKS),
+      ...overrides,
     });
   }
 
-  beatSilently(name: string, more: Partial<StreamsGroupHeartbeatRequest> = {}): Promise<void> {
-    const nothing = { activeTasks: null, standbyTasks: null, warmupTasks: null };
-    return this.beat(name, { ...nothing, ...more }, ' without a word about what it has');
+  heartbeatWithoutOwned(name: string, overrides: Partial<StreamsGroupHeartbeatRequest> = {}): Promise<void> {
+    const omitted = { activeTasks: null, standbyTasks: null, warmupTasks: null };
+    return this.heartbeat(name, { ...omitted, ...overrides }, ' without a word about what it has');
   }
 
-  async leave(name: string, more: Partial<StreamsGroupHeartbeatRequest> = {}): Promise<void> {
-    await this.#beat(`${name} leaves`, name, { memberEpoch: -1, ...more });
+  async leave(name: string, overrides: Partial<StreamsGroupHeartbeatRequest> = {}): Promise<void> {
+    await this.#heartbeat(`${name} leaves`, name, { memberEpoch: -1, ...overrides });
   }
 
   async describe(): Promise<void> {
     const request = newStreamsGroupDescribeRequest({ groupIds: [this.groupId] });
-    await this.tell(
+    await this.logRequest(
       'describe',
-      this.stage.coordinator.streamsGroupDescribe(request, this.client(0)),
+      this.env.coordinator.streamsGroupDescribe(request, this.client(0)),
       ({ groups: [group] }) =>
         group === undefined || group.errorCode !== ErrorCode.NONE
           ? errorName(group?.errorCode ?? 0)
-          : inWords(group),
+          : formatGroup(group),
     );
   }
 
@@ -164,9 +164,9 @@ export class StreamsTranscript extends MemberTranscript<AnyStreamsCoordinator> {
   ): Promise<void> {
     const topologyDescription = { subtopologies: [], globalStores: [] };
     const request = { groupId: this.groupId, memberId, topologyEpoch: 0, topologyDescription, ...fields };
-    await this.tell(
+    await this.logRequest(
       `${memberId || '""'} uploads a description`,
-      this.stage.coordinator.streamsGroupTopologyDescriptionUpdate(request, this.client(0)),
+      this.env.coordinator.streamsGroupTopologyDescriptionUpdate(request, this.client(0)),
       ({ errorCode, errorMessage }) => `${errorName(errorCode)} ${errorMessage ?? ''}`.trimEnd(),
     );
   }
@@ -177,9 +177,9 @@ export class StreamsTranscript extends MemberTranscript<AnyStreamsCoordinator> {
       groupIds: [this.groupId],
       includeTopologyDescription: true,
     });
-    await this.tell(
+    await this.logRequest(
       'describe details',
-      this.stage.coordinator.streamsGroupDescribe(request, this.client(1)),
+      this.env.coordinator.streamsGroupDescribe(request, this.client(1)),
       ({ groups: [group] }) =>
         JSON.stringify({
           assignor: group?.assignorName,
@@ -197,23 +197,23 @@ export class StreamsTranscript extends MemberTranscript<AnyStreamsCoordinator> {
     );
   }
 
-  async #beat(line: string, name: string, more: Partial<StreamsGroupHeartbeatRequest>): Promise<void> {
-    const request = newStreamsGroupHeartbeatRequest({ groupId: this.groupId, memberId: name, ...more });
-    await this.tell(
+  async #heartbeat(line: string, name: string, overrides: Partial<StreamsGroupHeartbeatRequest>): Promise<void> {
+    const request = newStreamsGroupHeartbeatRequest({ groupId: this.groupId, memberId: name, ...overrides });
+    await this.logRequest(
       line,
-      this.stage.coordinator.streamsGroupHeartbeat(request, this.client(this.apiVersion)),
-      (response) => this.#hear(name, response),
+      this.env.coordinator.streamsGroupHeartbeat(request, this.client(this.apiVersion)),
+      (response) => this.#onHeartbeatResponse(name, response),
     );
   }
 
-  #hear(name: string, response: StreamsGroupHeartbeatResponse): string {
+  #onHeartbeatResponse(name: string, response: StreamsGroupHeartbeatResponse): string {
     const { errorCode, errorMessage, memberEpoch, activeTasks, standbyTasks, warmupTasks } = response;
     if (errorCode !== ErrorCode.NONE)
       return `${name}: ${errorName(errorCode)} ${errorMessage ?? ''}`.trimEnd();
-    const isTold = activeTasks !== null;
-    const has = isTold ? { activeTasks, standbyTasks, warmupTasks } : (this.#told.get(name)?.has ?? NOTHING);
-    this.#told.set(name, { epoch: memberEpoch, has });
-    const tasks = isTold ? `, ${tasksOf(has)}` : '';
+    const hasAssignment = activeTasks !== null;
+    const owned = hasAssignment ? { activeTasks, standbyTasks, warmupTasks } : (this.#received.get(name)?.owned ?? NO_TASKS);
+    this.#received.set(name, { epoch: memberEpoch, owned });
+    const tasks = hasAssignment ? `, ${formatTasks(owned)}` : '';
     const statuses = (response.status ?? []).map(
       ({ statusCode, statusDetail }) => `; ${statusCode}: ${statusDetail}`,
     );
@@ -222,17 +222,17 @@ export class StreamsTranscript extends MemberTranscript<AnyStreamsCoordinator> {
   }
 }
 
-function inWords({ groupState, groupEpoch, assignmentEpoch, topology, members }: DescribedGroup): string {
-  const topics = (topology?.subtopologies ?? []).flatMap((part) => [
-    ...part.sourceTopics,
-    ...[...part.repartitionSourceTopics, ...part.stateChangelogTopics].map(
+function formatGroup({ groupState, groupEpoch, assignmentEpoch, topology, members }: DescribedGroup): string {
+  const topics = (topology?.subtopologies ?? []).flatMap((subtopology) => [
+    ...subtopology.sourceTopics,
+    ...[...subtopology.repartitionSourceTopics, ...subtopology.stateChangelogTopics].map(
       ({ name, partitions }) => `${name}(${partitions})`,
     ),
   ]);
   const described = members
     .map(
       ({ memberId, memberEpoch, assignment, targetAssignment }) =>
-        `${memberId}(${memberEpoch}: ${tasksOf(assignment)}; to be: ${tasksOf(targetAssignment)})`,
+        `${memberId}(${memberEpoch}: ${formatTasks(assignment)}; to be: ${formatTasks(targetAssignment)})`,
     )
     .toSorted();
   return [
@@ -241,7 +241,7 @@ function inWords({ groupState, groupEpoch, assignmentEpoch, topology, members }:
   ].join(' ');
 }
 
-function tasksOf({ activeTasks, standbyTasks, warmupTasks }: TaskLists | Assignment): string {
+function formatTasks({ activeTasks, standbyTasks, warmupTasks }: TaskLists | Assignment): string {
   const roles = { active: activeTasks, standby: standbyTasks, warmup: warmupTasks };
   const parts = Object.entries(roles).flatMap(([role, tasks]) => {
     const names = (tasks ?? []).flatMap(({ subtopologyId, partitions }) =>

@@ -7,7 +7,7 @@ import type { Subtopology } from './configured-topology.ts';
 import { assignTasks, type AssignableMember } from './task-assignor.ts';
 import { readTaskKey, taskKey, type TaskRole } from './tasks.ts';
 
-const NOTHING: TargetPartitions = new Map();
+const NO_TASKS: TargetPartitions = new Map();
 
 const subtopologies = fc
   .array(fc.record({ tasks: fc.integer({ min: 1, max: 7 }), isStateful: fc.boolean() }), {
@@ -22,26 +22,26 @@ const rounds = fc.array(fc.uniqueArray(fc.integer({ min: 0, max: 39 }), { minLen
   maxLength: 4,
 });
 
-const membersOf = (
+const createMembers = (
   round: readonly number[],
   targets: ReadonlyMap<string, TargetPartitions>,
 ): AssignableMember[] =>
   round.map((number) => ({
     memberId: `m${number}`,
     processId: `p${number % 4}`,
-    current: targets.get(`m${number}`) ?? NOTHING,
+    current: targets.get(`m${number}`) ?? NO_TASKS,
   }));
 
 /** Lists the tasks with the given role as `subtopology_partition`. */
-const tasksOf = (targets: Iterable<TargetPartitions>, wanted: TaskRole): string[] =>
+const listTaskNames = (targets: Iterable<TargetPartitions>, taskRole: TaskRole): string[] =>
   [...targets].flatMap((target) =>
     [...eachPartition(target)].flatMap(([key, partition]) => {
       const { role, subtopologyId } = readTaskKey(key);
-      return role === wanted ? [`${subtopologyId}_${partition}`] : [];
+      return role === taskRole ? [`${subtopologyId}_${partition}`] : [];
     }),
   );
 
-const allOf = (parts: Iterable<readonly [string, Subtopology]>): string[] =>
+const allTaskNames = (parts: Iterable<readonly [string, Subtopology]>): string[] =>
   [...parts].flatMap(([id, { tasks }]) => Array.from({ length: tasks }, (_, at) => `${id}_${at}`));
 
 test('every task is active once, has as many standbys as the processes allow, and is never twice in one process', () => {
@@ -49,20 +49,20 @@ test('every task is active once, has as many standbys as the processes allow, an
     fc.property(subtopologies, rounds, fc.integer({ min: 0, max: 2 }), (parts, all, replicas) => {
       let targets: ReadonlyMap<string, TargetPartitions> = new Map();
       for (const round of all) {
-        const members = membersOf(round, targets);
+        const members = createMembers(round, targets);
         targets = assignTasks(members, parts, replicas);
         assert.deepEqual([...targets.keys()].toSorted(), members.map(({ memberId }) => memberId).toSorted());
-        assert.deepEqual(tasksOf(targets.values(), 'active').toSorted(), allOf(parts).toSorted());
+        assert.deepEqual(listTaskNames(targets.values(), 'active').toSorted(), allTaskNames(parts).toSorted());
         const processes = Map.groupBy(members, ({ processId }) => processId);
-        const followers = Math.min(replicas, processes.size - 1);
-        const stateful = allOf([...parts].filter(([, { isStateful }]) => isStateful));
+        const standbys = Math.min(replicas, processes.size - 1);
+        const stateful = allTaskNames([...parts].filter(([, { isStateful }]) => isStateful));
         assert.deepEqual(
-          tasksOf(targets.values(), 'standby').toSorted(),
-          stateful.flatMap((task) => Array.from({ length: followers }, () => task)).toSorted(),
+          listTaskNames(targets.values(), 'standby').toSorted(),
+          stateful.flatMap((task) => Array.from({ length: standbys }, () => task)).toSorted(),
         );
-        for (const ofProcess of processes.values()) {
-          const its = ofProcess.map(({ memberId }) => targets.get(memberId) ?? NOTHING);
-          const tasks = [...tasksOf(its, 'active'), ...tasksOf(its, 'standby')];
+        for (const processMembers of processes.values()) {
+          const processTargets = processMembers.map(({ memberId }) => targets.get(memberId) ?? NO_TASKS);
+          const tasks = [...listTaskNames(processTargets, 'active'), ...listTaskNames(processTargets, 'standby')];
           assert.equal(new Set(tasks).size, tasks.length, tasks.join(' '));
         }
       }
@@ -76,20 +76,20 @@ test('with one member per process, counts differ by at most one and tasks move o
       const members = Array.from({ length: size + 1 }, (_, at) => ({
         memberId: `m${at}`,
         processId: `p${at}`,
-        current: NOTHING,
+        current: NO_TASKS,
       }));
       const before = assignTasks(members.slice(1), parts, 0);
       const after = assignTasks(
-        members.map((member) => ({ ...member, current: before.get(member.memberId) ?? NOTHING })),
+        members.map((member) => ({ ...member, current: before.get(member.memberId) ?? NO_TASKS })),
         parts,
         0,
       );
       const counts = [...after.values()].map(countPartitions);
       assert(Math.max(...counts) - Math.min(...counts) <= 1, counts.join(' '));
       for (const { memberId } of members.slice(1)) {
-        const had = new Set(tasksOf([before.get(memberId) ?? NOTHING], 'active'));
-        for (const task of tasksOf([after.get(memberId) ?? NOTHING], 'active'))
-          assert(had.has(task), `${memberId} was given ${task}`);
+        const previous = new Set(listTaskNames([before.get(memberId) ?? NO_TASKS], 'active'));
+        for (const task of listTaskNames([after.get(memberId) ?? NO_TASKS], 'active'))
+          assert(previous.has(task), `${memberId} was given ${task}`);
       }
     }),
   );
@@ -98,12 +98,12 @@ test('with one member per process, counts differ by at most one and tasks move o
 test('active tasks do not move while the membership is unchanged', () => {
   fc.assert(
     fc.property(subtopologies, rounds, fc.integer({ min: 0, max: 2 }), (parts, [round = []], replicas) => {
-      const targets = assignTasks(membersOf(round, new Map()), parts, replicas);
-      const again = assignTasks(membersOf(round, targets), parts, replicas);
+      const targets = assignTasks(createMembers(round, new Map()), parts, replicas);
+      const again = assignTasks(createMembers(round, targets), parts, replicas);
       for (const [memberId, target] of targets)
         assert.deepEqual(
-          tasksOf([again.get(memberId) ?? NOTHING], 'active').toSorted(),
-          tasksOf([target], 'active').toSorted(),
+          listTaskNames([again.get(memberId) ?? NO_TASKS], 'active').toSorted(),
+          listTaskNames([target], 'active').toSorted(),
         );
     }),
   );
@@ -117,6 +117,6 @@ test('an active task goes to its previous standby', () => {
     current: new Map([[taskKey(role, '0'), new Set(partitions)]]),
   });
   const targets = assignTasks([member('a', 'standby', [1]), member('b', 'standby', [0])], parts, 0);
-  assert.deepEqual(tasksOf([targets.get('a') ?? NOTHING], 'active'), ['0_1']);
-  assert.deepEqual(tasksOf([targets.get('b') ?? NOTHING], 'active'), ['0_0']);
+  assert.deepEqual(listTaskNames([targets.get('a') ?? NO_TASKS], 'active'), ['0_1']);
+  assert.deepEqual(listTaskNames([targets.get('b') ?? NO_TASKS], 'active'), ['0_0']);
 });

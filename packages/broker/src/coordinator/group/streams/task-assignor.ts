@@ -28,41 +28,41 @@ export function assignTasks(
   subtopologies: ReadonlyMap<string, Subtopology>,
   standbyReplicas: number,
 ): Map<string, TargetPartitions> {
-  const bySubtopologyId = tasksOf(subtopologies);
+  const bySubtopologyId = createTasks(subtopologies);
   const tasks = [...bySubtopologyId.values()].flat();
   const stateful = tasks.filter(({ subtopologyId }) => subtopologies.get(subtopologyId)?.isStateful === true);
   const workers = new Workers(members);
-  noteHolders(members, workers, bySubtopologyId);
+  recordPreviousOwners(members, workers, bySubtopologyId);
   rankByLocalState(members, workers, bySubtopologyId);
-  const activeShares = new Shares(tasks.length, members.length);
-  const shares = new Shares(tasks.length + stateful.length * standbyReplicas, members.length);
+  const activeQuota = new TaskQuota(tasks.length, members.length);
+  const totalQuota = new TaskQuota(tasks.length + stateful.length * standbyReplicas, members.length);
 
-  let open = tasks.toSorted(byPartition);
+  let unassigned = tasks.toSorted(byPartition);
   for (const role of ['active', 'standby'] as const)
-    open = open.filter((task) => {
-      const holder = leastLoaded(task.before[role]);
-      if (holder === undefined || holder.count >= activeShares.each) return true;
-      const count = workers.give(holder, task, 'active');
-      activeShares.given(count);
-      shares.given(count);
+    unassigned = unassigned.filter((task) => {
+      const holder = minLoaded(task.previousOwners[role]);
+      if (holder === undefined || holder.count >= activeQuota.perMember) return true;
+      const count = workers.assign(holder, task, 'active');
+      activeQuota.onAssigned(count);
+      totalQuota.onAssigned(count);
       return false;
     });
-  for (const task of open.toSorted(bySubtopology)) shares.given(workers.giveToLeastLoaded(task, 'active'));
+  for (const task of unassigned.toSorted(bySubtopology)) totalQuota.onAssigned(workers.assignToLeastLoaded(task, 'active'));
 
-  const unfollowed: Task[] = [];
+  const unassignedStandbys: Task[] = [];
   for (const task of stateful.toSorted(byPartition).toReversed())
     for (let replica = 0; replica < standbyReplicas; replica++) {
-      const holder = follower(task, 'active', shares) ?? follower(task, 'standby', shares);
-      if (holder === undefined) unfollowed.push(task);
-      else shares.given(workers.give(holder, task, 'standby'));
+      const holder = findStandbyCandidate(task, 'active', totalQuota) ?? findStandbyCandidate(task, 'standby', totalQuota);
+      if (holder === undefined) unassignedStandbys.push(task);
+      else totalQuota.onAssigned(workers.assign(holder, task, 'standby'));
     }
-  for (const task of unfollowed.toSorted(bySubtopology).toReversed())
-    shares.given(workers.giveToLeastLoaded(task, 'standby'));
+  for (const task of unassignedStandbys.toSorted(bySubtopology).toReversed())
+    totalQuota.onAssigned(workers.assignToLeastLoaded(task, 'standby'));
   return workers.targets();
 }
 
 /** Creates the tasks, keyed by sorted subtopology ID and indexed by partition. */
-function tasksOf(subtopologies: ReadonlyMap<string, Subtopology>): ReadonlyMap<string, readonly Task[]> {
+function createTasks(subtopologies: ReadonlyMap<string, Subtopology>): ReadonlyMap<string, readonly Task[]> {
   const ids = [...subtopologies.keys()].toSorted();
   return new Map(
     ids.map((subtopologyId, rank) => {
@@ -73,7 +73,7 @@ function tasksOf(subtopologies: ReadonlyMap<string, Subtopology>): ReadonlyMap<s
         rank,
         keys,
         partition,
-        before: { active: [], standby: [] },
+        previousOwners: { active: [], standby: [] },
         processes: [],
       }));
       return [subtopologyId, tasks];
@@ -89,18 +89,18 @@ const bySubtopology = (left: Task, right: Task): number =>
   left.rank - right.rank || left.partition - right.partition;
 
 /** Records the previous owners in each task. */
-function noteHolders(
+function recordPreviousOwners(
   members: readonly AssignableMember[],
   workers: Workers,
   tasks: ReadonlyMap<string, readonly Task[]>,
 ): void {
   for (const { memberId, current } of members) {
-    const worker = workers.of(memberId);
+    const worker = workers.get(memberId);
     for (const [key, partitions] of current) {
       const { role, subtopologyId } = readTaskKey(key);
-      const ofSubtopology = tasks.get(subtopologyId);
-      if (role === 'warmup' || ofSubtopology === undefined) continue;
-      for (const partition of partitions) ofSubtopology[partition]?.before[role].push(worker);
+      const subtopologyTasks = tasks.get(subtopologyId);
+      if (role === 'warmup' || subtopologyTasks === undefined) continue;
+      for (const partition of partitions) subtopologyTasks[partition]?.previousOwners[role].push(worker);
     }
   }
 }
@@ -119,27 +119,27 @@ function rankByLocalState(
     for (const { subtopologyId, partition, offset } of taskOffsets) {
       const task = tasks.get(subtopologyId)?.[partition];
       if (task === undefined) continue;
-      reports.set(task, (reports.get(task) ?? new Map<Worker, number>()).set(workers.of(memberId), offset));
+      reports.set(task, (reports.get(task) ?? new Map<Worker, number>()).set(workers.get(memberId), offset));
     }
-  for (const [{ before }, offsets] of reports) {
+  for (const [{ previousOwners }, offsets] of reports) {
     const byOffset = (left: Worker, right: Worker) => (offsets.get(right) ?? 0) - (offsets.get(left) ?? 0);
-    const others = [...offsets.keys()].filter((worker) => !before.standby.includes(worker));
-    before.standby.sort(byOffset).push(...others.toSorted(byOffset));
+    const others = [...offsets.keys()].filter((worker) => !previousOwners.standby.includes(worker));
+    previousOwners.standby.sort(byOffset).push(...others.toSorted(byOffset));
   }
 }
 
 /** Returns a previous owner in `role` that can take a standby of the task, if any. */
-function follower(task: Task, role: AssignedRole, { each }: Shares): Worker | undefined {
-  const holder = leastLoaded(task.before[role].filter(({ process }) => !task.processes.includes(process)));
-  return holder !== undefined && holder.count < each ? holder : undefined;
+function findStandbyCandidate(task: Task, role: AssignedRole, { perMember }: TaskQuota): Worker | undefined {
+  const holder = minLoaded(task.previousOwners[role].filter(({ process }) => !task.processes.includes(process)));
+  return holder !== undefined && holder.count < perMember ? holder : undefined;
 }
 
-const leastLoaded = ([first, ...others]: readonly Worker[]): Worker | undefined =>
+const minLoaded = ([first, ...others]: readonly Worker[]): Worker | undefined =>
   first === undefined
     ? undefined
     : others.reduce(
-        (least, worker) =>
-          worker.process.load < least.process.load && worker.count < least.count ? worker : least,
+        (best, worker) =>
+          worker.process.load < best.process.load && worker.count < best.count ? worker : best,
         first,
       );
 
@@ -147,22 +147,22 @@ const leastLoaded = ([first, ...others]: readonly Worker[]): Worker | undefined 
  * Tracks the per-member task quota. When a member reaches it, the quota is recomputed for the remaining
  * members.
  */
-class Shares {
-  each: number;
+class TaskQuota {
+  perMember: number;
   #tasks: number;
   #members: number;
 
   constructor(tasks: number, members: number) {
     this.#tasks = tasks;
     this.#members = members;
-    this.each = Math.ceil(tasks / Math.max(members, 1));
+    this.perMember = Math.ceil(tasks / Math.max(members, 1));
   }
 
   /** @param count the member's new task count, or undefined if no member could take the task */
-  given(count: number | undefined): void {
-    if (count !== this.each) return;
+  onAssigned(count: number | undefined): void {
+    if (count !== this.perMember) return;
     this.#members--;
     this.#tasks -= count;
-    this.each = this.#members === 0 ? 0 : Math.ceil(this.#tasks / this.#members);
+    this.perMember = this.#members === 0 ? 0 : Math.ceil(this.#tasks / this.#members);
   }
 }

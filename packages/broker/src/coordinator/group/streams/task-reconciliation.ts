@@ -42,7 +42,7 @@ export function reconcileTasks(
   const isPromoted = changesRole('standby', 'active');
   const isDemoted = changesRole('active', 'standby');
 
-  const current = { ...member, assigned: filterOwned(member.assigned, (key, at) => !isPromoted(key, at)) };
+  const current = { ...member, assigned: filterOwned(member.assigned, (key, partitionId) => !isPromoted(key, partitionId)) };
   const next = reconcile(current, {
     assignmentEpoch,
     target,
@@ -56,11 +56,11 @@ export function reconcileTasks(
 
   const awaitingPromotion = filterOwned(
     member.assigned,
-    (key, at) => isPromoted(key, at) && !hasPartition(next.assigned, inRole('active', key), at),
+    (key, partitionId) => isPromoted(key, partitionId) && !hasPartition(next.assigned, inRole('active', key), partitionId),
   );
   const demoted: OwnedPartitions = new Map(
     [
-      ...filterOwned(next.revoking, (key, at) => isDemoted(key, at) && !isTaken(inRole('standby', key), at)),
+      ...filterOwned(next.revoking, (key, partitionId) => isDemoted(key, partitionId) && !isTaken(inRole('standby', key), partitionId)),
     ].map(([key, partitions]) => [inRole('standby', key), partitions]),
   );
   return { ...next, assigned: mergeOwned(mergeOwned(next.assigned, awaitingPromotion), demoted) };
@@ -75,7 +75,7 @@ function takenTasks(
   self: StreamsMember,
 ): (key: string, partition: number) => boolean {
   const taken = new Map<string, Set<number>>();
-  const take = (key: string, partitions: Iterable<number>): void => {
+  const markTaken = (key: string, partitions: Iterable<number>): void => {
     const all = taken.get(key) ?? new Set();
     for (const partition of partitions) all.add(partition);
     taken.set(key, all);
@@ -85,8 +85,8 @@ function takenTasks(
       for (const [key, partitions] of owned) {
         if (processId === self.processId)
           for (const role of ['active', 'standby', 'warmup'] as const)
-            take(inRole(role, key), partitions.keys());
-        else if (readTaskKey(key).role === 'active') take(key, partitions.keys());
+            markTaken(inRole(role, key), partitions.keys());
+        else if (readTaskKey(key).role === 'active') markTaken(key, partitions.keys());
       }
   return (key, partition) => hasPartition(taken, key, partition);
 }

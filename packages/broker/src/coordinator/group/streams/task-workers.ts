@@ -15,7 +15,7 @@ export interface Task {
   /** The subtopology's `taskKey` for each role. */
   readonly keys: Readonly<Record<AssignedRole, string>>;
   /** The task's owners in the previous target assignment, by role. */
-  readonly before: Readonly<Record<AssignedRole, Worker[]>>;
+  readonly previousOwners: Readonly<Record<AssignedRole, Worker[]>>;
   /** The processes that have been assigned the task in any role. */
   readonly processes: Process[];
 }
@@ -56,14 +56,14 @@ export class Workers {
     }
   }
 
-  of(memberId: string): Worker {
+  get(memberId: string): Worker {
     const worker = this.#workers.get(memberId);
     assert(worker !== undefined, 'unknown streams group member');
     return worker;
   }
 
   /** Assigns the task and returns the member's new task count. */
-  give(worker: Worker, task: Task, role: AssignedRole): number {
+  assign(worker: Worker, task: Task, role: AssignedRole): number {
     const { process, tasks } = worker;
     const key = task.keys[role];
     const partitions = tasks.get(key);
@@ -81,17 +81,17 @@ export class Workers {
    * Assigns the task to the least loaded process that does not have it yet. Returns the member's new task
    * count, or undefined if every process has the task.
    */
-  giveToLeastLoaded(task: Task, role: AssignedRole): number | undefined {
-    const passedOver: Process[] = [];
-    let least = this.#processes.earliest()?.key;
-    while (least !== undefined && task.processes.includes(least)) {
-      passedOver.push(least);
-      this.#processes.delete(least);
-      least = this.#processes.earliest()?.key;
+  assignToLeastLoaded(task: Task, role: AssignedRole): number | undefined {
+    const skipped: Process[] = [];
+    let leastLoadedProcess = this.#processes.earliest()?.key;
+    while (leastLoadedProcess !== undefined && task.processes.includes(leastLoadedProcess)) {
+      skipped.push(leastLoadedProcess);
+      this.#processes.delete(leastLoadedProcess);
+      leastLoadedProcess = this.#processes.earliest()?.key;
     }
-    for (const process of passedOver) this.#processes.set(process, process.load);
-    const worker = least?.workers.earliest()?.key;
-    return worker === undefined ? undefined : this.give(worker, task, role);
+    for (const process of skipped) this.#processes.set(process, process.load);
+    const worker = leastLoadedProcess?.workers.earliest()?.key;
+    return worker === undefined ? undefined : this.assign(worker, task, role);
   }
 
   /** Returns the assignment by member ID. */

@@ -32,16 +32,16 @@ export interface TaskLists {
 
 /** Converts tasks to lists sorted by subtopology ID and partition. */
 export function listTasks(tasks: TargetPartitions | OwnedPartitions): TaskLists {
-  const of = (wanted: TaskRole): TaskIds[] =>
+  const forRole = (taskRole: TaskRole): TaskIds[] =>
     [...tasks]
       .flatMap(([key, partitions]) => {
         const { role, subtopologyId } = readTaskKey(key);
-        return role === wanted
+        return role === taskRole
           ? [{ subtopologyId, partitions: [...partitions.keys()].toSorted((a, b) => a - b) }]
           : [];
       })
       .toSorted((left, right) => (left.subtopologyId < right.subtopologyId ? -1 : 1));
-  return { activeTasks: of('active'), standbyTasks: of('standby'), warmupTasks: of('warmup') };
+  return { activeTasks: forRole('active'), standbyTasks: forRole('standby'), warmupTasks: forRole('warmup') };
 }
 
 export function readTasks({ activeTasks, standbyTasks, warmupTasks }: TaskLists): TargetPartitions {

@@ -7,21 +7,21 @@
 // An invalid topology produces an error. Conflicting partition counts produce a status, which suspends
 // assignment.
 import { DeadlineQueue } from '../../deadline-queue.ts';
-import { refused, type Refusal } from '../consumer/consumer-answer.ts';
+import { groupError, type GroupError } from '../consumer/consumer-answer.ts';
 import type { Topology } from './streams-group.ts';
 import { status, type Status } from './streams-status.ts';
 
 /** Returns a topic's partition count, or undefined if the topic does not exist. */
-export type Existing = (topic: string) => number | undefined;
+export type PartitionCountLookup = (topic: string) => number | undefined;
 
 /** @param existing must know all source topics */
-export function partitionsOfTopics(
+export function computeInternalPartitions(
   topology: Topology,
-  existing: Existing,
-): ReadonlyMap<string, number> | Refusal | Status {
-  const decided = repartitionTopics(topology, existing);
-  if ('error' in decided) return decided;
-  const partitionsOf = (topic: string): number => existing(topic) ?? decided.get(topic) ?? 0;
+  existing: PartitionCountLookup,
+): ReadonlyMap<string, number> | GroupError | Status {
+  const resolved = repartitionTopics(topology, existing);
+  if ('error' in resolved) return resolved;
+  const partitionCount = (topic: string): number => existing(topic) ?? resolved.get(topic) ?? 0;
   const isFixed = new Map(
     topology.subtopologies.flatMap(({ repartitionSourceTopics }) =>
       repartitionSourceTopics.map(({ name, partitions }) => [name, partitions !== 0] as const),
@@ -30,46 +30,46 @@ export function partitionsOfTopics(
   for (const { sourceTopics, repartitionSourceTopics, copartitionGroups } of topology.subtopologies)
     for (const group of copartitionGroups) {
       const topics = new Set([
-        ...group.sourceTopics.map((at) => sourceTopics[at] ?? ''),
-        ...group.repartitionSourceTopics.map((at) => repartitionSourceTopics[at]?.name ?? ''),
+        ...group.sourceTopics.map((index) => sourceTopics[index] ?? ''),
+        ...group.repartitionSourceTopics.map((index) => repartitionSourceTopics[index]?.name ?? ''),
       ]);
-      const same = copartitioned([...topics], isFixed, partitionsOf);
-      if (typeof same !== 'number') return same;
-      for (const topic of topics) if (isFixed.has(topic)) decided.set(topic, same);
+      const commonCount = enforceCopartitioning([...topics], isFixed, partitionCount);
+      if (typeof commonCount !== 'number') return commonCount;
+      for (const topic of topics) if (isFixed.has(topic)) resolved.set(topic, commonCount);
     }
-  for (const { subtopologyId, stateChangelogTopics, ...reads } of topology.subtopologies) {
-    const sources = [...reads.sourceTopics, ...reads.repartitionSourceTopics.map(({ name }) => name)];
+  for (const { subtopologyId, stateChangelogTopics, ...inputs } of topology.subtopologies) {
+    const sources = [...inputs.sourceTopics, ...inputs.repartitionSourceTopics.map(({ name }) => name)];
     if (sources.length === 0) return invalid(`No source topics found for subtopology ${subtopologyId}`);
-    const tasks = largest(sources.map(partitionsOf));
-    for (const { name } of stateChangelogTopics) decided.set(name, tasks);
+    const tasks = largest(sources.map(partitionCount));
+    for (const { name } of stateChangelogTopics) resolved.set(name, tasks);
   }
-  return decided;
+  return resolved;
 }
 
 /** Avoids `Math.max(...)`, because the array may exceed the limit on call arguments. */
 export const largest = (counts: readonly number[]): number =>
-  counts.reduce((most, count) => Math.max(most, count), 0);
+  counts.reduce((max, count) => Math.max(max, count), 0);
 
-const invalid = (text: string): Refusal => refused('STREAMS_INVALID_TOPOLOGY', text);
+const invalid = (text: string): GroupError => groupError('STREAMS_INVALID_TOPOLOGY', text);
 
-function repartitionTopics({ subtopologies }: Topology, existing: Existing): Map<string, number> | Refusal {
-  const decided = new Map<string, number>();
+function repartitionTopics({ subtopologies }: Topology, existing: PartitionCountLookup): Map<string, number> | GroupError {
+  const resolved = new Map<string, number>();
   for (const { repartitionSourceTopics } of subtopologies)
     for (const { name, partitions } of repartitionSourceTopics)
-      if (partitions !== 0) decided.set(name, partitions);
-  decideSinks(subtopologies, existing, decided);
-  const isOpen = subtopologies.some(({ repartitionSinkTopics }) =>
-    repartitionSinkTopics.some((sink) => !decided.has(sink)),
+      if (partitions !== 0) resolved.set(name, partitions);
+  resolveSinks(subtopologies, existing, resolved);
+  const hasUnresolvedSink = subtopologies.some(({ repartitionSinkTopics }) =>
+    repartitionSinkTopics.some((sink) => !resolved.has(sink)),
   );
-  if (isOpen)
+  if (hasUnresolvedSink)
     return invalid(
       'Failed to compute number of partitions for all repartition topics. There may be loops in the topology that cannot be resolved.',
     );
   const isWritten = subtopologies.every(({ repartitionSourceTopics }) =>
-    repartitionSourceTopics.every(({ name }) => decided.has(name)),
+    repartitionSourceTopics.every(({ name }) => resolved.has(name)),
   );
   return isWritten
-    ? decided
+    ? resolved
     : invalid(
         'Failed to compute number of partitions for all repartition topics, because a repartition source topic is never used as a sink topic.',
       );
@@ -80,68 +80,68 @@ function repartitionTopics({ subtopologies }: Topology, existing: Existing): Map
  * subtopologies repeatedly and resolves each as soon as one of its inputs is known. A priority queue
  * reproduces that order but visits each subtopology once, which avoids quadratic time.
  */
-function decideSinks(
+function resolveSinks(
   subtopologies: Topology['subtopologies'],
-  existing: Existing,
-  decided: Map<string, number>,
+  existing: PartitionCountLookup,
+  resolved: Map<string, number>,
 ): void {
   const readers = new Map<string, number[]>();
-  const turns = new DeadlineQueue<number>();
-  for (const [at, { sourceTopics, repartitionSourceTopics }] of subtopologies.entries()) {
-    const known = (topic: string): boolean => existing(topic) !== undefined;
-    if (sourceTopics.some(known) || repartitionSourceTopics.some(({ name }) => decided.has(name)))
-      turns.set(at, at);
+  const queue = new DeadlineQueue<number>();
+  for (const [index, { sourceTopics, repartitionSourceTopics }] of subtopologies.entries()) {
+    const exists = (topic: string): boolean => existing(topic) !== undefined;
+    if (sourceTopics.some(exists) || repartitionSourceTopics.some(({ name }) => resolved.has(name)))
+      queue.set(index, index);
     for (const { name } of repartitionSourceTopics) {
       const found = readers.get(name);
-      if (found === undefined) readers.set(name, [at]);
-      else found.push(at);
+      if (found === undefined) readers.set(name, [index]);
+      else found.push(index);
     }
   }
-  const had = new Set<number>();
-  for (let next = turns.earliest(); next !== undefined; next = turns.earliest()) {
-    const { key: at, atMs: turn } = next;
-    turns.delete(at);
-    had.add(at);
-    const { sourceTopics, repartitionSourceTopics, repartitionSinkTopics } = subtopologies[at]!;
-    const reads = [
-      ...repartitionSourceTopics.map(({ name }) => decided.get(name)),
+  const visited = new Set<number>();
+  for (let next = queue.earliest(); next !== undefined; next = queue.earliest()) {
+    const { key: index, atMs: order } = next;
+    queue.delete(index);
+    visited.add(index);
+    const { sourceTopics, repartitionSourceTopics, repartitionSinkTopics } = subtopologies[index]!;
+    const inputs = [
+      ...repartitionSourceTopics.map(({ name }) => resolved.get(name)),
       ...sourceTopics.map(existing),
     ];
-    const partitions = largest(reads.filter((count) => count !== undefined));
+    const partitions = largest(inputs.filter((count) => count !== undefined));
     for (const sink of repartitionSinkTopics) {
-      if (decided.has(sink)) continue;
-      decided.set(sink, partitions);
+      if (resolved.has(sink)) continue;
+      resolved.set(sink, partitions);
       for (const reader of readers.get(sink) ?? [])
-        if (!had.has(reader) && turns.get(reader) === undefined)
-          turns.set(reader, turn + reader - at + (reader > at ? 0 : subtopologies.length));
+        if (!visited.has(reader) && queue.get(reader) === undefined)
+          queue.set(reader, order + reader - index + (reader > index ? 0 : subtopologies.length));
     }
   }
 }
 
 /** @param isFixed for each repartition topic, whether the application sets its partition count */
-function copartitioned(
+function enforceCopartitioning(
   topics: readonly string[],
   isFixed: ReadonlyMap<string, boolean>,
-  partitionsOf: (topic: string) => number,
+  partitionCount: (topic: string) => number,
 ): number | Status {
-  const unfit = (text: string): Status => status('INCORRECTLY_PARTITIONED_TOPICS', text);
+  const mismatchStatus = (text: string): Status => status('INCORRECTLY_PARTITIONED_TOPICS', text);
   const others = topics.filter((topic) => !isFixed.has(topic));
   const fixed = topics.filter((topic) => isFixed.get(topic) === true);
-  const [leader] = others.length > 0 ? others : fixed;
-  if (leader === undefined) return largest(topics.map(partitionsOf));
-  const partitions = partitionsOf(leader);
-  if (others.some((topic) => partitionsOf(topic) !== partitions))
-    return unfit(differing(others, partitionsOf));
-  const misfit = fixed.find((topic) => partitionsOf(topic) !== partitions);
-  if (misfit === undefined) return partitions;
-  return unfit(
+  const [reference] = others.length > 0 ? others : fixed;
+  if (reference === undefined) return largest(topics.map(partitionCount));
+  const partitions = partitionCount(reference);
+  if (others.some((topic) => partitionCount(topic) !== partitions))
+    return mismatchStatus(describeMismatch(others, partitionCount));
+  const mismatched = fixed.find((topic) => partitionCount(topic) !== partitions);
+  if (mismatched === undefined) return partitions;
+  return mismatchStatus(
     others.length === 0
-      ? differing(topics, partitionsOf)
-      : `Number of partitions [${partitionsOf(misfit)}] of repartition topic [${misfit}] doesn't match number of partitions [${partitions}] of the source topic.`,
+      ? describeMismatch(topics, partitionCount)
+      : `Number of partitions [${partitionCount(mismatched)}] of repartition topic [${mismatched}] doesn't match number of partitions [${partitions}] of the source topic.`,
   );
 }
 
-function differing(topics: readonly string[], partitionsOf: (topic: string) => number): string {
-  const counts = topics.toSorted().map((topic) => `${topic}=${partitionsOf(topic)}`);
+function describeMismatch(topics: readonly string[], partitionCount: (topic: string) => number): string {
+  const counts = topics.toSorted().map((topic) => `${topic}=${partitionCount(topic)}`);
   return `Following topics do not have the same number of partitions: [{${counts.join(', ')}}]`;
 }

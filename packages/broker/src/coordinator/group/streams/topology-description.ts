@@ -19,12 +19,12 @@ import {
   type StreamsGroupTopologyDescriptionUpdateResponse as UpdateResponse,
 } from '@moldau/protocol/generated/streams-group-topology-description-update.ts';
 import type { DecisionContext } from '../../coordinator-shard.ts';
-import { unanswered } from '../../unanswered.ts';
-import { isRefusal, refused, type Refusal } from '../consumer/consumer-answer.ts';
-import { answered, type GroupDecision } from '../group-decision.ts';
+import { toKafkaError } from '../../unanswered.ts';
+import { isGroupError, groupError, type GroupError } from '../consumer/consumer-answer.ts';
+import { respondWith, type GroupDecision } from '../group-decision.ts';
 import type { GroupShards } from '../group-shards.ts';
-import type { GroupState } from '../group-state.ts';
-import { unknownMember } from '../member-refusals.ts';
+import type { GroupMetadataManager } from '../group-state.ts';
+import { unknownMemberError } from '../member-refusals.ts';
 import type { StoredDescription, StreamsGroup, StreamsMember } from './streams-group.ts';
 
 const NodeType = { SOURCE: 1, PROCESSOR: 2, SINK: 3 } as const;
@@ -66,34 +66,34 @@ export async function handleTopologyDescriptionUpdate(
   shards: GroupShards,
   request: UpdateRequest,
 ): Promise<UpdateResponse> {
-  let error: Refusal | undefined;
-  if (request.memberId.trim() === '') error = refused('INVALID_REQUEST', "MemberId can't be empty.");
-  else if (request.groupId.trim() === '') error = refused('INVALID_REQUEST', "GroupId can't be empty.");
+  let error: GroupError | undefined;
+  if (request.memberId.trim() === '') error = groupError('INVALID_REQUEST', "MemberId can't be empty.");
+  else if (request.groupId.trim() === '') error = groupError('INVALID_REQUEST', "GroupId can't be empty.");
   else
     try {
-      error = await shards.decide<Refusal | undefined>(request.groupId, (state, context) =>
+      error = await shards.decide<GroupError | undefined>(request.groupId, (state, context) =>
         decideUpdate(state, context, request),
       );
     } catch (cause) {
-      error = refused(unanswered(cause), '');
+      error = groupError(toKafkaError(cause), '');
     }
   return newStreamsGroupTopologyDescriptionUpdateResponse(
     error === undefined ? {} : { errorCode: ErrorCode[error.error], errorMessage: error.message || null },
   );
 }
 
-function decideUpdate(state: GroupState, context: DecisionContext, request: UpdateRequest): GroupDecision {
+function decideUpdate(state: GroupMetadataManager, context: DecisionContext, request: UpdateRequest): GroupDecision {
   const { groupId, memberId, topologyEpoch } = request;
-  const reject = (error: Refusal['error'], message: string) => answered(context, refused(error, message));
-  const group = state.streams.get(groupId);
+  const reject = (error: GroupError['error'], message: string) => respondWith(context, groupError(error, message));
+  const group = state.streamsGroups.get(groupId);
   if (group === undefined) {
-    const isOther = state.group(groupId) !== undefined || state.isOfNewKind(groupId);
+    const isOtherType = state.classicGroup(groupId) !== undefined || state.isModernGroup(groupId);
     return reject(
       'GROUP_ID_NOT_FOUND',
-      `Group ${groupId} ${isOther ? 'is not a streams group' : 'not found'}.`,
+      `Group ${groupId} ${isOtherType ? 'is not a streams group' : 'not found'}.`,
     );
   }
-  if (!group.members.has(memberId)) return answered(context, unknownMember(groupId, memberId));
+  if (!group.members.has(memberId)) return respondWith(context, unknownMemberError(groupId, memberId));
   const currentEpoch = group.topology?.epoch ?? -1;
   if (topologyEpoch !== currentEpoch)
     return reject(
@@ -101,16 +101,16 @@ function decideUpdate(state: GroupState, context: DecisionContext, request: Upda
       `Topology epoch ${topologyEpoch} does not match the group's current topology epoch ${currentEpoch}.`,
     );
   const description = toStoredDescription(request.topologyDescription);
-  if (isRefusal(description)) return answered(context, description);
-  if (!state.hasRoomFor(state.streams.growthTo({ ...group, description })))
+  if (isGroupError(description)) return respondWith(context, description);
+  if (!state.hasMemoryFor(state.streamsGroups.growthTo({ ...group, description })))
     return reject(
       'STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED',
       `Cannot store the topology description of group '${groupId}' (about ${description.bytes} bytes): the group coordinator has reached its memory limit.`,
     );
   return {
-    ...answered(context, undefined),
+    ...respondWith(context, undefined),
     changes: [
-      { kind: 'streams', groupId, timers: [], nowMs: context.monotonicMs, unstored: { description } },
+      { kind: 'streams', groupId, timers: [], nowMs: context.monotonicMs, transient: { description } },
     ],
   };
 }
@@ -127,19 +127,19 @@ export const describedTopics = (description: TopologyDescription): string[] =>
   );
 
 function isTooLarge({ subtopologies, globalStores }: TopologyDescription): boolean {
-  let left = MAX_ELEMENTS - subtopologies.length;
+  let remaining = MAX_ELEMENTS - subtopologies.length;
   const fits = ({ sourceTopics, stores, successors }: TopologyDescriptionNode): boolean =>
-    (left -= 1 + sourceTopics.length + stores.length + successors.length) >= 0;
+    (remaining -= 1 + sourceTopics.length + stores.length + successors.length) >= 0;
   return !(
-    left >= 0 &&
+    remaining >= 0 &&
     subtopologies.every(({ nodes }) => nodes.every(fits)) &&
     globalStores.every(({ source, processor }) => fits(source) && fits(processor))
   );
 }
 
-function toStoredDescription(uploaded: TopologyDescription): StoredDescription | Refusal {
+function toStoredDescription(uploaded: TopologyDescription): StoredDescription | GroupError {
   if (isTooLarge(uploaded))
-    return refused(
+    return groupError(
       'STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED',
       `The topology description has more than ${MAX_ELEMENTS} nodes and names.`,
     );
@@ -147,7 +147,7 @@ function toStoredDescription(uploaded: TopologyDescription): StoredDescription |
     ({ nodeType }) => nodeType < NodeType.SOURCE || nodeType > NodeType.SINK,
   );
   if (unknown !== undefined)
-    return refused('INVALID_REQUEST', `Unknown topology node type: ${unknown.nodeType}`);
+    return groupError('INVALID_REQUEST', `Unknown topology node type: ${unknown.nodeType}`);
   const { subtopologies, globalStores } = uploaded;
   if (
     globalStores.some(
@@ -155,7 +155,7 @@ function toStoredDescription(uploaded: TopologyDescription): StoredDescription |
         source.nodeType !== NodeType.SOURCE || processor.nodeType !== NodeType.PROCESSOR,
     )
   )
-    return refused('INVALID_REQUEST', 'Global store must be composed of a source and a processor node.');
+    return groupError('INVALID_REQUEST', 'Global store must be composed of a source and a processor node.');
   const value = {
     subtopologies: subtopologies.map(({ subtopologyId, nodes }) => ({
       subtopologyId,

@@ -16,7 +16,7 @@
 // - The bucket is read before the database, so a race cannot make the database appear older than the head.
 // - The reason for stopping is stored in the database before the process exits.
 import type { Clock, Random, Timer } from '@moldau/runtime';
-import type { LogLogger } from '../../log-logger.ts';
+import type { StorageLogger } from '../../log-logger.ts';
 import { isWrittenBy, type Generation, type Generations } from './generations.ts';
 import { OwnershipError, type OwnershipErrorCode } from './ownership-error.ts';
 import {
@@ -39,7 +39,7 @@ const BLOCK_ATTEMPTS = 5;
 const ENDS_PER_GENERATION = 5000;
 const MAX_ENDS_GAP = 32;
 /** How long shutdown waits for the last advance, in ms. */
-const CLOSE_LIMIT_MS = 1500;
+const CLOSE_TIMEOUT_MS = 1500;
 
 /** Guards that a simulation removes, to show that its checker finds the resulting loss. */
 export interface DisabledGuards {
@@ -50,7 +50,7 @@ export interface DisabledGuards {
   /** A running broker does not compare what it acknowledged with a new server. */
   readonly acknowledged?: boolean;
   /** The promotion of an asynchronous standby is accepted without surviving brokers. */
-  readonly witnesses?: boolean;
+  readonly survivorCheck?: boolean;
 }
 
 export interface BucketOwnershipOptions {
@@ -60,7 +60,7 @@ export interface BucketOwnershipOptions {
   readonly databaseName: string;
   readonly clock: Clock;
   readonly random: Random;
-  readonly logger?: LogLogger | undefined;
+  readonly logger?: StorageLogger | undefined;
   /** How often the generation advances, in ms. */
   readonly intervalMs: number;
   readonly disabled?: DisabledGuards | undefined;
@@ -87,7 +87,7 @@ interface Inspection {
 interface Probation {
   readonly instance: string;
   /** The sessions at the start of the probation that have not vouched for this instance. */
-  readonly silent: Set<string>;
+  readonly unconfirmed: Set<string>;
   /** The head being watched, and since when, in monotonic ms. Undefined after a failed request. */
   watched: { readonly generation: number; readonly sinceMs: number } | undefined;
 }
@@ -156,7 +156,7 @@ export class BucketOwnership {
     this.#verifiedInstance = undefined;
     do await this.admit();
     while ((await this.#winGeneration([], true)) === undefined);
-    this.#pollLater();
+    this.#schedulePoll();
   }
 
   /**
@@ -201,7 +201,7 @@ export class BucketOwnership {
     await Promise.race([
       // If this fails, the next startup on another server instance only has to wait for the probation.
       this.#winGeneration([], true).catch(() => undefined),
-      new Promise<void>((resolve) => (limit = this.#options.clock.setTimer(CLOSE_LIMIT_MS, resolve))),
+      new Promise<void>((resolve) => (limit = this.#options.clock.setTimer(CLOSE_TIMEOUT_MS, resolve))),
     ]);
     limit?.cancel();
   }
@@ -214,13 +214,13 @@ export class BucketOwnership {
     }
   }
 
-  #pollLater(): void {
+  #schedulePoll(): void {
     if (this.#stopped) return;
     const { clock, intervalMs } = this.#options;
     this.#timer = clock.setTimer(intervalMs / POLLS_PER_INTERVAL, () => {
       void this.#poll()
-        .catch((error: unknown) => this.#failed(error))
-        .finally(() => this.#pollLater());
+        .catch((error: unknown) => this.#onFailure(error))
+        .finally(() => this.#schedulePoll());
     });
   }
 
@@ -230,13 +230,13 @@ export class BucketOwnership {
     const { generation } = await this.#readState();
     if (generation !== this.#seen.generation) {
       this.#seen = { generation, sinceMs: clock.monotonic() };
-      this.#recovered();
+      this.#onRecovered();
     }
     const isDue = clock.monotonic() - this.#seen.sinceMs >= intervalMs;
     if (this.#stopped || this.#isAdvancing || (!isDue && this.#probation === undefined)) return;
     this.#isAdvancing = true;
     void this.#heartbeat()
-      .catch((error: unknown) => this.#failed(error))
+      .catch((error: unknown) => this.#onFailure(error))
       .finally(() => (this.#isAdvancing = false));
   }
 
@@ -357,20 +357,20 @@ export class BucketOwnership {
     const waitMs = PROBATION_INTERVALS * head.intervalMs;
     const sessions = await tables.sessions();
     if (this.#probation?.instance !== instance) {
-      this.#probation = { instance, silent: new Set(sessions.keys()), watched: undefined };
+      this.#probation = { instance, unconfirmed: new Set(sessions.keys()), watched: undefined };
       logger?.info?.(
         { event: 'ownership.probation', waitMs },
         'PostgreSQL restarted or failed over, checking that no other database uses the bucket',
       );
     }
     const probation = this.#probation;
-    for (const [session, hasVouched] of sessions) if (hasVouched) probation.silent.delete(session);
+    for (const [session, hasVouched] of sessions) if (hasVouched) probation.unconfirmed.delete(session);
     if (probation.watched?.generation !== head.generation)
       probation.watched = { generation: head.generation, sinceMs: clock.monotonic() };
     if (clock.monotonic() - probation.watched.sinceMs < waitMs) return false;
     // Only a broker knows what it acknowledged after the last generation.
     const mayHaveLost = timeline !== head.server.timeline && !head.server.synchronous;
-    if (mayHaveLost && probation.silent.size > 0 && !this.#disabled.witnesses)
+    if (mayHaveLost && probation.unconfirmed.size > 0 && !this.#disabled.survivorCheck)
       throw await this.#block(state, 'unproven');
     return true;
   }
@@ -381,7 +381,7 @@ export class BucketOwnership {
     return this.#error(reason);
   }
 
-  #failed(error: unknown): void {
+  #onFailure(error: unknown): void {
     if (this.#stopped) return;
     // A bucket that lacks generations only stops deletions. The records in it are still served.
     if (error instanceof OwnershipError && error.code !== 'bucket-behind') {
@@ -395,7 +395,7 @@ export class BucketOwnership {
     }
   }
 
-  #recovered(): void {
+  #onRecovered(): void {
     if (this.#failures >= POLLS_PER_INTERVAL)
       this.#options.logger?.info?.({ event: 'ownership.advance_resumed' }, 'bucket ownership renewed');
     this.#failures = 0;

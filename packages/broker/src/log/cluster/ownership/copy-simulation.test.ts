@@ -14,7 +14,7 @@ const MUTATIONS: readonly (readonly [keyof SimulatedGuards, EventKind, RegExp])[
   ['deletionProof', 'restore', /references a deleted object/],
   ['grace', 'restore', /the owner references a deleted object/],
   ['acknowledged', 'failover', /lost silently/],
-  ['witnesses', 'failover', /lost silently/],
+  ['survivorCheck', 'failover', /lost silently/],
 ];
 
 describe('a simulated cluster whose database is copied, restored and failed over', () => {
@@ -23,7 +23,7 @@ describe('a simulated cluster whose database is copied, restored and failed over
     for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
       const { problems, counts } = await simulateCopies({ seed });
       assert.deepEqual(problems, [], `seed ${seed}`);
-      for (const [what, count] of Object.entries(counts)) totals.set(what, count + (totals.get(what) ?? 0));
+      for (const [event, count] of Object.entries(counts)) totals.set(event, count + (totals.get(event) ?? 0));
     }
     t.diagnostic(JSON.stringify(Object.fromEntries(totals)));
   });

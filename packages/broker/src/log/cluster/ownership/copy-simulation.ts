@@ -14,7 +14,7 @@ import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-schedule
 import { TOPIC_ID } from '../../log-fixture.ts';
 import { objectKey } from '../object-ids.ts';
 import { SimulatedSequencer } from '../simulated-sequencer.ts';
-import { ID_AT, type Append, type Lead } from '../simulation.ts';
+import { ID_AT, type Append, type Leadership } from '../simulation.ts';
 import { databaseFaults } from '../unreliable.ts';
 import { assessTakeover, claimBucket } from './claim-bucket.ts';
 import { Generations } from './generations.ts';
@@ -39,7 +39,7 @@ const EVENT_MS = 25_000;
 const RECOVERY_LIMIT_MS = 120_000;
 const COPY_KINDS: readonly CopyKind[] = ['dump', 'snapshot', 'promotion'];
 
-const SETTINGS = {
+const CONFIG = {
   inlineMaxBytes: 2 * KB,
   inlinePartitionMaxBytes: KB,
   objectBytes: 8 * KB,
@@ -51,7 +51,7 @@ const SETTINGS = {
   mergeMinRows: 4,
   mergedMaxBytes: 64 * KB,
   mergedInlineMaxBytes: KB,
-  sweepIntervalMs: 2000,
+  gcIntervalMs: 2000,
   intentMs: 5000,
   graceMs: 1000,
 };
@@ -97,7 +97,7 @@ class CopySimulation {
       random,
       objects,
       faults: databaseFaults(),
-      settings: SETTINGS,
+      config: CONFIG,
       disabled,
     };
     this.#graceMs = disabled.grace ? 0 : GRACE_MS;
@@ -129,7 +129,7 @@ class CopySimulation {
     this.#isProducing = false;
     await this.#wait(1000);
     this.#checkObjects();
-    for (const lead of this.#production.leads) await this.#checkLog(lead);
+    for (const lead of this.#production.leaderships) await this.#checkLog(lead);
     return { problems: [...this.#problems], counts: this.#counts };
   }
 
@@ -142,7 +142,7 @@ class CopySimulation {
     // A copy taken while an advance is between its two writes shares the token with the original.
     if (random.chance(0.4)) await this.#waitUntil(() => original.database.row.nextToken !== null, 10);
     const database = original.database.copy(kind);
-    const endsOfCopy = await database.logEnds(true);
+    const copyEnds = await database.logEnds(true);
     this.#count(database.row.nextToken === null ? `copy: ${kind}` : 'copy: in the middle of an advance');
     if (!isOriginalHealthy) {
       this.#injectFaults();
@@ -160,7 +160,7 @@ class CopySimulation {
     }
     // The documented limit: the original did not advance for a whole probation, so the copy may win.
     this.#count('copy won against a stalled original');
-    await this.#switchTo(copy, endsOfCopy);
+    await this.#switchTo(copy, copyEnds);
     await this.#wait(EVENT_MS);
   }
 
@@ -224,7 +224,7 @@ class CopySimulation {
     await this.#wait(11_000);
     const { generation } = database.row;
     const isHealthy = (): boolean =>
-      brokers.leads.length === BROKERS && database.row.generation > generation + 1;
+      brokers.leaderships.length === BROKERS && database.row.generation > generation + 1;
     await this.#waitUntil(() => isHealthy() || isBlocked());
     if (isBlocked()) {
       this.#count(`blocked: ${database.row.blocked}`);
@@ -233,9 +233,9 @@ class CopySimulation {
       await this.#wait(100);
       await this.#takeOver(database);
       await this.#switchTo(new SimulatedBrokers(this.#environment, database, this.#graceMs));
-      await this.#waitUntil(() => this.#production.leads.length === BROKERS);
+      await this.#waitUntil(() => this.#production.leaderships.length === BROKERS);
     }
-    if (this.#production.leads.length < BROKERS) this.#problems.add('the cluster does not recover');
+    if (this.#production.leaderships.length < BROKERS) this.#problems.add('the cluster does not recover');
   }
 
   /** `moldau cluster takeover --accept-data-loss`. */
@@ -280,7 +280,7 @@ class CopySimulation {
     const { random } = this.#environment;
     if (!this.#isProducing) return;
     for (const brokers of [this.#production, ...this.#strays]) {
-      for (const lead of brokers.leads) {
+      for (const lead of brokers.leaderships) {
         const size = random.chance(0.3) ? KB + random.integer(2 * KB) : random.integer(100);
         const append = lead.append(this.#nextId++, 1 + random.integer(3), size, 0);
         if (append !== undefined && brokers === this.#production) this.#appends.push(append);
@@ -292,9 +292,9 @@ class CopySimulation {
     const { scheduler, objects } = this.#environment;
     const nowMs = scheduler.clock.monotonic();
     const isMissing = (id: string): boolean => !objects.objects.has(objectKey(id));
-    const generationOf = ({ database }: SimulatedBrokers): number => database.row.generation;
+    const getGeneration = ({ database }: SimulatedBrokers): number => database.row.generation;
     // A copy that has won against a stalled original is the owner before clients move to it.
-    const owner = this.#strays.find((stray) => generationOf(stray) > generationOf(this.#production) + 1);
+    const owner = this.#strays.find((stray) => getGeneration(stray) > getGeneration(this.#production) + 1);
     const referenced = (owner ?? this.#production).database.referencedObjects();
     if ([...referenced].some(isMissing)) this.#problems.add('the owner references a deleted object');
     this.#backups = this.#backups.filter(({ atMs }) => nowMs - atMs < GRACE_MS);
@@ -303,7 +303,7 @@ class CopySimulation {
     this.#backups.push({ atMs: nowMs, objects: referenced });
   }
 
-  async #checkLog({ partition, log }: Lead): Promise<void> {
+  async #checkLog({ partition, log }: Leadership): Promise<void> {
     const idAt = new Map<number, number>();
     const read = async (): Promise<void> => {
       const upToOffset = log!.durableEndOffset;
@@ -332,8 +332,8 @@ class CopySimulation {
       this.#problems.add(`${lost.length} acknowledged batches of partition ${partition} were lost silently`);
   }
 
-  #count(what: string): void {
-    this.#counts[what] = (this.#counts[what] ?? 0) + 1;
+  #count(event: string): void {
+    this.#counts[event] = (this.#counts[event] ?? 0) + 1;
   }
 
   #wait(ms: number): Promise<void> {

@@ -82,7 +82,7 @@ export class Generations {
     const key = this.#prefix + String(generation.generation).padStart(DIGITS, '0');
     const body = gzipSync(JSON.stringify({ storeId: this.#storeId, ...generation }), { level: 1 });
     try {
-      await this.#objects.put(key, [body], { onlyNew: true });
+      await this.#objects.put(key, [body], { ifAbsent: true });
     } catch (error) {
       if (!(error instanceof ObjectStoreError && error.code === 'EXISTS')) throw error;
     }

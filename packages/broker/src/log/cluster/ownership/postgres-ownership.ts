@@ -16,7 +16,7 @@ import type {
 /** The start time has microseconds. The epoch keeps the text independent of the session's time zone. */
 const INSTANCE = `extract(epoch from pg_postmaster_start_time())::text`;
 /** Queries over all partitions may take longer than the default limit. */
-const SCAN_LIMIT_MS = 60_000;
+const SCAN_TIMEOUT_MS = 60_000;
 
 /** A restore from a dump creates the table again, so its OID changes even in the same database. */
 const READ: Statement = {
@@ -84,7 +84,7 @@ const ACKNOWLEDGED: Statement = {
 /** $1 whether to read the journal. One statement, so that no commit moves out of the journal unseen. */
 const LOG_ENDS: Statement = {
   name: 'ownership_log_ends',
-  limitMs: SCAN_LIMIT_MS,
+  limitMs: SCAN_TIMEOUT_MS,
   text: `
     select id, topic_id as "topicId", partition, leader_epoch as "leaderEpoch", next_offset as "endOffset",
       null as entries
@@ -103,7 +103,7 @@ const SESSIONS: Statement = {
 /** Backups of the old cluster may still reference objects that this database marked long ago. */
 const FINISH_TAKEOVER: Statement = {
   name: '',
-  limitMs: SCAN_LIMIT_MS,
+  limitMs: SCAN_TIMEOUT_MS,
   text: `
     with cleared as (
       delete from acknowledged_ends
@@ -164,8 +164,8 @@ export class PostgresOwnership implements OwnershipTables {
     const journalEnds = new Map<number, number>();
     for (const { entries } of rows) {
       if (entries === null) continue;
-      for (const { number, nextOffset } of decodeEntries(Buffer.from(entries, 'base64'), []))
-        journalEnds.set(number, Math.max(nextOffset, journalEnds.get(number) ?? 0));
+      for (const { logId, nextOffset } of decodeEntries(Buffer.from(entries, 'base64'), []))
+        journalEnds.set(logId, Math.max(nextOffset, journalEnds.get(logId) ?? 0));
     }
     return rows.flatMap((row) => {
       if (row.entries !== null) return [];

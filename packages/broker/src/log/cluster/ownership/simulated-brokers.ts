@@ -6,11 +6,11 @@ import type { SimulatedObjectStore } from '@moldau/runtime/simulated/simulated-o
 import type { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
 import { DatabaseError } from '../../../database/database.ts';
 import { TEST_CONFIG, TOPIC_ID } from '../../log-fixture.ts';
-import type { SharedLogSettings } from '../settings.ts';
+import type { ClusterLogConfig } from '../settings.ts';
 import { partitionId } from '../shared-log-fixture.ts';
 import { ClusterLogStore } from '../shared-log-store.ts';
-import { Lead } from '../simulation.ts';
-import { Unreliable, type DatabaseFaults } from '../unreliable.ts';
+import { Leadership } from '../simulation.ts';
+import { FaultyConnection, type DatabaseFaults } from '../unreliable.ts';
 import { BucketOwnership, newToken, type DisabledGuards } from './bucket-ownership.ts';
 import { Generations } from './generations.ts';
 import type { SimulatedDatabase } from './simulated-database.ts';
@@ -32,13 +32,13 @@ export interface SimulatedEnvironment {
   readonly random: SeededRandom;
   readonly objects: SimulatedObjectStore;
   readonly faults: DatabaseFaults;
-  readonly settings: Partial<SharedLogSettings>;
+  readonly config: Partial<ClusterLogConfig>;
   readonly disabled: SimulatedGuards;
 }
 
 interface SimulatedProcess {
   /** Set while the broker serves its partition. */
-  lead?: Lead;
+  leadership?: Leadership;
   readonly kill: () => void;
 }
 
@@ -63,8 +63,8 @@ export class SimulatedBrokers {
   }
 
   /** The partitions that are being served. */
-  get leads(): Lead[] {
-    return this.#processes.flatMap((process) => process?.lead ?? []);
+  get leaderships(): Leadership[] {
+    return this.#processes.flatMap((process) => process?.leadership ?? []);
   }
 
   crash(index: number): void {
@@ -80,7 +80,7 @@ export class SimulatedBrokers {
     if (this.#stopped) return;
     const { scheduler, faults, objects: bucket } = this.#environment;
     const random = this.#environment.random.fork();
-    const network = new Unreliable({ faults, scheduler, random });
+    const network = new FaultyConnection({ faults, scheduler, random });
     const objects = bucket.forProcess();
     const process: SimulatedProcess = {
       kill: () => {
@@ -99,14 +99,14 @@ export class SimulatedBrokers {
   async #serve(
     index: number,
     process: SimulatedProcess,
-    network: Unreliable,
+    network: FaultyConnection,
     objects: ObjectStore,
     random: SeededRandom,
   ): Promise<void> {
-    const { scheduler, settings, disabled } = this.#environment;
+    const { scheduler, config, disabled } = this.#environment;
     const { clock } = scheduler;
     const ownership = new BucketOwnership({
-      tables: network.reach(this.#connection((database) => database)),
+      tables: network.wrap(this.#connection((database) => database)),
       generations: new Generations(this.#generationStore(objects), STORE_ID),
       databaseName: 'simulated',
       intervalMs: INTERVAL_MS,
@@ -124,7 +124,7 @@ export class SimulatedBrokers {
         objects,
         clock,
         random,
-        settings,
+        config,
         deletion: {
           graceMs: () => this.#graceMs,
           authorize: async (ids) => (disabled.generations ? ids : ownership.authorizeDeletion(ids)),
@@ -133,8 +133,8 @@ export class SimulatedBrokers {
           void (disabled.acknowledged ? Promise.resolve() : ownership.reportLoss()).then(process.kill),
       },
       {
-        sequencer: network.reach(this.#connection(({ sequencer }) => sequencer)),
-        upkeep: network.reach(this.#connection(({ upkeep }) => upkeep)),
+        sequencer: network.wrap(this.#connection(({ sequencer }) => sequencer)),
+        maintenance: network.wrap(this.#connection(({ maintenance }) => maintenance)),
       },
     );
     const broker = {
@@ -148,17 +148,17 @@ export class SimulatedBrokers {
     const { sequencer } = this.database;
     const epoch = sequencer.partitions[index]!.leaderEpoch + 1;
     sequencer.lead(TOPIC_ID, index, epoch);
-    const lead = new Lead(index, epoch);
-    lead.log = await store.open(partitionId(index), TEST_CONFIG, lead, epoch);
-    process.lead = lead;
+    const leadership = new Leadership(index, epoch);
+    leadership.log = await store.open(partitionId(index), TEST_CONFIG, leadership, epoch);
+    process.leadership = leadership;
   }
 
   /** Sends each statement to the server that is current at that moment. */
-  #connection<Tables extends object>(tablesOf: (database: SimulatedDatabase) => Tables): Tables {
+  #connection<Tables extends object>(selectTables: (database: SimulatedDatabase) => Tables): Tables {
     return new Proxy({} as Tables, {
       get: (_, operation) => {
         if (!this.isDatabaseUp) return () => Promise.reject(new DatabaseError('UNAVAILABLE', 'down'));
-        const tables = tablesOf(this.database);
+        const tables = selectTables(this.database);
         return (Reflect.get(tables, operation) as () => unknown).bind(tables);
       },
     });

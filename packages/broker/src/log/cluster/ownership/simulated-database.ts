@@ -2,7 +2,7 @@
 // and the ownership tables by the rules of postgres-ownership.ts.
 import { TOPIC_ID } from '../../log-fixture.ts';
 import { SimulatedSequencer } from '../simulated-sequencer.ts';
-import { SimulatedUpkeep } from '../simulated-upkeep.ts';
+import { SimulatedMaintenance } from '../simulated-upkeep.ts';
 import {
   highestEnds,
   type BlockReason,
@@ -21,7 +21,7 @@ let identities = 0;
 
 export class SimulatedDatabase implements OwnershipTables {
   readonly sequencer: SimulatedSequencer;
-  readonly upkeep: SimulatedUpkeep;
+  readonly maintenance: SimulatedMaintenance;
   /** By session id: the server instance that the session has vouched for. */
   readonly sessionRows = new Map<string, string | undefined>();
   server: ServerIdentity = { database: 'first', instance: 'first', timeline: 1, synchronous: false };
@@ -36,7 +36,7 @@ export class SimulatedDatabase implements OwnershipTables {
 
   constructor(sequencer = new SimulatedSequencer()) {
     this.sequencer = sequencer;
-    this.upkeep = new SimulatedUpkeep(sequencer);
+    this.maintenance = new SimulatedMaintenance(sequencer);
   }
 
   copy(kind: CopyKind): SimulatedDatabase {
@@ -113,9 +113,9 @@ export class SimulatedDatabase implements OwnershipTables {
 
   async logEnds(exact: boolean): Promise<readonly LogEnd[]> {
     const journal = exact ? this.sequencer.entries.flatMap(({ rows }) => rows) : [];
-    return this.sequencer.partitions.flatMap(({ number, deleted, leaderEpoch, nextOffset }) => {
-      const endOffset = journal.findLast((row) => row.number === number)?.nextOffset ?? nextOffset;
-      return deleted ? [] : [{ topicId: TOPIC_ID, partition: number, leaderEpoch, endOffset }];
+    return this.sequencer.partitions.flatMap(({ logId, deleted, leaderEpoch, nextOffset }) => {
+      const endOffset = journal.findLast((row) => row.logId === logId)?.nextOffset ?? nextOffset;
+      return deleted ? [] : [{ topicId: TOPIC_ID, partition: logId, leaderEpoch, endOffset }];
     });
   }
 

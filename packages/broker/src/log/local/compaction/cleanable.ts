@@ -13,7 +13,7 @@
 import type { LogState } from '../partition/log-state.ts';
 import type { Segment } from '../segment/segment.ts';
 
-export interface Cleanable {
+export interface CleanableRange {
   readonly log: LogState;
   readonly firstDirty: number;
   readonly endOffset: number;
@@ -25,7 +25,7 @@ export interface Cleanable {
 }
 
 /** @throws DiskError or LogError */
-export async function cleanableOf(log: LogState, nowMs: number): Promise<Cleanable> {
+export async function findCleanableRange(log: LogState, nowMs: number): Promise<CleanableRange> {
   const firstDirty = Math.max(log.startOffset, log.compaction.cleanedTo);
   // Most logs have nothing to clean. Return without listing their segments.
   if ((log.segments.active?.baseOffset ?? 0) <= firstDirty)
@@ -49,15 +49,15 @@ export async function cleanableOf(log: LogState, nowMs: number): Promise<Cleanab
       cleanBytes += segment.planned.size;
       continue;
     }
-    if (end > log.stableEndOffset || (await isYoung(log, segment, nowMs))) break;
+    if (end > log.stableEndOffset || (await isTooRecent(log, segment, nowMs))) break;
     cleanableBytes += segment.planned.size;
     endOffset = end;
     const planned = segment.planned.firstTimestamp;
     const first = planned >= 0 ? planned : await segment.firstTimestamp();
     if (first > 0) oldest = Math.min(oldest, first);
   }
-  const all = cleanBytes + cleanableBytes;
-  const ratio = all === 0 ? 0 : cleanableBytes / all;
+  const totalBytes = cleanBytes + cleanableBytes;
+  const ratio = totalBytes === 0 ? 0 : cleanableBytes / totalBytes;
   const tooOld = oldest < nowMs - Math.max(0, log.config.maxCompactionLagMs);
   const isDue = cleanableBytes > 0 && (tooOld || ratio > log.config.minCleanableDirtyRatio);
   return { log, firstDirty, endOffset, cleanBytes, cleanableBytes, ratio, isDue };
@@ -69,7 +69,7 @@ export function sealedSegments(log: LogState): { readonly segment: Segment; read
   return known.slice(0, -1).map((segment, i) => ({ segment, end: known[i + 1]!.baseOffset }));
 }
 
-async function isYoung(log: LogState, segment: Segment, nowMs: number): Promise<boolean> {
+async function isTooRecent(log: LogState, segment: Segment, nowMs: number): Promise<boolean> {
   const lag = log.config.minCompactionLagMs;
   if (lag <= 0) return false;
   const planned = segment.planned.maxTimestamp;

@@ -16,7 +16,7 @@ const BLOCK_BYTES = 1024 * 1024;
 /** The maximum number of buffers per write (IOV_MAX). */
 const BLOCK_BATCHES = 1024;
 
-export class CleanedWriter {
+export class CleanedSegmentWriter {
   readonly segment: Segment;
   /** True if a batch was removed or rewritten. */
   changed = false;
@@ -29,7 +29,7 @@ export class CleanedWriter {
 
   constructor(log: LogState, baseOffset: number) {
     this.#log = log;
-    this.segment = Segment.cleaned(log.context.files, log.folder, baseOffset);
+    this.segment = Segment.cleaned(log.context.files, log.directory, baseOffset);
   }
 
   /** Total size of the batches added so far. */
@@ -91,7 +91,7 @@ export class CleanedWriter {
       await work();
     } catch (error) {
       if (error instanceof DiskError && error.code === 'NO_SPACE') throw error;
-      if (this.#log.gone || this.#log.closed) throw error;
+      if (this.#log.removed || this.#log.closed) throw error;
       throw this.#log.context.writeFailed(error);
     }
   }

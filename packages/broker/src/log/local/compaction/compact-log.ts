@@ -20,17 +20,17 @@ import type { LogState } from '../partition/log-state.ts';
 import type { Segment } from '../segment/segment.ts';
 import { scanSegment } from '../segment/segment-scan.ts';
 import { BatchCleaner } from '../../compaction/batch-cleaner.ts';
-import { Scratch, type FilterRules } from '../../compaction/batch-filter.ts';
-import { cleanableOf, sealedSegments, type Cleanable } from './cleanable.ts';
-import { CleanedWriter } from './cleaned-writer.ts';
+import { ScratchBuffer, type FilterRules } from '../../compaction/batch-filter.ts';
+import { findCleanableRange, sealedSegments, type CleanableRange } from './cleanable.ts';
+import { CleanedSegmentWriter } from './cleaned-writer.ts';
 import { KeyMap } from '../../compaction/key-map.ts';
-import { mayJoin, type Sealed } from './join-segments.ts';
-import { Slices } from '../../compaction/slices.ts';
+import { mayJoin, type SealedSegment } from './join-segments.ts';
+import { TimeSlicer } from '../../compaction/slices.ts';
 import { swapIn, type SwapOutcome } from './swap.ts';
-import { TransactionFates } from '../../compaction/transaction-fates.ts';
+import { TransactionOutcomes } from '../../compaction/transaction-fates.ts';
 
 /** Thrown to stop a compaction when the log is closed or compaction is disabled. */
-class Abandoned extends Error {}
+class CompactionAbortedError extends Error {}
 
 /**
  * @throws LogError `CORRUPT`, `IO` or `NO_SPACE` (the log is unchanged or partially compacted), or `FAILED`
@@ -41,31 +41,31 @@ export function compactLog(log: LogState, nowMs: number): Promise<CompactionResu
 }
 
 async function compactNow(log: LogState, nowMs: number): Promise<CompactionResult> {
-  const cleanable = await cleanableOf(log, nowMs);
-  const nothing = {
+  const cleanable = await findCleanableRange(log, nowMs);
+  const noResult = {
     compacted: false,
     cleanedTo: cleanable.firstDirty,
     bytesBefore: 0,
     bytesAfter: 0,
     passes: 0,
   };
-  if (cleanable.cleanableBytes === 0) return nothing;
+  if (cleanable.cleanableBytes === 0) return noResult;
   const compaction = new LogCompaction(log, nowMs);
   try {
-    return (await compaction.run(cleanable)) ?? nothing;
+    return (await compaction.run(cleanable)) ?? noResult;
   } catch (error) {
-    if (error instanceof Abandoned || log.closed) return nothing;
+    if (error instanceof CompactionAbortedError || log.closed) return noResult;
     if (error instanceof LogError) throw error;
     const code = error instanceof DiskError && error.code === 'NO_SPACE' ? 'NO_SPACE' : 'IO';
-    throw new LogError(code, `Cannot compact ${log.folder}: ${(error as Error).message}`, { cause: error });
+    throw new LogError(code, `Cannot compact ${log.directory}: ${(error as Error).message}`, { cause: error });
   }
 }
 
 /** Segments that are compacted into one. */
-interface Group {
+interface SegmentGroup {
   readonly replaced: Segment[];
   end: number;
-  readonly cleaned: CleanedWriter;
+  readonly cleaned: CleanedSegmentWriter;
 }
 
 class LogCompaction {
@@ -73,8 +73,8 @@ class LogCompaction {
   readonly #nowMs: number;
   readonly #cleaner: BatchCleaner;
   /** The location of the current batch, for log messages. */
-  #place: { readonly segment: Segment; readonly position: number } | undefined;
-  readonly #scratch = new Scratch();
+  #location: { readonly segment: Segment; readonly position: number } | undefined;
+  readonly #scratch = new ScratchBuffer();
   #bytesBefore = 0;
   #bytesAfter = 0;
 
@@ -83,14 +83,14 @@ class LogCompaction {
     this.#nowMs = nowMs;
     const { context } = log;
     this.#cleaner = new BatchCleaner({
-      slices: new Slices(context.clock, () => context.cleaner().ioBytesPerSecond),
-      goOn: () => this.#goOn(),
-      unreadable: ({ message }) =>
+      slicer: new TimeSlicer(context.clock, () => context.cleaner().ioBytesPerSecond),
+      throwIfAborted: () => this.#throwIfAborted(),
+      onUnreadable: ({ message }) =>
         context.logger?.warn(
           { event: 'compaction.batch_unreadable',
-            partition: log.folder,
-            segment: this.#place?.segment.log.path,
-            position: this.#place?.position,
+            partition: log.directory,
+            segment: this.#location?.segment.log.path,
+            position: this.#location?.position,
             reason: message,
           },
           'compaction skipped a batch with unreadable records',
@@ -98,16 +98,16 @@ class LogCompaction {
     });
   }
 
-  async run({ firstDirty, endOffset: wantedEnd }: Cleanable): Promise<CompactionResult | undefined> {
+  async run({ firstDirty, endOffset: wantedEnd }: CleanableRange): Promise<CompactionResult | undefined> {
     const log = this.#log;
-    const endOffset = Math.min(wantedEnd, await this.#coverBy(wantedEnd));
+    const endOffset = Math.min(wantedEnd, await this.#checkpointSealedSegments(wantedEnd));
     let passes = 0;
     let cleanedTo = firstDirty;
     while (cleanedTo < endOffset) {
       const keys = this.#newKeyMap(endOffset - cleanedTo);
-      const mappedTo = await this.#fill(keys, cleanedTo, endOffset);
+      const mappedTo = await this.#fillKeyMap(keys, cleanedTo, endOffset);
       const before = this.#bytesBefore;
-      const whole = await this.#rewrite({
+      const complete = await this.#rewrite({
         keys,
         mappedTo,
         endOffset,
@@ -121,10 +121,10 @@ class LogCompaction {
       passes += 1;
       if (passes > 1) this.#bytesBefore = before;
       // Retention deleted segments during the pass. The next compaction handles the rest.
-      if (!whole) break;
+      if (!complete) break;
       cleanedTo = mappedTo;
-      log.compaction.reached(cleanedTo);
-      log.touch();
+      log.compaction.advanceTo(cleanedTo);
+      log.markDirty();
     }
     if (passes === 0) return undefined;
     return {
@@ -140,14 +140,14 @@ class LogCompaction {
    * Waits for a checkpoint that covers all sealed segments and allows gaps below `endOffset`. Returns the end
    * offset of those segments.
    */
-  async #coverBy(endOffset: number): Promise<number> {
+  async #checkpointSealedSegments(endOffset: number): Promise<number> {
     const log = this.#log;
     // This segment will have a file once all currently durable batches are flushed.
     const newest = log.segments.find(log.durableEndOffset - 1);
-    log.compaction.mayHaveGapsBelow(endOffset);
+    log.compaction.allowGapsBelow(endOffset);
     await log.aborted.ensureReconciled();
-    await log.context.checkpointed(log.member);
-    this.#goOn();
+    await log.context.awaitCheckpoint(log.member);
+    this.#throwIfAborted();
     return newest?.baseOffset ?? 0;
   }
 
@@ -159,17 +159,17 @@ class LogCompaction {
   /**
    * Adds the keys from `from` on to the map. Returns the offset at which the map filled up, or `endOffset`.
    */
-  async #fill(keys: KeyMap, from: number, endOffset: number): Promise<number> {
+  async #fillKeyMap(keys: KeyMap, from: number, endOffset: number): Promise<number> {
     const log = this.#log;
-    const fates = new TransactionFates(await log.aborted.find(from, endOffset));
+    const outcomes = new TransactionOutcomes(await log.aborted.find(from, endOffset));
     for (const { segment, end } of this.#segmentsFrom(from, endOffset)) {
       let fullAt: number | undefined;
       await scanSegment(segment, {
         from: await segment.indexes.locate(from),
-        whole: true,
+        verify: true,
         onBatch: async (bytes, at, position, size) => {
-          this.#place = { segment, position };
-          fullAt = await this.#cleaner.note(bytes, at, size, from, keys, fates);
+          this.#location = { segment, position };
+          fullAt = await this.#cleaner.mapKeys(bytes, at, size, from, keys, outcomes);
           return fullAt === undefined;
         },
       });
@@ -186,11 +186,11 @@ class LogCompaction {
     const log = this.#log;
     const segments = this.#segmentsFrom(0, rules.mappedTo);
     const first = segments[0]?.segment.baseOffset ?? 0;
-    const fates = new TransactionFates(await log.aborted.find(first, segments.at(-1)?.end ?? first));
+    const outcomes = new TransactionOutcomes(await log.aborted.find(first, segments.at(-1)?.end ?? first));
     this.#bytesBefore = 0;
     this.#bytesAfter = 0;
-    let group: Group | undefined;
-    let whole = true;
+    let group: SegmentGroup | undefined;
+    let complete = true;
     try {
       for (const sealed of segments) {
         if (
@@ -199,10 +199,10 @@ class LogCompaction {
         ) {
           const full = group;
           group = undefined;
-          whole = (await this.#putInPlace(full)) && whole;
+          complete = (await this.#installGroup(full)) && complete;
         }
-        group ??= { replaced: [], end: 0, cleaned: new CleanedWriter(log, sealed.segment.baseOffset) };
-        await this.#filterSegment(sealed.segment, group.cleaned, fates, rules);
+        group ??= { replaced: [], end: 0, cleaned: new CleanedSegmentWriter(log, sealed.segment.baseOffset) };
+        await this.#filterSegment(sealed.segment, group.cleaned, outcomes, rules);
         group.replaced.push(sealed.segment);
         group.end = sealed.end;
       }
@@ -210,15 +210,15 @@ class LogCompaction {
       await group?.cleaned.remove();
       throw error;
     }
-    return group === undefined ? whole : (await this.#putInPlace(group)) && whole;
+    return group === undefined ? complete : (await this.#installGroup(group)) && complete;
   }
 
   /** Swaps in the group's cleaned segment. Returns false if some of its source segments have been deleted. */
-  async #putInPlace({ replaced, end, cleaned }: Group): Promise<boolean> {
+  async #installGroup({ replaced, end, cleaned }: SegmentGroup): Promise<boolean> {
     const swap: { outcome: SwapOutcome } = { outcome: 'not begun' };
     try {
       await cleaned.finish();
-      this.#goOn();
+      this.#throwIfAborted();
       for (const segment of replaced) this.#bytesBefore += segment.written.size;
       this.#bytesAfter += cleaned.segment.written.size;
       // A single unchanged segment needs no swap.
@@ -238,32 +238,32 @@ class LogCompaction {
 
   async #filterSegment(
     segment: Segment,
-    cleaned: CleanedWriter,
-    fates: TransactionFates,
+    cleaned: CleanedSegmentWriter,
+    outcomes: TransactionOutcomes,
     rules: FilterRules,
   ): Promise<void> {
     await scanSegment(segment, {
       from: { position: 0, lastOffset: undefined, baseOffset: segment.baseOffset },
-      whole: true,
+      verify: true,
       onBatch: async (bytes, at, position, size) => {
-        this.#place = { segment, position };
-        const { left, aborted } = await this.#cleaner.filter(bytes, at, size, rules, fates);
+        this.#location = { segment, position };
+        const { filtered, aborted } = await this.#cleaner.filter(bytes, at, size, rules, outcomes);
         if (aborted !== undefined) cleaned.aborted.push(aborted);
-        if (left === 'keep') await cleaned.add(bytes, at, size);
+        if (filtered === 'keep') await cleaned.add(bytes, at, size);
         else cleaned.changed = true;
-        if (typeof left !== 'string') await cleaned.add(left, 0, left.length);
+        if (typeof filtered !== 'string') await cleaned.add(filtered, 0, filtered.length);
       },
     });
   }
 
-  #segmentsFrom(from: number, endOffset: number): Sealed[] {
+  #segmentsFrom(from: number, endOffset: number): SealedSegment[] {
     return sealedSegments(this.#log).filter(
       ({ segment, end }) => end > from && segment.baseOffset < endOffset,
     );
   }
 
-  #goOn(): void {
+  #throwIfAborted(): void {
     if (this.#log.closed || !this.#log.config.compacts || !this.#log.context.cleaner().enabled)
-      throw new Abandoned();
+      throw new CompactionAbortedError();
   }
 }

@@ -26,11 +26,11 @@ export class CompactionProgress {
   }
 
   /** Makes the next checkpoint record that segments below `offset` may have gaps. */
-  mayHaveGapsBelow(offset: number): void {
+  allowGapsBelow(offset: number): void {
     this.#gapsBelow = Math.max(this.#gapsBelow, offset);
   }
 
-  reached(offset: number): void {
+  advanceTo(offset: number): void {
     this.#cleanedTo = offset;
   }
 

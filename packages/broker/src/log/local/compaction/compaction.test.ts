@@ -13,205 +13,205 @@ import { batchPositions } from '@moldau/protocol/records/batch-positions.ts';
 import { buildBatch } from '@moldau/protocol/records/record-writer.ts';
 
 import type { LogConfig, PartitionLog } from '../../partition-log.ts';
-import { KB, OTHER_TOPIC_ID, basesOf, batchAt, type LogWorld } from '../log-fixture.ts';
-import { COMPACTED, KeyedWriter, readContent, tableOf } from '../../compaction/compaction-fixture.ts';
-import { compactedWorld } from './compacted-world.ts';
+import { KB, OTHER_TOPIC_ID, sliceBaseOffsets, batchAt, type LocalLogFixture } from '../log-fixture.ts';
+import { COMPACTED, KeyedWriter, readContent, toTable } from '../../compaction/compaction-fixture.ts';
+import { createCompactedLog } from './compacted-world.ts';
 
 const RETENTION = COMPACTED.deleteRetentionMs;
 
 /** Appends `count` single-record batches that cycle through `keys` keys. */
-async function fill(world: LogWorld, writer: KeyedWriter, count: number, keys: number): Promise<void> {
+async function fill(fixture: LocalLogFixture, writer: KeyedWriter, count: number, keys: number): Promise<void> {
   for (let i = 0; i < count; i++) writer.write({ records: [[`key-${i % keys}`, `${i} ${'.'.repeat(60)}`]] });
-  await world.settle(50);
+  await fixture.runFor(50);
 }
 
-async function compact(world: LogWorld, log: PartitionLog) {
-  const nowMs = world.scheduler.clock.now();
-  return { nowMs, ...(await world.run(log.compact(nowMs))) };
+async function compact(fixture: LocalLogFixture, log: PartitionLog) {
+  const nowMs = fixture.scheduler.clock.now();
+  return { nowMs, ...(await fixture.run(log.compact(nowMs))) };
 }
 
-async function segments(world: LogWorld, folder = 'topic-0'): Promise<number[]> {
-  return (await world.names(folder))
+async function segments(fixture: LocalLogFixture, directory = 'topic-0'): Promise<number[]> {
+  return (await fixture.names(directory))
     .filter((name) => name.endsWith('.log'))
     .map((name) => Number(name.slice(0, 20)));
 }
 
 /** Waits for a moment of simulated time. */
-function pause(world: LogWorld): Promise<void> {
-  return new Promise((resolve) => world.scheduler.clock.setTimer(0.05, resolve));
+function pause(fixture: LocalLogFixture): Promise<void> {
+  return new Promise((resolve) => fixture.scheduler.clock.setTimer(0.05, resolve));
 }
 
 describe('compaction', () => {
   it('keeps the latest record of each key at its offset, in fewer segments', async () => {
-    const { world, log, writer } = await compactedWorld();
-    await fill(world, writer, 80, 4);
-    const before = await segments(world);
+    const { fixture, log, writer } = await createCompactedLog();
+    await fill(fixture, writer, 80, 4);
+    const before = await segments(fixture);
     const sizeBefore = log.sizeInBytes;
-    const result = await compact(world, log);
+    const result = await compact(fixture, log);
     assert.equal(result.cleanedTo, before.at(-1), 'up to the active segment');
     assert.equal(result.passes, 1);
     assert.deepEqual(
-      (await readContent(world, log)).records,
-      writer.compacted(result.cleanedTo, result.nowMs, RETENTION),
+      (await readContent(fixture, log)).records,
+      writer.applyCompaction(result.cleanedTo, result.nowMs, RETENTION),
     );
-    assert.deepEqual(await segments(world), [0, result.cleanedTo]);
+    assert.deepEqual(await segments(fixture), [0, result.cleanedTo]);
     assert.equal(sizeBefore - log.sizeInBytes, result.bytesBefore - result.bytesAfter);
-    await world.settle(50);
+    await fixture.runFor(50);
     assert.deepEqual(
-      (await world.names('topic-0')).filter((name) => name.includes('deleted')),
+      (await fixture.names('topic-0')).filter((name) => name.includes('deleted')),
       [],
     );
-    assert.equal((await compact(world, log)).compacted, false, 'nothing is left to compact');
+    assert.equal((await compact(fixture, log)).compacted, false, 'nothing is left to compact');
   });
 
   it('restores its progress after a restart, or repeats work that was not checkpointed', async () => {
-    for (const way of ['reopen', 'powerCut'] as const) {
-      const { world, log, writer } = await compactedWorld();
-      await fill(world, writer, 80, 4);
-      const { cleanedTo, nowMs } = await compact(world, log);
-      await world[way]();
-      const again = await world.open(0, COMPACTED);
+    for (const restart of ['reopen', 'powerCut'] as const) {
+      const { fixture, log, writer } = await createCompactedLog();
+      await fill(fixture, writer, 80, 4);
+      const { cleanedTo, nowMs } = await compact(fixture, log);
+      await fixture[restart]();
+      const again = await fixture.open(0, COMPACTED);
       assert.deepEqual(
-        (await readContent(world, again)).records,
-        writer.compacted(cleanedTo, nowMs, RETENTION),
+        (await readContent(fixture, again)).records,
+        writer.applyCompaction(cleanedTo, nowMs, RETENTION),
       );
-      assert.equal((await compact(world, again)).compacted, way === 'powerCut');
+      assert.equal((await compact(fixture, again)).compacted, restart === 'powerCut');
       assert.equal(
         again.sizeInBytes,
-        (await content(world, 'topic-0')).reduce((sum, size) => sum + size, 0),
+        (await content(fixture, 'topic-0')).reduce((sum, size) => sum + size, 0),
       );
     }
   });
 
   it('includes durable batches that have not been flushed', async () => {
-    const { world, log, writer } = await compactedWorld(COMPACTED, 1, {});
-    await fill(world, writer, 80, 4);
-    assert.deepEqual(await segments(world), []);
-    const result = await compact(world, log);
+    const { fixture, log, writer } = await createCompactedLog(COMPACTED, 1, {});
+    await fill(fixture, writer, 80, 4);
+    assert.deepEqual(await segments(fixture), []);
+    const result = await compact(fixture, log);
     assert(result.cleanedTo > 70);
     assert.deepEqual(
-      (await readContent(world, log)).records,
-      writer.compacted(result.cleanedTo, result.nowMs, RETENTION),
+      (await readContent(fixture, log)).records,
+      writer.applyCompaction(result.cleanedTo, result.nowMs, RETENTION),
     );
   });
 
   it('recovers from a WAL that refers to segments replaced by compaction', async () => {
     const config = { ...COMPACTED, segmentBytes: 4 * KB };
-    for (const way of ['kill', 'powerCut'] as const) {
-      const { world, log, writer } = await compactedWorld(config, 1, {
+    for (const restart of ['kill', 'powerCut'] as const) {
+      const { fixture, log, writer } = await createCompactedLog(config, 1, {
         tailMaxBytes: 0,
         directMinBytes: 1,
       });
       // A second partition pins all WAL frames.
-      (await world.open(1)).append([batchAt(0)]);
-      for (let i = 0; i < 50; i++) await fill(world, writer, 2, 3);
-      assert(world.count('writeDurably /data/log/topic-0/') > 3, 'direct writes should have been used');
-      const result = await compact(world, log);
-      const expected = writer.compacted(result.cleanedTo, result.nowMs, RETENTION);
-      await fill(world, writer, 3, 3);
-      await world[way]();
-      const again = await world.open(0, config);
-      assert.deepEqual((await readContent(world, again)).records.slice(0, expected.length), expected);
-      assert.equal((await readContent(world, again)).records.length, expected.length + 3);
+      (await fixture.open(1)).append([batchAt(0)]);
+      for (let i = 0; i < 50; i++) await fill(fixture, writer, 2, 3);
+      assert(fixture.count('writeDurably /data/log/topic-0/') > 3, 'direct writes should have been used');
+      const result = await compact(fixture, log);
+      const expected = writer.applyCompaction(result.cleanedTo, result.nowMs, RETENTION);
+      await fill(fixture, writer, 3, 3);
+      await fixture[restart]();
+      const again = await fixture.open(0, config);
+      assert.deepEqual((await readContent(fixture, again)).records.slice(0, expected.length), expected);
+      assert.equal((await readContent(fixture, again)).records.length, expected.length + 3);
     }
   });
 
   it('does not compact at or above the last stable offset', async () => {
-    const { world, log, writer } = await compactedWorld();
-    await fill(world, writer, 30, 2);
+    const { fixture, log, writer } = await createCompactedLog();
+    await fill(fixture, writer, 30, 2);
     writer.write({ records: [['t', '1']], producerId: 9, transactional: true });
     const stable = log.endOffset - 1;
-    await fill(world, writer, 30, 2);
-    const result = await compact(world, log);
+    await fill(fixture, writer, 30, 2);
+    const result = await compact(fixture, log);
     assert(result.cleanedTo <= stable && result.cleanedTo > stable - 10, `${result.cleanedTo} of ${stable}`);
     writer.end(9, 'commit');
-    await world.settle(50);
-    assert((await compact(world, log)).cleanedTo > stable);
+    await fixture.runFor(50);
+    assert((await compact(fixture, log)).cleanedTo > stable);
   });
 
   it('does not compact records younger than min.compaction.lag.ms', async () => {
-    const { world, log, writer } = await compactedWorld({ ...COMPACTED, minCompactionLagMs: 500 });
-    await fill(world, writer, 40, 2);
+    const { fixture, log, writer } = await createCompactedLog({ ...COMPACTED, minCompactionLagMs: 500 });
+    await fill(fixture, writer, 40, 2);
     // Each timestamp is 1000 plus the offset.
-    const result = await world.run(log.compact(1520));
+    const result = await fixture.run(log.compact(1520));
     // The segment with offsets 14 to 20 is just old enough.
     assert.equal(result.cleanedTo, 21);
   });
 
   it('makes several passes if the keys do not fit in the key map', async () => {
-    const { world, log, writer } = await compactedWorld();
-    world.cleaner = { ...world.cleaner, dedupeBufferBytes: 24 * 10 };
-    await fill(world, writer, 120, 40);
-    const result = await compact(world, log);
+    const { fixture, log, writer } = await createCompactedLog();
+    fixture.cleaner = { ...fixture.cleaner, dedupeBufferBytes: 24 * 10 };
+    await fill(fixture, writer, 120, 40);
+    const result = await compact(fixture, log);
     assert(result.passes > 3, String(result.passes));
     assert.deepEqual(
-      (await readContent(world, log)).records,
-      writer.compacted(result.cleanedTo, result.nowMs, RETENTION),
+      (await readContent(fixture, log)).records,
+      writer.applyCompaction(result.cleanedTo, result.nowMs, RETENTION),
     );
   });
 
   it('drops an aborted transaction\'s index entry and marker after its records', async () => {
     const config = { ...COMPACTED, deleteRetentionMs: 1000 };
-    const { world, log, writer } = await compactedWorld(config);
+    const { fixture, log, writer } = await createCompactedLog(config);
     writer.write({ records: [['a', 'never']], producerId: 9, transactional: true });
     writer.end(9, 'abort');
     writer.write({ records: [['a', 'yes']], producerId: 9, transactional: true });
     writer.end(9, 'commit');
     const aborted = async () =>
-      (await world.run(Promise.resolve(log.abortedTransactions(0, log.endOffset)))).length;
+      (await fixture.run(Promise.resolve(log.abortedTransactions(0, log.endOffset)))).length;
     const markers = async () =>
-      (await readContent(world, log)).batches.filter(({ control }) => control).length;
+      (await readContent(fixture, log)).batches.filter(({ control }) => control).length;
     const next = async (): Promise<void> => {
-      await fill(world, writer, 20, 2);
-      await compact(world, log);
+      await fill(fixture, writer, 20, 2);
+      await compact(fixture, log);
     };
     await next();
     assert.deepEqual([await aborted(), await markers()], [1, 2], 'consumers may still be reading the transaction');
     await next();
     assert.deepEqual([await aborted(), await markers()], [0, 2]);
-    await world.settle(1001);
+    await fixture.runFor(1001);
     await next();
     assert.deepEqual([await aborted(), await markers()], [0, 1], 'the commit marker still has data');
-    assert.deepEqual(tableOf((await readContent(world, log)).committed), writer.table());
+    assert.deepEqual(toTable((await readContent(fixture, log)).committed), writer.table());
   });
 
   it('keeps an emptied segment until it is merged with a neighbor', async () => {
-    const { world, log, writer } = await compactedWorld({
+    const { fixture, log, writer } = await createCompactedLog({
       ...COMPACTED,
       deleteRetentionMs: 0,
       segmentBytes: 400,
     });
     for (let i = 0; i < 12; i++) writer.write({ records: [[`key-${i}`, `${i} ${'.'.repeat(60)}`]] });
     for (let i = 0; i < 12; i++) writer.write({ records: [[`key-${i}`, null]] });
-    await fill(world, writer, 8, 2);
-    await compact(world, log);
-    await fill(world, writer, 8, 2);
-    await compact(world, log);
-    const content = await readContent(world, log);
+    await fill(fixture, writer, 8, 2);
+    await compact(fixture, log);
+    await fill(fixture, writer, 8, 2);
+    await compact(fixture, log);
+    const content = await readContent(fixture, log);
     assert.deepEqual(
       content.records.filter(({ value }) => value === null),
       [],
     );
-    assert.deepEqual(tableOf(content.records), writer.table());
-    assert((await segments(world)).length < 8);
+    assert.deepEqual(toTable(content.records), writer.table());
+    assert((await segments(fixture)).length < 8);
   });
 });
 
-async function content(world: LogWorld, folder: string): Promise<number[]> {
+async function content(fixture: LocalLogFixture, directory: string): Promise<number[]> {
   const sizes: number[] = [];
-  for (const name of await world.names(folder))
-    if (name.endsWith('.log')) sizes.push((await world.content(`${folder}/${name}`)).length);
+  for (const name of await fixture.names(directory))
+    if (name.endsWith('.log')) sizes.push((await fixture.content(`${directory}/${name}`)).length);
   return sizes;
 }
 
 describe('during compaction', () => {
   it('consumers can read every offset, regardless of file.delete.delay.ms', async () => {
     for (const fileDeleteDelayMs of [0, 10]) {
-      const { world, log, writer } = await compactedWorld({ ...COMPACTED, fileDeleteDelayMs });
+      const { fixture, log, writer } = await createCompactedLog({ ...COMPACTED, fileDeleteDelayMs });
       for (let round = 0; round < 3; round++) {
-        await fill(world, writer, 60, 5);
+        await fill(fixture, writer, 60, 5);
         const state = { running: true };
-        const compacting = compact(world, log).finally(() => {
+        const compacting = compact(fixture, log).finally(() => {
           state.running = false;
         });
         // Four consumers read in a loop, each from its own start offset.
@@ -222,7 +222,7 @@ describe('during compaction', () => {
               atLeastOneBatch: true,
               upToOffset: Infinity,
             });
-            const bases = basesOf(slice);
+            const bases = sliceBaseOffsets(slice);
             assert(bases.length > 0 || offset >= log.endOffset, `no data at offset ${offset}, log end offset ${log.endOffset}`);
             assert(
               bases.every((base) => base >= offset),
@@ -230,27 +230,27 @@ describe('during compaction', () => {
             );
             if (start === 13) assert((await log.findByTimestamp(1000 + offset)) !== undefined);
             if (start === 37) assert((await log.findMaxTimestamp()) !== undefined);
-            await pause(world);
+            await pause(fixture);
             offset = bases.length === 0 || bases.at(-1)! + 1 >= log.endOffset ? start : bases.at(-1)! + 1;
           }
         });
         const result = await compacting;
         assert(result.compacted);
-        await world.run(Promise.all(readers));
+        await fixture.run(Promise.all(readers));
         assert.deepEqual(
-          (await readContent(world, log)).records,
-          writer.compacted(result.cleanedTo, result.nowMs, RETENTION),
+          (await readContent(fixture, log)).records,
+          writer.applyCompaction(result.cleanedTo, result.nowMs, RETENTION),
         );
       }
-      assert.deepEqual(world.warnings, []);
+      assert.deepEqual(fixture.warnings, []);
     }
   });
 
   it('appends become durable', async () => {
-    const { world, log, writer } = await compactedWorld();
-    await fill(world, writer, 60, 5);
+    const { fixture, log, writer } = await createCompactedLog();
+    await fill(fixture, writer, 60, 5);
     const state = { running: true };
-    const compacting = compact(world, log).finally(() => {
+    const compacting = compact(fixture, log).finally(() => {
       state.running = false;
     });
     const appending = (async () => {
@@ -260,48 +260,48 @@ describe('during compaction', () => {
         writer.write({ records: [['k', 'v']] });
         appended += 1;
         while (log.durableEndOffset <= end)
-          await new Promise<void>((resolve) => world.scheduler.clock.setTimer(0.1, resolve));
+          await new Promise<void>((resolve) => fixture.scheduler.clock.setTimer(0.1, resolve));
       }
       return appended;
     })();
     const result = await compacting;
-    assert((await world.run(appending)) > 10);
+    assert((await fixture.run(appending)) > 10);
     assert.deepEqual(
-      (await readContent(world, log)).records,
-      writer.compacted(result.cleanedTo, result.nowMs, RETENTION),
+      (await readContent(fixture, log)).records,
+      writer.applyCompaction(result.cleanedTo, result.nowMs, RETENTION),
     );
   });
 
   it('the log can be truncated, removed or closed', async () => {
-    for (const [what, act] of [
+    for (const [action, act] of [
       ['shortened', (log: PartitionLog) => log.deleteBefore(33)],
-      ['removed', (log: PartitionLog, world: LogWorld) => world.store.remove(log.id)],
-      ['closed', (_log: PartitionLog, world: LogWorld) => world.store.close()],
+      ['removed', (log: PartitionLog, fixture: LocalLogFixture) => fixture.store.remove(log.id)],
+      ['closed', (_log: PartitionLog, fixture: LocalLogFixture) => fixture.store.close()],
     ] as const) {
       for (let delay = 0; delay < 12; delay += 0.7) {
-        const { world, log, writer } = await compactedWorld();
-        await fill(world, writer, 60, 5);
-        const compacting = log.compact(world.scheduler.clock.now());
-        await world.settle(delay);
-        await world.run(act(log, world));
-        const result = await world.run(compacting);
-        assert.deepEqual([world.fatal, world.warnings], [[], []], what);
-        if (what === 'removed') {
-          const next = await world.open(0, COMPACTED, OTHER_TOPIC_ID);
+        const { fixture, log, writer } = await createCompactedLog();
+        await fill(fixture, writer, 60, 5);
+        const compacting = log.compact(fixture.scheduler.clock.now());
+        await fixture.runFor(delay);
+        await fixture.run(act(log, fixture));
+        const result = await fixture.run(compacting);
+        assert.deepEqual([fixture.fatal, fixture.warnings], [[], []], action);
+        if (action === 'removed') {
+          const next = await fixture.open(0, COMPACTED, OTHER_TOPIC_ID);
           assert.equal(next.endOffset, 0);
         } else {
-          if (what === 'closed') {
-            world.disk.processCrash();
-            world.disk = world.disk.restart();
-            await world.openStore();
+          if (action === 'closed') {
+            fixture.disk.processCrash();
+            fixture.disk = fixture.disk.restart();
+            await fixture.openStore();
           }
-          const again = what === 'closed' ? await world.open(0, COMPACTED) : log;
-          if (what === 'shortened') await compact(world, again);
-          const { records } = await readContent(world, again);
+          const again = action === 'closed' ? await fixture.open(0, COMPACTED) : log;
+          if (action === 'shortened') await compact(fixture, again);
+          const { records } = await readContent(fixture, again);
           assert.deepEqual(
-            tableOf(records),
-            tableOf(writer.left().filter(({ offset }) => offset >= again.startOffset)),
-            `${what} after ${delay} ms: ${JSON.stringify(result)}`,
+            toTable(records),
+            toTable(writer.surviving().filter(({ offset }) => offset >= again.startOffset)),
+            `${action} after ${delay} ms: ${JSON.stringify(result)}`,
           );
         }
       }
@@ -309,18 +309,18 @@ describe('during compaction', () => {
   });
 
   it('a fetch in an offset gap returns the next batch, even if it is only in memory', async () => {
-    const { world, log, writer } = await compactedWorld(COMPACTED, 1, {
+    const { fixture, log, writer } = await createCompactedLog(COMPACTED, 1, {
       flushBytes: 0,
       tailMaxBytes: 8 * KB,
     });
-    await fill(world, writer, 40, 2);
-    const { cleanedTo } = await compact(world, log);
-    const { batches } = await readContent(world, log);
+    await fill(fixture, writer, 40, 2);
+    const { cleanedTo } = await compact(fixture, log);
+    const { batches } = await readContent(fixture, log);
     for (let offset = 0; offset < log.endOffset; offset++) {
-      const slice = await world.run(
+      const slice = await fixture.run(
         Promise.resolve(log.read(offset, { maxBytes: 1, atLeastOneBatch: true, upToOffset: Infinity })),
       );
-      assert.equal(basesOf(slice)[0], batches.find(({ lastOffset }) => lastOffset >= offset)!.baseOffset);
+      assert.equal(sliceBaseOffsets(slice)[0], batches.find(({ lastOffset }) => lastOffset >= offset)!.baseOffset);
     }
     assert(
       batches.some(({ lastOffset }) => lastOffset === cleanedTo - 1),
@@ -332,32 +332,32 @@ describe('during compaction', () => {
 describe('background compaction', () => {
   async function logs(
     configs: readonly LogConfig[],
-  ): Promise<{ world: LogWorld; logs: PartitionLog[]; writers: KeyedWriter[] }> {
-    const { world, log, writer } = await compactedWorld(configs[0]);
-    world.cleaner = { backoffMs: 1000 };
+  ): Promise<{ fixture: LocalLogFixture; logs: PartitionLog[]; writers: KeyedWriter[] }> {
+    const { fixture, log, writer } = await createCompactedLog(configs[0]);
+    fixture.cleaner = { backoffMs: 1000 };
     const opened = [log];
     const writers = [writer];
     for (const [i, config] of configs.entries()) {
       if (i === 0) continue;
-      opened.push(await world.open(i, config));
-      writers.push(new KeyedWriter(opened[i]!, world.witnesses[i]!));
+      opened.push(await fixture.open(i, config));
+      writers.push(new KeyedWriter(opened[i]!, fixture.observers[i]!));
     }
     // Reopen the store, because its first timer was set with the old backoff.
-    await world.reopen();
+    await fixture.reopen();
     for (const [i, config] of configs.entries()) {
-      opened[i] = await world.open(i, config);
-      writers[i]!.reopened(opened[i], world.witnesses[i]!);
+      opened[i] = await fixture.open(i, config);
+      writers[i]!.reopened(opened[i], fixture.observers[i]!);
     }
-    return { world, logs: opened, writers };
+    return { fixture, logs: opened, writers };
   }
 
-  async function isCompacted(world: LogWorld, log: PartitionLog, writer: KeyedWriter): Promise<boolean> {
-    return (await readContent(world, log)).records.length < writer.left().length;
+  async function isCompacted(fixture: LocalLogFixture, log: PartitionLog, writer: KeyedWriter): Promise<boolean> {
+    return (await readContent(fixture, log)).records.length < writer.surviving().length;
   }
 
   it('starts when min.cleanable.dirty.ratio or max.compaction.lag.ms is exceeded', async () => {
     const {
-      world,
+      fixture,
       logs: all,
       writers,
     } = await logs([
@@ -367,38 +367,38 @@ describe('background compaction', () => {
       { ...COMPACTED, deletes: true, compacts: false },
     ]);
     // Timestamps start at 1000, so the records exceed the lag in 2500 ms.
-    const maxCompactionLagMs = world.scheduler.clock.now() + 1500;
+    const maxCompactionLagMs = fixture.scheduler.clock.now() + 1500;
     all[2]!.configure({ ...COMPACTED, minCleanableDirtyRatio: 1, maxCompactionLagMs });
-    for (const writer of writers) await fill(world, writer, 40, 2);
-    const compacted = () => Promise.all(all.map((log, i) => isCompacted(world, log, writers[i]!)));
+    for (const writer of writers) await fill(fixture, writer, 40, 2);
+    const compacted = () => Promise.all(all.map((log, i) => isCompacted(fixture, log, writers[i]!)));
     assert.deepEqual(await compacted(), [false, false, false, false], 'not before the backoff');
-    await world.settle(1000);
+    await fixture.runFor(1000);
     assert.deepEqual(await compacted(), [true, false, false, false]);
-    await world.settle(3000);
+    await fixture.runFor(3000);
     assert.deepEqual(await compacted(), [true, false, true, false]);
   });
 
   it('applies config changes at the next check', async () => {
     const {
-      world,
+      fixture,
       logs: [log],
       writers: [writer],
     } = await logs([{ ...COMPACTED, compacts: false }]);
-    await fill(world, writer!, 40, 2);
-    await world.settle(2000);
-    assert.equal(await isCompacted(world, log!, writer!), false);
+    await fill(fixture, writer!, 40, 2);
+    await fixture.runFor(2000);
+    assert.equal(await isCompacted(fixture, log!, writer!), false);
     log!.configure(COMPACTED);
-    world.cleaner = { backoffMs: 1000, enabled: false };
-    await world.settle(2000);
-    assert.equal(await isCompacted(world, log!, writer!), false, 'log.cleaner.enable');
-    world.cleaner = { backoffMs: 1000 };
-    await world.settle(2000);
-    assert.equal(await isCompacted(world, log!, writer!), true);
+    fixture.cleaner = { backoffMs: 1000, enabled: false };
+    await fixture.runFor(2000);
+    assert.equal(await isCompacted(fixture, log!, writer!), false, 'log.cleaner.enable');
+    fixture.cleaner = { backoffMs: 1000 };
+    await fixture.runFor(2000);
+    assert.equal(await isCompacted(fixture, log!, writer!), true);
   });
 
   it('keeps an inconsistent batch unchanged and compacts the others', async () => {
-    const { world, log, writer } = await compactedWorld();
-    await fill(world, writer, 20, 2);
+    const { fixture, log, writer } = await createCompactedLog();
+    await fill(fixture, writer, 20, 2);
     const offset = log.endOffset;
     const bytes = buildBatch({
       baseOffset: offset,
@@ -418,98 +418,98 @@ describe('background compaction', () => {
       });
       log.append([{ bytes: other, baseOffset: next, lastOffset: next, leaderEpoch: 0, maxTimestamp: 1 }]);
     }
-    await world.settle(50);
-    const result = await compact(world, log);
+    await fixture.runFor(50);
+    const result = await compact(fixture, log);
     assert.ok(result.compacted && result.cleanedTo > offset + 2);
     const limits = { maxBytes: 1_000_000, atLeastOneBatch: true, upToOffset: offset + 3 };
-    const stored = Buffer.concat((await world.run(Promise.resolve(log.read(0, limits)))).buffers);
+    const stored = Buffer.concat((await fixture.run(Promise.resolve(log.read(0, limits)))).buffers);
     const bases = [...batchPositions(stored)].map((at) => batchBaseOffset(stored, at));
     assert.deepEqual(bases, [offset - 2, offset - 1, offset]);
-    assert.equal(world.warnings.length, 1);
+    assert.equal(fixture.warnings.length, 1);
   });
 
   it('logs a corrupt partition once and continues with the others', async () => {
-    const { world, logs: all, writers } = await logs([COMPACTED, COMPACTED]);
-    for (const writer of writers) await fill(world, writer, 40, 2);
-    await world.overwrite('topic-0/00000000000000000000.log', 150, Buffer.from('damaged'));
-    await world.settle(5000);
-    assert.equal(await isCompacted(world, all[1]!, writers[1]!), true);
-    assert.equal(world.warnings.length, 1, world.warnings.join('\n'));
-    assert.match(world.warnings[0]!, /^compaction failed, .*00000000000000000000.log is corrupt at byte/);
-    assert.deepEqual(world.fatal, []);
-    await fill(world, writers[0]!, 40, 2);
-    await world.settle(5000);
-    assert.equal(world.warnings.length, 1);
+    const { fixture, logs: all, writers } = await logs([COMPACTED, COMPACTED]);
+    for (const writer of writers) await fill(fixture, writer, 40, 2);
+    await fixture.overwrite('topic-0/00000000000000000000.log', 150, Buffer.from('damaged'));
+    await fixture.runFor(5000);
+    assert.equal(await isCompacted(fixture, all[1]!, writers[1]!), true);
+    assert.equal(fixture.warnings.length, 1, fixture.warnings.join('\n'));
+    assert.match(fixture.warnings[0]!, /^compaction failed, .*00000000000000000000.log is corrupt at byte/);
+    assert.deepEqual(fixture.fatal, []);
+    await fill(fixture, writers[0]!, 40, 2);
+    await fixture.runFor(5000);
+    assert.equal(fixture.warnings.length, 1);
   });
 
   it('also deletes old segments with cleanup.policy=compact,delete', async () => {
     const config = { ...COMPACTED, deletes: true, retentionMs: 300_000 };
     const {
-      world,
+      fixture,
       logs: [log],
       writers: [writer],
     } = await logs([config]);
-    await fill(world, writer!, 40, 4);
-    await world.settle(2000);
-    assert.equal(await isCompacted(world, log!, writer!), true);
+    await fill(fixture, writer!, 40, 4);
+    await fixture.runFor(2000);
+    assert.equal(await isCompacted(fixture, log!, writer!), true);
     const { startOffset } = log!;
-    await world.settle(700_000);
+    await fixture.runFor(700_000);
     assert.equal(startOffset, 0);
     assert(log!.startOffset > 30, String(log!.startOffset));
   });
 
   it('reads no faster than log.cleaner.io.max.bytes.per.second', async () => {
-    const { world, log, writer } = await compactedWorld();
-    world.cleaner = { ...world.cleaner, ioBytesPerSecond: 10_000 };
-    await fill(world, writer, 60, 5);
-    const begun = world.scheduler.clock.now();
-    const { bytesBefore } = await compact(world, log);
-    const took = world.scheduler.clock.now() - begun;
+    const { fixture, log, writer } = await createCompactedLog();
+    fixture.cleaner = { ...fixture.cleaner, ioBytesPerSecond: 10_000 };
+    await fill(fixture, writer, 60, 5);
+    const startMs = fixture.scheduler.clock.now();
+    const { bytesBefore } = await compact(fixture, log);
+    const elapsedMs = fixture.scheduler.clock.now() - startMs;
     // The data is read twice: once for the key map and once for the rewrite.
     assert(
-      took > (bytesBefore * 2) / 10 - 100 && took < bytesBefore * 0.3,
-      `${took} ms for ${bytesBefore} bytes`,
+      elapsedMs > (bytesBefore * 2) / 10 - 100 && elapsedMs < bytesBefore * 0.3,
+      `${elapsedMs} ms for ${bytesBefore} bytes`,
     );
   });
 });
 
 describe('compaction on a failing disk', () => {
   it('leaves the log unchanged if the disk is full, and succeeds later', async () => {
-    const { world, log, writer } = await compactedWorld();
-    await fill(world, writer, 60, 50);
-    world.disk.faults.fail({ operation: 'write', path: '.log.cleaned', code: 'NO_SPACE' });
-    await assert.rejects(compact(world, log), { name: 'LogError', code: 'NO_SPACE' });
-    assert.deepEqual((await readContent(world, log)).records, writer.left());
+    const { fixture, log, writer } = await createCompactedLog();
+    await fill(fixture, writer, 60, 50);
+    fixture.disk.faults.fail({ operation: 'write', path: '.log.cleaned', code: 'NO_SPACE' });
+    await assert.rejects(compact(fixture, log), { name: 'LogError', code: 'NO_SPACE' });
+    assert.deepEqual((await readContent(fixture, log)).records, writer.surviving());
     assert.deepEqual(
-      (await world.names('topic-0')).filter((name) => name.includes('cleaned')),
+      (await fixture.names('topic-0')).filter((name) => name.includes('cleaned')),
       [],
     );
-    assert.equal((await compact(world, log)).compacted, true);
-    assert.deepEqual(world.fatal, []);
+    assert.equal((await compact(fixture, log)).compacted, true);
+    assert.deepEqual(fixture.fatal, []);
   });
 
   it('fails the engine if a swap is interrupted, and finishes the swap at startup', async () => {
     for (let after = 0; after < 12; after++) {
-      const { world, log, writer } = await compactedWorld();
-      await fill(world, writer, 60, 5);
+      const { fixture, log, writer } = await createCompactedLog();
+      await fill(fixture, writer, 60, 5);
       let seen = false;
-      world.onCall = () => {
-        if (seen || !world.calls.at(-1)!.includes('.swap.tmp')) return;
+      fixture.onCall = () => {
+        if (seen || !fixture.calls.at(-1)!.includes('.swap.tmp')) return;
         seen = true;
-        world.disk.faults.fail({ operation: 'metadata', path: '/topic-0', code: 'NO_SPACE', after });
+        fixture.disk.faults.fail({ operation: 'metadata', path: '/topic-0', code: 'NO_SPACE', after });
       };
-      const failed = await compact(world, log).then(
+      const failed = await compact(fixture, log).then(
         () => false,
         () => true,
       );
       if (failed) {
-        await world.powerCut();
-        world.disk.faults.clear();
-        const again = await world.open(0, COMPACTED);
-        assert.deepEqual(tableOf((await readContent(world, again)).records), writer.table());
-        const result = await compact(world, again);
-        const expected = writer.compacted(again.endOffset, result.nowMs, RETENTION);
-        assert.equal((await readContent(world, again)).records.length >= expected.length, true);
+        await fixture.powerCut();
+        fixture.disk.faults.clear();
+        const again = await fixture.open(0, COMPACTED);
+        assert.deepEqual(toTable((await readContent(fixture, again)).records), writer.table());
+        const result = await compact(fixture, again);
+        const expected = writer.applyCompaction(again.endOffset, result.nowMs, RETENTION);
+        assert.equal((await readContent(fixture, again)).records.length >= expected.length, true);
       } else {
         assert(after > 5, `${after}`);
       }

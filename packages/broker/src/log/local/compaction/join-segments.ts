@@ -12,28 +12,28 @@ import type { Segment } from '../segment/segment.ts';
 const MAX_RELATIVE_OFFSET = 0x7fffffff;
 
 /** A segment that no longer accepts appends. */
-export interface Sealed {
+export interface SealedSegment {
   readonly segment: Segment;
   /** The base offset of the next segment. */
   readonly end: number;
 }
 
-type Limits = Pick<LogConfig, 'segmentBytes' | 'segmentIndexBytes' | 'indexIntervalBytes'>;
+type SegmentLimits = Pick<LogConfig, 'segmentBytes' | 'segmentIndexBytes' | 'indexIntervalBytes'>;
 
 /**
  * @param bytes the current size of the output segment
  * @param baseOffset the base offset of the output segment
  */
-export function mayJoin(bytes: number, baseOffset: number, next: Sealed, limits: Limits): boolean {
-  const all = bytes + next.segment.written.size;
+export function mayJoin(bytes: number, baseOffset: number, next: SealedSegment, limits: SegmentLimits): boolean {
+  const totalBytes = bytes + next.segment.written.size;
   return (
-    all <= limits.segmentBytes &&
-    indexBytes(all, limits) <= limits.segmentIndexBytes &&
+    totalBytes <= limits.segmentBytes &&
+    indexBytes(totalBytes, limits) <= limits.segmentIndexBytes &&
     next.end - 1 - baseOffset <= MAX_RELATIVE_OFFSET
   );
 }
 
 /** An upper bound, because each entry covers more than `index.interval.bytes`. */
-function indexBytes(size: number, limits: Limits): number {
+function indexBytes(size: number, limits: SegmentLimits): number {
   return Math.ceil(size / Math.max(1, limits.indexIntervalBytes)) * OFFSET_INDEX_ENTRY_BYTES;
 }

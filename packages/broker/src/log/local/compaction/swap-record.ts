@@ -13,7 +13,7 @@
 // - It is deleted only after all renames are durable.
 // - If a `.cleaned` file that it lists is missing, that file has already been renamed.
 import type { Disk } from '@moldau/runtime';
-import { readWhole } from '@moldau/runtime/small-files.ts';
+import { readFileIfExists } from '@moldau/runtime/small-files.ts';
 
 import { LogError } from '../../partition-log.ts';
 import { CLEANED_SUFFIX, SEGMENT_FILES, offsetName, parseOffsetName } from '../partition/partition-files.ts';
@@ -32,10 +32,10 @@ export interface SwapRecord {
 }
 
 const RECORD_NAME = /^(\d{20})\.swap$/;
-const ASIDE_NAME = /^\d{20}\.(?:(?:log|index|timeindex|txnindex)\.cleaned|swap\.tmp)$/;
+const TEMP_FILE_NAME = /^\d{20}\.(?:(?:log|index|timeindex|txnindex)\.cleaned|swap\.tmp)$/;
 
-export function swapRecordPath(folder: string, base: number): string {
-  return `${folder}/${offsetName(base)}.swap`;
+export function swapRecordPath(directory: string, base: number): string {
+  return `${directory}/${offsetName(base)}.swap`;
 }
 
 export function encodeSwapRecord(record: SwapRecord): Uint8Array {
@@ -46,51 +46,51 @@ export function encodeSwapRecord(record: SwapRecord): Uint8Array {
  * Finishes the interrupted swaps in a partition directory and deletes leftover temporary files.
  * @throws DiskError, or LogError `CORRUPT`
  */
-export async function finishSwaps(disk: Disk, folder: string): Promise<void> {
-  let names = await namesIn(disk, folder);
+export async function finishSwaps(disk: Disk, directory: string): Promise<void> {
+  let names = await listNames(disk, directory);
   const bases = [...names].flatMap((name) => RECORD_NAME.exec(name)?.[1] ?? []);
   for (const base of bases) {
-    await finishSwap(disk, folder, names, await readSwapRecord(disk, folder, Number(base)));
-    names = await namesIn(disk, folder);
+    await finishSwap(disk, directory, names, await readSwapRecord(disk, directory, Number(base)));
+    names = await listNames(disk, directory);
   }
-  for (const name of names) if (ASIDE_NAME.test(name)) await disk.remove(`${folder}/${name}`);
+  for (const name of names) if (TEMP_FILE_NAME.test(name)) await disk.remove(`${directory}/${name}`);
 }
 
 async function finishSwap(
   disk: Disk,
-  folder: string,
+  directory: string,
   names: ReadonlySet<string>,
   record: SwapRecord,
 ): Promise<void> {
   const { base, end, files } = record;
-  const stem = `${folder}/${offsetName(base)}`;
-  const waits = (kind: string): boolean => names.has(offsetName(base) + kind + CLEANED_SUFFIX);
-  await checkNewSegment(disk, folder, record, waits('.log'));
+  const stem = `${directory}/${offsetName(base)}`;
+  const awaitsRename = (kind: string): boolean => names.has(offsetName(base) + kind + CLEANED_SUFFIX);
+  await checkNewSegment(disk, directory, record, awaitsRename('.log'));
   // The process that wrote the swap file may have crashed before syncing the directory.
-  await disk.syncDirectory(folder);
+  await disk.syncDirectory(directory);
   for (const name of names) {
     const parsed = parseOffsetName(name);
     const kind = SEGMENT_FILES.find((file) => file === `.${parsed?.suffix}`);
     if (parsed === undefined || kind === undefined || parsed.offset < base || parsed.offset >= end) continue;
-    const isNew = parsed.offset === base && files.includes(kind) && !waits(kind);
-    if (!isNew) await disk.remove(`${folder}/${name}`);
+    const isNew = parsed.offset === base && files.includes(kind) && !awaitsRename(kind);
+    if (!isNew) await disk.remove(`${directory}/${name}`);
   }
   for (const kind of [...SEGMENT_FILES].reverse()) {
-    if (waits(kind)) await disk.rename(stem + kind + CLEANED_SUFFIX, stem + kind);
+    if (awaitsRename(kind)) await disk.rename(stem + kind + CLEANED_SUFFIX, stem + kind);
   }
-  await disk.syncDirectory(folder);
-  await disk.remove(swapRecordPath(folder, base));
-  await disk.syncDirectory(folder);
+  await disk.syncDirectory(directory);
+  await disk.remove(swapRecordPath(directory, base));
+  await disk.syncDirectory(directory);
 }
 
 /** Verifies the new segment before any old segment is deleted. */
 async function checkNewSegment(
   disk: Disk,
-  folder: string,
+  directory: string,
   record: SwapRecord,
-  waits: boolean,
+  awaitsRename: boolean,
 ): Promise<void> {
-  const path = `${folder}/${offsetName(record.base)}.log${waits ? CLEANED_SUFFIX : ''}`;
+  const path = `${directory}/${offsetName(record.base)}.log${awaitsRename ? CLEANED_SUFFIX : ''}`;
   let size = -1;
   if (await disk.exists(path)) {
     const file = await disk.open(path, { mode: 'read' });
@@ -104,10 +104,10 @@ async function checkNewSegment(
   );
 }
 
-async function readSwapRecord(disk: Disk, folder: string, base: number): Promise<SwapRecord> {
-  const path = swapRecordPath(folder, base);
+async function readSwapRecord(disk: Disk, directory: string, base: number): Promise<SwapRecord> {
+  const path = swapRecordPath(directory, base);
   try {
-    const record = JSON.parse(Buffer.from((await readWhole(disk, path))!).toString('utf8')) as SwapRecord;
+    const record = JSON.parse(Buffer.from((await readFileIfExists(disk, path))!).toString('utf8')) as SwapRecord;
     if (
       record.base === base &&
       Number.isSafeInteger(record.end) &&
@@ -125,6 +125,6 @@ async function readSwapRecord(disk: Disk, folder: string, base: number): Promise
   );
 }
 
-async function namesIn(disk: Disk, folder: string): Promise<Set<string>> {
-  return new Set((await disk.list(folder)).map((entry) => entry.name));
+async function listNames(disk: Disk, directory: string): Promise<Set<string>> {
+  return new Set((await disk.list(directory)).map((entry) => entry.name));
 }

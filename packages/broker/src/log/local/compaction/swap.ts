@@ -18,8 +18,8 @@ import type { LogError } from '../../partition-log.ts';
 import type { Segment } from '../segment/segment.ts';
 import type { LogState } from '../partition/log-state.ts';
 import { DELETED_SUFFIX } from '../partition/partition-files.ts';
-import { destroyLater } from '../partition/retention.ts';
-import { replaceWhole } from '@moldau/runtime/small-files.ts';
+import { scheduleDeletion } from '../partition/retention.ts';
+import { replaceFileAtomically } from '@moldau/runtime/small-files.ts';
 import { encodeSwapRecord, swapRecordPath } from './swap-record.ts';
 
 /** 'begun' means that the swap file may be on disk. */
@@ -40,13 +40,13 @@ export async function swapIn(
   end: number,
   cleaned: Segment,
   aborted: readonly AbortedTransaction[],
-  tell: (outcome: SwapOutcome) => void,
+  onProgress: (outcome: SwapOutcome) => void,
 ): Promise<void> {
   const known = new Set(log.segments.known);
-  if (log.gone || log.closed || !replaced.every((segment) => known.has(segment))) return;
-  await record(log, cleaned, end, () => tell('begun'));
+  if (log.removed || log.closed || !replaced.every((segment) => known.has(segment))) return;
+  await writeSwapRecord(log, cleaned, end, () => onProgress('begun'));
   await moveFiles(log, replaced, cleaned);
-  tell('done');
+  onProgress('done');
   cleaned.entryDurable = true;
   log.segments.replace(replaced, cleaned);
   log.aborted.compacted(cleaned.baseOffset, end, aborted);
@@ -54,34 +54,34 @@ export async function swapIn(
   for (const segment of replaced) {
     segment.replaced = true;
     before += segment.written.size;
-    log.context.cache.forget(segment);
+    log.context.cache.invalidate(segment);
   }
   // Drop cached copies, which may contain aborted records whose index entries were just removed.
   log.context.memory.released(log.tail.evictTo(log.tail.writtenBelow(end)), 0);
   log.resized(cleaned.written.size - before);
-  destroyLater(log, replaced);
+  scheduleDeletion(log, replaced);
 }
 
 /** Durably writes the swap file, which commits the swap. */
-async function record(log: LogState, cleaned: Segment, end: number, begun: () => void): Promise<void> {
+async function writeSwapRecord(log: LogState, cleaned: Segment, end: number, onBegun: () => void): Promise<void> {
   const { disk } = log.context;
   const { baseOffset: base } = cleaned;
-  const path = swapRecordPath(log.folder, base);
+  const path = swapRecordPath(log.directory, base);
   const files = cleaned.hasAborted === true ? (['.log', '.txnindex'] as const) : (['.log'] as const);
   try {
-    await disk.syncDirectory(log.folder);
-    await replaceWhole(disk, path, encodeSwapRecord({ base, end, bytes: cleaned.written.size, files }));
+    await disk.syncDirectory(log.directory);
+    await replaceFileAtomically(disk, path, encodeSwapRecord({ base, end, bytes: cleaned.written.size, files }));
   } catch (error) {
     if (error instanceof DiskError && error.code === 'NO_SPACE') {
       await disk.remove(`${path}.tmp`).catch(() => {});
       throw error;
     }
-    begun();
-    throw failed(log, error);
+    onBegun();
+    throw failEngine(log, error);
   }
-  begun();
-  await disk.syncDirectory(log.folder).catch((error: unknown) => {
-    throw failed(log, error);
+  onBegun();
+  await disk.syncDirectory(log.directory).catch((error: unknown) => {
+    throw failEngine(log, error);
   });
 }
 
@@ -93,16 +93,16 @@ async function moveFiles(log: LogState, replaced: readonly Segment[], cleaned: S
       await segment.moveTo(`.${retiredNumber}${DELETED_SUFFIX}`);
     }
     await cleaned.moveTo('');
-    await disk.syncDirectory(log.folder);
-    await disk.remove(swapRecordPath(log.folder, cleaned.baseOffset));
-    await disk.syncDirectory(log.folder);
+    await disk.syncDirectory(log.directory);
+    await disk.remove(swapRecordPath(log.directory, cleaned.baseOffset));
+    await disk.syncDirectory(log.directory);
   } catch (error) {
-    throw failed(log, error);
+    throw failEngine(log, error);
   }
 }
 
 /** Fails the engine, even if the cause is only a full disk. */
-function failed(log: LogState, error: unknown): LogError {
-  const message = `replacing segments of ${log.folder} failed: ${(error as Error).message}`;
+function failEngine(log: LogState, error: unknown): LogError {
+  const message = `replacing segments of ${log.directory} failed: ${(error as Error).message}`;
   return log.context.writeFailed(new Error(message, { cause: error }));
 }

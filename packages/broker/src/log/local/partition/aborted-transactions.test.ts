@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import type { AbortedTransaction } from '../../aborted-transaction.ts';
 import type { PartitionLog } from '../../partition-log.ts';
-import { FOLDER, KB, LogWorld, TEST_CONFIG, batchAt } from '../log-fixture.ts';
+import { DIRECTORY, KB, LocalLogFixture, TEST_CONFIG, batchAt } from '../log-fixture.ts';
 import type { LocalPartitionLog } from './local-partition-log.ts';
 import { ABORTED_ENTRY_BYTES, decodeAborted, encodeAborted } from '../segment/transaction-index.ts';
 
@@ -14,21 +14,21 @@ function abort(log: PartitionLog, producerId = 1): AbortedTransaction {
   const lastOffset = log.endOffset;
   log.append([batchAt(lastOffset)]);
   const aborted = { producerId, firstOffset, lastOffset, lastStableOffset: lastOffset + 1 };
-  log.noteAborted(aborted);
+  log.recordAborted(aborted);
   return aborted;
 }
 
 function find(
-  world: LogWorld,
+  fixture: LocalLogFixture,
   log: PartitionLog,
   from: number,
   upTo: number,
 ): Promise<readonly AbortedTransaction[]> {
-  return world.run(Promise.resolve(log.abortedTransactions(from, upTo)));
+  return fixture.run(Promise.resolve(log.abortedTransactions(from, upTo)));
 }
 
-const settle = (world: LogWorld, log: PartitionLog): Promise<void> =>
-  world.run((log as LocalPartitionLog).state.context.checkpointed(log as LocalPartitionLog));
+const checkpoint = (fixture: LocalLogFixture, log: PartitionLog): Promise<void> =>
+  fixture.run((log as LocalPartitionLog).state.context.awaitCheckpoint(log as LocalPartitionLog));
 
 test('encodes entries in Kafka\'s 34-byte format', () => {
   const entry = { producerId: 4000, firstOffset: 5, lastOffset: 300, lastStableOffset: 299 };
@@ -39,15 +39,15 @@ test('encodes entries in Kafka\'s 34-byte format', () => {
 });
 
 test('finds entries in files and in memory, and needs no file near the end of the log', async () => {
-  const world = await LogWorld.start();
-  const log = await world.open(0, { ...TEST_CONFIG, segmentBytes: 250 * KB });
+  const fixture = await LocalLogFixture.start();
+  const log = await fixture.open(0, { ...TEST_CONFIG, segmentBytes: 250 * KB });
   const all: AbortedTransaction[] = [];
   for (let round = 0; round < 3; round++) {
     for (let i = 0; i < 400; i++) all.push(abort(log, i));
-    await world.settle();
-    if (round < 2) await settle(world, log);
+    await fixture.runFor();
+    if (round < 2) await checkpoint(fixture, log);
   }
-  const segments = (await world.names('topic-0')).filter((name) => name.endsWith('.txnindex'));
+  const segments = (await fixture.names('topic-0')).filter((name) => name.endsWith('.txnindex'));
   assert(segments.length > 1, segments.join());
   const end = log.endOffset;
   for (const [from, upTo] of [
@@ -59,23 +59,23 @@ test('finds entries in files and in memory, and needs no file near the end of th
     [end - 1000, end - 990],
   ] as const) {
     const expected = all.filter(({ firstOffset, lastOffset }) => lastOffset >= from && firstOffset < upTo);
-    assert.deepEqual(await find(world, log, from, upTo), expected, `from ${from} to ${upTo}`);
+    assert.deepEqual(await find(fixture, log, from, upTo), expected, `from ${from} to ${upTo}`);
   }
   assert.deepEqual(log.abortedTransactions(end - 100, end), all.slice(-50));
-  await world.reopen();
-  const again = await world.open(0, { ...TEST_CONFIG, segmentBytes: 250 * KB });
-  assert.deepEqual(await find(world, again, 0, end), all);
+  await fixture.reopen();
+  const again = await fixture.open(0, { ...TEST_CONFIG, segmentBytes: 250 * KB });
+  assert.deepEqual(await find(fixture, again, 0, end), all);
 });
 
 test('finds transactions by overlap with the range, regardless of marker position', async () => {
-  const world = await LogWorld.start();
-  const log = await world.open();
+  const fixture = await LocalLogFixture.start();
+  const log = await fixture.open();
   for (let i = 0; i < 10; i++) log.append([batchAt(log.endOffset)]);
-  log.noteAborted({ producerId: 2, firstOffset: 6, lastOffset: 8, lastStableOffset: 1 });
-  log.noteAborted({ producerId: 1, firstOffset: 1, lastOffset: 9, lastStableOffset: 10 });
-  await world.settle();
+  log.recordAborted({ producerId: 2, firstOffset: 6, lastOffset: 8, lastStableOffset: 1 });
+  log.recordAborted({ producerId: 1, firstOffset: 1, lastOffset: 9, lastStableOffset: 10 });
+  await fixture.runFor();
   const producers = async (from: number, upTo: number): Promise<number[]> =>
-    (await find(world, log, from, upTo)).map(({ producerId }) => producerId);
+    (await find(fixture, log, from, upTo)).map(({ producerId }) => producerId);
   assert.deepEqual(await producers(0, 3), [1], 'its marker follows that of a later transaction');
   assert.deepEqual(await producers(0, 1), []);
   assert.deepEqual(await producers(7, 8), [2, 1]);
@@ -83,39 +83,39 @@ test('finds transactions by overlap with the range, regardless of marker positio
 });
 
 test('deletes an index together with its segment', async () => {
-  const world = await LogWorld.start();
+  const fixture = await LocalLogFixture.start();
   const config = { ...TEST_CONFIG, segmentBytes: 20 * KB };
-  const log = await world.open(0, config);
+  const log = await fixture.open(0, config);
   for (let i = 0; i < 200; i++) abort(log, i);
-  await world.settle();
-  await settle(world, log);
-  const indexes = async () => (await world.names('topic-0')).filter((name) => name.includes('.txnindex'));
+  await fixture.runFor();
+  await checkpoint(fixture, log);
+  const indexes = async () => (await fixture.names('topic-0')).filter((name) => name.includes('.txnindex'));
   const before = await indexes();
-  await world.run(log.deleteBefore(log.endOffset - 10));
-  await world.settle(50);
+  await fixture.run(log.deleteBefore(log.endOffset - 10));
+  await fixture.runFor(50);
   const dropped = (await indexes()).filter((name) => name.endsWith('.deleted'));
   assert.equal(dropped.length, before.length - 1);
-  await world.settle(config.fileDeleteDelayMs + 100);
+  await fixture.runFor(config.fileDeleteDelayMs + 100);
   assert.deepEqual(await indexes(), before.slice(-1));
   assert.deepEqual(
-    (await find(world, log, log.startOffset, log.endOffset)).map(({ producerId }) => producerId),
+    (await find(fixture, log, log.startOffset, log.endOffset)).map(({ producerId }) => producerId),
     [195, 196, 197, 198, 199],
   );
 });
 
 test('drops the entries of a failed commit', async () => {
-  const world = await LogWorld.start({ diskFullProbeMs: 50, diskFullReserveBytes: 1 });
-  const log = await world.open();
+  const fixture = await LocalLogFixture.start({ diskFullProbeMs: 50, diskFullReserveBytes: 1 });
+  const log = await fixture.open();
   const kept = abort(log, 1);
-  await world.settle();
-  world.disk.faults.fail({ operation: 'write', path: `${FOLDER}/wal/`, code: 'NO_SPACE', times: Infinity });
+  await fixture.runFor();
+  fixture.disk.faults.fail({ operation: 'write', path: `${DIRECTORY}/wal/`, code: 'NO_SPACE', times: Infinity });
   abort(log, 2);
-  await world.settle(20);
-  world.disk.faults.clear();
-  await world.settle(200);
+  await fixture.runFor(20);
+  fixture.disk.faults.clear();
+  await fixture.runFor(200);
   const next = abort(log, 3);
-  await world.settle();
-  assert.deepEqual(await find(world, log, 0, log.endOffset), [kept, next]);
+  await fixture.runFor();
+  assert.deepEqual(await find(fixture, log, 0, log.endOffset), [kept, next]);
 });
 
 test('decodes arbitrary bytes to a valid entry or to undefined', () => {

@@ -12,14 +12,14 @@
 // - Every abort marker that is visible to consumers has an entry.
 // - Memory holds the unsynced entries, plus at most RECENT_ENTRIES older ones.
 import { LogError } from '../../partition-log.ts';
-import { AbortedSearch } from '../../aborted-search.ts';
+import { AbortedTransactionSearch } from '../../aborted-search.ts';
 import type { AbortedTransaction } from '../../aborted-transaction.ts';
 import type { AbortedMark, PartitionCheckpoint } from '../checkpoint-file.ts';
-import type { LogLogger } from '../../log-logger.ts';
+import type { StorageLogger } from '../../log-logger.ts';
 import { scanAborted } from './scan-aborted.ts';
 import type { SegmentList } from './segment-list.ts';
 import type { Segment } from '../segment/segment.ts';
-import type { Serial } from '../../serial.ts';
+import type { Mutex } from '../../serial.ts';
 import { countAborted, walkAborted, writeAborted } from '../segment/transaction-index-file.ts';
 
 /**
@@ -30,8 +30,8 @@ const RECENT_ENTRIES = 256;
 export class AbortedTransactions {
   readonly #segments: SegmentList;
   /** The partition's I/O mutex. */
-  readonly #io: Serial;
-  readonly #logger: LogLogger | undefined;
+  readonly #io: Mutex;
+  readonly #logger: StorageLogger | undefined;
   /** All entries with markers from `#recentFrom` on, in marker order. */
   #recent: AbortedTransaction[] = [];
   #recentFrom = 0;
@@ -48,13 +48,13 @@ export class AbortedTransactions {
   readonly #checkpointed: number;
   #replayedFrom = 0;
   /** True once the files have been reconciled with the replay. */
-  #agreed = false;
+  #reconciled = false;
 
   constructor(
     segments: SegmentList,
-    io: Serial,
+    io: Mutex,
     checkpoint: PartitionCheckpoint,
-    logger: LogLogger | undefined,
+    logger: StorageLogger | undefined,
   ) {
     this.#segments = segments;
     this.#io = io;
@@ -65,7 +65,7 @@ export class AbortedTransactions {
 
   /** The newest index, for the checkpoint. */
   get mark(): AbortedMark | undefined {
-    return this.#agreed ? this.#newest : this.#expected;
+    return this.#reconciled ? this.#newest : this.#expected;
   }
 
   /** Records that replay starts at `offset`. */
@@ -75,7 +75,7 @@ export class AbortedTransactions {
   }
 
   /** Adds the entry for an appended or replayed abort marker. */
-  note(aborted: AbortedTransaction): void {
+  add(aborted: AbortedTransaction): void {
     this.#recent.push(aborted);
   }
 
@@ -87,19 +87,19 @@ export class AbortedTransactions {
 
   /** Reconciles the files with the replay. Call this before compaction replaces any of them. */
   ensureReconciled(): Promise<void> {
-    return this.#agreed ? Promise.resolve() : this.#io.run(() => this.#agree());
+    return this.#reconciled ? Promise.resolve() : this.#io.run(() => this.#reconcile());
   }
 
   /** Applies a compaction of the offsets [from, to). `remaining` lists the entries that survived it. */
-  compacted(from: number, to: number, left: readonly AbortedTransaction[]): void {
-    const markers = new Set(left.map((entry) => entry.lastOffset));
-    const isLeft = ({ lastOffset }: AbortedTransaction): boolean =>
+  compacted(from: number, to: number, remaining: readonly AbortedTransaction[]): void {
+    const markers = new Set(remaining.map((entry) => entry.lastOffset));
+    const survives = ({ lastOffset }: AbortedTransaction): boolean =>
       lastOffset < from || lastOffset >= to || markers.has(lastOffset);
-    const stored = this.#recent.slice(0, this.#stored).filter(isLeft);
+    const stored = this.#recent.slice(0, this.#stored).filter(survives);
     this.#recent = [...stored, ...this.#recent.slice(this.#stored)];
     this.#stored = stored.length;
     if (this.#newest !== undefined && this.#newest.segment >= from && this.#newest.segment < to)
-      this.#newest = left.length === 0 ? undefined : { segment: from, entries: left.length };
+      this.#newest = remaining.length === 0 ? undefined : { segment: from, entries: remaining.length };
   }
 
   /**
@@ -110,10 +110,10 @@ export class AbortedTransactions {
     fromOffset: number,
     upToOffset: number,
   ): readonly AbortedTransaction[] | Promise<readonly AbortedTransaction[]> {
-    const recent = new AbortedSearch(fromOffset, upToOffset);
-    recent.through(this.#recent);
+    const recent = new AbortedTransactionSearch(fromOffset, upToOffset);
+    recent.visitAll(this.#recent);
     if (fromOffset >= this.#recentFrom) return recent.found;
-    return this.#findInFiles(new AbortedSearch(fromOffset, upToOffset), this.#recentFrom, recent.found);
+    return this.#findInFiles(new AbortedTransactionSearch(fromOffset, upToOffset), this.#recentFrom, recent.found);
   }
 
   /**
@@ -121,23 +121,23 @@ export class AbortedTransactions {
    * caller must hold the I/O mutex.
    */
   async store(writtenEnd: number): Promise<boolean> {
-    let made = false;
+    let created = false;
     for (
       let first = this.#recent[this.#stored];
       first !== undefined && first.lastOffset < writtenEnd;
       first = this.#recent[this.#stored]
     ) {
-      await this.#agree();
+      await this.#reconcile();
       const segment = this.#segments.find(first.lastOffset)!;
       const end = Math.min(writtenEnd, this.#segments.after(segment)?.baseOffset ?? Infinity);
       let next = this.#stored;
       while (next < this.#recent.length && this.#recent[next]!.lastOffset < end) next += 1;
-      made ||= segment.hasAborted !== true;
+      created ||= segment.hasAborted !== true;
       await this.#extend(segment, this.#recent.slice(this.#stored, next));
       this.#stored = next;
     }
-    this.#forgetOld();
-    return made;
+    this.#trimRecent();
+    return created;
   }
 
   async #extend(segment: Segment, entries: readonly AbortedTransaction[]): Promise<void> {
@@ -146,7 +146,7 @@ export class AbortedTransactions {
     this.#newest = { segment: segment.baseOffset, entries: before + entries.length };
   }
 
-  #forgetOld(): void {
+  #trimRecent(): void {
     const count = this.#stored - RECENT_ENTRIES;
     if (count <= 0) return;
     this.#recentFrom = this.#recent[count - 1]!.lastOffset + 1;
@@ -155,7 +155,7 @@ export class AbortedTransactions {
   }
 
   async #findInFiles(
-    search: AbortedSearch,
+    search: AbortedTransactionSearch,
     endOffset: number,
     recent: readonly AbortedTransaction[],
   ): Promise<readonly AbortedTransaction[]> {
@@ -163,15 +163,15 @@ export class AbortedTransactions {
       await this.#searchFiles(search, endOffset);
     } catch (error) {
       if (error instanceof LogError) throw error;
-      const message = `Cannot read the aborted transactions of ${this.#segments.folder}: ${(error as Error).message}`;
+      const message = `Cannot read the aborted transactions of ${this.#segments.directory}: ${(error as Error).message}`;
       throw new LogError('IO', message, { cause: error });
     }
     return search.complete ? search.found : [...search.found, ...recent];
   }
 
-  async #searchFiles(search: AbortedSearch, endOffset: number): Promise<void> {
+  async #searchFiles(search: AbortedTransactionSearch, endOffset: number): Promise<void> {
     await this.#segments.load();
-    if (!this.#agreed) await this.#io.run(() => this.#agree());
+    if (!this.#reconciled) await this.#io.run(() => this.#reconcile());
     const segments = this.#segments.known;
     for (const [i, segment] of segments.entries()) {
       if (search.complete || segment.baseOffset >= endOffset) break;
@@ -187,14 +187,14 @@ export class AbortedTransactions {
     }
   }
 
-  async #searchSegment(search: AbortedSearch, segment: Segment, endOffset: number): Promise<void> {
+  async #searchSegment(search: AbortedTransactionSearch, segment: Segment, endOffset: number): Promise<void> {
     const before = search.found.length;
     const walk = () =>
       walkAborted(segment, search.fromOffset, (entry) => entry.lastOffset < endOffset && search.visit(entry));
-    if ((await walk()).sound) return;
+    if ((await walk()).valid) return;
     await this.#io.run(() => this.#rebuild(segment, Infinity));
     search.found.length = before;
-    if (segment.deleted || (await walk()).sound) return;
+    if (segment.deleted || (await walk()).valid) return;
     throw new LogError('CORRUPT', `${segment.aborted.path} is still corrupt after being rebuilt.`);
   }
 
@@ -202,42 +202,42 @@ export class AbortedTransactions {
    * Truncates entries that the replay has recreated, and rebuilds missing indexes. The caller must hold the
    * I/O mutex.
    */
-  async #agree(): Promise<void> {
-    if (this.#agreed) return;
+  async #reconcile(): Promise<void> {
+    if (this.#reconciled) return;
     const from = this.#replayedFrom;
     let newest: AbortedMark | undefined;
-    let settled: Segment | undefined;
+    let lastSynced: Segment | undefined;
     const segments = await this.#segments.load();
     for (const [i, segment] of segments.entries()) {
       const next = segments[i + 1]?.baseOffset ?? Infinity;
       const exists = await segment.hasAbortedFile();
       const expected = this.#expected?.segment === segment.baseOffset ? this.#expected.entries : 0;
-      if (exists && next <= from) settled = segment;
+      if (exists && next <= from) lastSynced = segment;
       if (expected > 0 || (exists && next > from))
-        newest = { segment: segment.baseOffset, entries: await this.#agreeOn(segment, expected) };
+        newest = { segment: segment.baseOffset, entries: await this.#reconcileSegment(segment, expected) };
     }
-    if (newest === undefined && settled !== undefined)
-      newest = { segment: settled.baseOffset, entries: await countAborted(settled) };
+    if (newest === undefined && lastSynced !== undefined)
+      newest = { segment: lastSynced.baseOffset, entries: await countAborted(lastSynced) };
     this.#newest = newest;
-    this.#agreed = true;
+    this.#reconciled = true;
   }
 
   /**
    * Reconciles one segment's index and returns its new entry count.
    * @param expected its entry count at the last checkpoint
    */
-  async #agreeOn(segment: Segment, expected: number): Promise<number> {
+  async #reconcileSegment(segment: Segment, expected: number): Promise<number> {
     const from = this.#replayedFrom;
     const exists = await segment.hasAbortedFile();
-    let behind = 0;
-    const { count, sound } = exists
-      ? await walkAborted(segment, from, () => void (behind += 1))
-      : { count: 0, sound: false };
+    let replayedCount = 0;
+    const { count, valid } = exists
+      ? await walkAborted(segment, from, () => void (replayedCount += 1))
+      : { count: 0, valid: false };
     // Compaction may have reduced the count, or removed the file if no entries remained.
-    const lost = count < expected && !(segment.compacted && (sound || !exists));
-    if (lost || (exists && !sound && !this.#mayBeTorn(segment, from))) return this.#rebuild(segment, from);
-    if (behind > 0 || (exists && !sound)) await writeAborted(segment, count - behind, []);
-    return count - behind;
+    const lost = count < expected && !(segment.compacted && (valid || !exists));
+    if (lost || (exists && !valid && !this.#mayBeTorn(segment, from))) return this.#rebuild(segment, from);
+    if (replayedCount > 0 || (exists && !valid)) await writeAborted(segment, count - replayedCount, []);
+    return count - replayedCount;
   }
 
   /** Returns true if invalid bytes could be a torn write of entries that the replay has recreated. */

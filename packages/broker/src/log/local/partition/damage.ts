@@ -7,14 +7,14 @@
 //
 // Invariants: every acknowledged batch is in a segment, in a `.kept` file or still in the WAL.
 import { DiskError } from '@moldau/runtime';
-import { replaceWhole } from '@moldau/runtime/small-files.ts';
+import { replaceFileAtomically } from '@moldau/runtime/small-files.ts';
 
 import { LogError } from '../../partition-log.ts';
 import type { LogState } from './log-state.ts';
 import { KEPT_SUFFIX, offsetName } from './partition-files.ts';
 
 /** Returns true if the error concerns the files of one partition rather than the whole disk. */
-export function isDamage(error: unknown): error is LogError | DiskError {
+export function isCorruption(error: unknown): error is LogError | DiskError {
   return (
     (error instanceof LogError && (error.code === 'CORRUPT' || error.code === 'DAMAGED')) ||
     (error instanceof DiskError && error.code === 'NOT_FOUND')
@@ -25,16 +25,16 @@ export function isDamage(error: unknown): error is LogError | DiskError {
  * Runs `work` and takes the log offline if it finds corruption. For an offline log, saves the unflushed
  * batches to a `.kept` file instead. Other errors propagate.
  */
-export async function unlessDamaged<T>(log: LogState, work: () => Promise<T>): Promise<T | undefined> {
-  if (log.damage === undefined) {
+export async function runUnlessOffline<T>(log: LogState, work: () => Promise<T>): Promise<T | undefined> {
+  if (log.offlineError === undefined) {
     try {
       return await work();
     } catch (error) {
-      if (!isDamage(error)) throw error;
-      log.takeOut(error);
+      if (!isCorruption(error)) throw error;
+      log.takeOffline(error);
     }
   }
-  await keepAside(log);
+  await writeKeptFile(log);
   return undefined;
 }
 
@@ -42,16 +42,16 @@ export async function unlessDamaged<T>(log: LogState, work: () => Promise<T>): P
  * Writes the durable, unflushed batches to a `.kept` file.
  * @throws DiskError, which is safe to retry
  */
-async function keepAside({ tail, folder, context, gone }: LogState): Promise<void> {
+async function writeKeptFile({ tail, directory, context, removed }: LogState): Promise<void> {
   const upTo = tail.durable;
-  if (tail.written === upTo || gone) return;
+  if (tail.written === upTo || removed) return;
   const { baseOffset } = tail.at(tail.written);
   const batches: Uint8Array[] = [];
   for (let i = tail.written; i < upTo; i++) batches.push(tail.at(i).bytes);
   const content = Buffer.concat(batches);
-  await context.disk.makeDirectory(folder);
-  await replaceWhole(context.disk, `${folder}/${offsetName(baseOffset)}${KEPT_SUFFIX}`, content);
-  await context.disk.syncDirectory(folder);
+  await context.disk.makeDirectory(directory);
+  await replaceFileAtomically(context.disk, `${directory}/${offsetName(baseOffset)}${KEPT_SUFFIX}`, content);
+  await context.disk.syncDirectory(directory);
   tail.written = upTo;
   context.memory.written(content.length);
 }

@@ -20,22 +20,22 @@ import {
 } from '../../partition-log.ts';
 import type { AbortedTransaction } from '../../aborted-transaction.ts';
 import type { PartitionCheckpoint } from '../checkpoint-file.ts';
-import type { CompactedLog, Dirtiness } from '../../compaction/compactor.ts';
-import { cleanableOf } from '../compaction/cleanable.ts';
+import type { CompactableLog, Dirtiness } from '../../compaction/compactor.ts';
+import { findCleanableRange } from '../compaction/cleanable.ts';
 import { compactLog } from '../compaction/compact-log.ts';
-import { unlessDamaged } from './damage.ts';
+import { runUnlessOffline } from './damage.ts';
 import type { DirectTarget, DirectWrite } from '../wal/group-commit.ts';
 import type { LogContext, LogMember } from '../log-context.ts';
 import { LogState } from './log-state.ts';
 import { readLog } from './partition-reader.ts';
 import { PartitionWriter } from './partition-writer.ts';
-import { dropSegments, hasSegmentBelowStart, startByRetention } from './retention.ts';
+import { dropSegments, hasSegmentBelowStart, findRetentionStart } from './retention.ts';
 import { shouldRoll } from './segment-roll.ts';
-import { settle } from './settle.ts';
+import { syncPartition } from './settle.ts';
 import type { Tail } from '../../tail.ts';
 import { findByTimestamp, findMaxTimestamp } from './time-search.ts';
 
-export class LocalPartitionLog implements PartitionLog, LogMember, CompactedLog {
+export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLog {
   readonly id: PartitionId;
   readonly walNumber: number;
   definedInEpoch = 0;
@@ -76,8 +76,8 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactedLog 
     return this.state.epochs.latest;
   }
 
-  get damage(): LogError | undefined {
-    return this.state.damage;
+  get offlineError(): LogError | undefined {
+    return this.state.offlineError;
   }
 
   get dirtyFrom(): number {
@@ -85,7 +85,7 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactedLog 
   }
 
   get name(): string {
-    return this.state.folder;
+    return this.state.directory;
   }
 
   get config(): LogConfig {
@@ -102,8 +102,8 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactedLog 
 
   append(batches: readonly AppendedBatch[]): void {
     const { state } = this;
-    const { refusal } = state;
-    if (refusal !== undefined) throw refusal;
+    const { appendError: error } = state;
+    if (error !== undefined) throw error;
     if (batches.length === 0) return;
     if (state.segments.active?.finished ?? true) state.beginSegment();
     else if (shouldRoll(state, batches)) state.sealActive();
@@ -111,7 +111,7 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactedLog 
     state.context.commit.add(this);
   }
 
-  bring(batches: readonly AppendedBatch[]): void {
+  importBatches(batches: readonly AppendedBatch[]): void {
     this.append(batches);
   }
 
@@ -129,7 +129,7 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactedLog 
 
   committed(upTo: number, start: number | undefined, sequence: number): void {
     const { state, tail } = this;
-    if (state.gone) return;
+    if (state.removed) return;
     state.dirtySince(sequence);
     if (upTo > tail.durable) {
       tail.durable = upTo;
@@ -145,18 +145,18 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactedLog 
     state.start.durable(start);
     state.epochs.truncateFromStart(state.startOffset);
     state.observer?.startMoved(state.startOffset);
-    state.start.answer();
+    state.start.notifyWaiters();
   }
 
   /** Discards all non-durable batches. */
   discard(error: LogError): void {
     const { state, tail } = this;
-    if (state.gone) return;
-    const had = tail.end > tail.durable;
+    if (state.removed) return;
+    const hadPending = tail.end > tail.durable;
     this.waiting = false;
-    if (had) state.takeBack();
+    if (hadPending) state.rollBack();
     state.start.discarded(error);
-    if (had) state.observer?.discarded(state.endOffset, error);
+    if (hadPending) state.observer?.discarded(state.endOffset, error);
   }
 
   read(offset: number, limits: ReadLimits): LogSlice | Promise<LogSlice> {
@@ -171,12 +171,12 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactedLog 
     return findMaxTimestamp(this.state, fromOffset);
   }
 
-  endOffsetOfEpoch(epoch: number): { readonly epoch: number; readonly endOffset: number } | undefined {
-    return this.state.epochs.endOffsetOf(epoch, this.state.durableEndOffset);
+  endOffsetForEpoch(epoch: number): { readonly epoch: number; readonly endOffset: number } | undefined {
+    return this.state.epochs.endOffsetFor(epoch, this.state.durableEndOffset);
   }
 
-  noteAborted(transaction: AbortedTransaction): void {
-    this.state.aborted.note(transaction);
+  recordAborted(transaction: AbortedTransaction): void {
+    this.state.aborted.add(transaction);
   }
 
   abortedTransactions(
@@ -187,10 +187,10 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactedLog 
   }
 
   async deleteBefore(offset: number): Promise<void> {
-    const { folder, startOffset, durableEndOffset } = this.state;
+    const { directory, startOffset, durableEndOffset } = this.state;
     if (offset <= startOffset) return;
     if (offset > durableEndOffset)
-      throw new RangeError(`Cannot delete records of ${folder} before offset ${offset}: the log end offset is ${durableEndOffset}.`);
+      throw new RangeError(`Cannot delete records of ${directory} before offset ${offset}: the log end offset is ${durableEndOffset}.`);
     await this.#moveStart(offset);
     // The store has already been notified of a failure. The next retention check retries the deletion.
     this.#dropBelowStart().catch(() => {});
@@ -198,15 +198,15 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactedLog 
 
   async applyRetention(nowMs: number): Promise<number> {
     if (this.state.closed) return 0;
-    const start = await startByRetention(this.state, nowMs);
+    const start = await findRetentionStart(this.state, nowMs);
     if (start > this.startOffset) await this.#moveStart(start);
     return this.#dropBelowStart();
   }
 
   /** Makes the new start offset durable, then notifies the observer. */
   #moveStart(offset: number): Promise<void> {
-    const { refusal, start, context } = this.state;
-    if (refusal !== undefined) return Promise.reject(refusal);
+    const { appendError: error, start, context } = this.state;
+    if (error !== undefined) return Promise.reject(error);
     const moved = start.move(offset);
     context.commit.add(this);
     return moved;
@@ -222,9 +222,9 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactedLog 
     // The start offset may advance again, but the checkpoint covers only this value.
     const start = state.startOffset;
     try {
-      await state.context.checkpointed(this);
-      const dropped = await this.#onFiles(async () => {
-        if (state.gone) return 0;
+      await state.context.awaitCheckpoint(this);
+      const dropped = await this.#withIoLock(async () => {
+        if (state.removed) return 0;
         await this.#writer.flush();
         return dropSegments(state, start);
       });
@@ -235,7 +235,7 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactedLog 
   }
 
   dirtiness(nowMs: number): Promise<Dirtiness> {
-    return cleanableOf(this.state, nowMs);
+    return findCleanableRange(this.state, nowMs);
   }
 
   compact(nowMs: number): Promise<CompactionResult> {
@@ -247,17 +247,17 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactedLog 
    * @throws DiskError, which loses nothing and is safe to retry
    */
   flush(): Promise<void> {
-    return this.#onFiles(() => this.#writer.flush());
+    return this.#withIoLock(() => this.#writer.flush());
   }
 
   /** Flushes and fsyncs all durable batches, and updates the partition's checkpoint entry. */
-  settle(snapshot: boolean): Promise<void> {
-    if (snapshot && this.state.damage === undefined) this.state.takeSnapshot();
-    return this.state.io.run(() => settle(this.state, this.#writer));
+  sync(snapshot: boolean): Promise<void> {
+    if (snapshot && this.state.offlineError === undefined) this.state.takeSnapshot();
+    return this.state.io.run(() => syncPartition(this.state, this.#writer));
   }
 
-  checkpointed(): void {
-    this.#writer.folderDurable = this.#writer.folderMade;
+  onCheckpointed(): void {
+    this.#writer.directoryDurable = this.#writer.directoryCreated;
   }
 
   /**
@@ -265,18 +265,18 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactedLog 
    * scanning them is cheap.
    */
   async writeAllIndexes(): Promise<void> {
-    if (this.state.damage !== undefined) return;
+    if (this.state.offlineError !== undefined) return;
     for (const segment of this.state.segments.known)
       if (!segment.finished && segment.written.indexEntries > 0) await segment.indexes.write(true);
   }
 
   /** Checks that the active segment exists and is complete. Startup skips this check. */
-  async lookOver(): Promise<void> {
-    await this.#onFiles(async () => this.state.segments.active?.check());
+  async checkFiles(): Promise<void> {
+    await this.#withIoLock(async () => this.state.segments.active?.check());
   }
 
-  #onFiles<T>(work: () => Promise<T>): Promise<T | undefined> {
-    return this.state.io.run(() => unlessDamaged(this.state, work));
+  #withIoLock<T>(work: () => Promise<T>): Promise<T | undefined> {
+    return this.state.io.run(() => runUnlessOffline(this.state, work));
   }
 
   /** Stops accepting appends. */
@@ -288,7 +288,7 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactedLog 
   async detach(): Promise<void> {
     this.close();
     await this.state.io.run(async () => {
-      this.state.gone = true;
+      this.state.removed = true;
     });
   }
 
@@ -299,6 +299,6 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactedLog 
     const { held, unwritten } = this.tail.bytes();
     this.tail.abandon();
     context.memory.released(held, unwritten);
-    for (const segment of segments.known) context.cache.forget(segment);
+    for (const segment of segments.known) context.cache.invalidate(segment);
   }
 }

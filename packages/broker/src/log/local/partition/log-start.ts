@@ -4,15 +4,15 @@
 // Invariants: the offset never decreases, and advances only to a value that is durable.
 import type { LogError } from '../../partition-log.ts';
 
-interface Waiter {
+interface StartOffsetWaiter {
   readonly offset: number;
   readonly done: (error: LogError | undefined) => void;
 }
 
-export class LogStart {
+export class LogStartOffset {
   #offset: number;
   #pending: number | undefined;
-  #waiters: Waiter[] = [];
+  #waiters: StartOffsetWaiter[] = [];
 
   constructor(offset: number) {
     this.#offset = offset;
@@ -44,7 +44,7 @@ export class LogStart {
   }
 
   /** Resolves the waiters whose offset is durable. */
-  answer(): void {
+  notifyWaiters(): void {
     const done = this.#waiters.filter((waiter) => waiter.offset <= this.#offset);
     this.#waiters = this.#waiters.filter((waiter) => waiter.offset > this.#offset);
     for (const waiter of done) waiter.done(undefined);

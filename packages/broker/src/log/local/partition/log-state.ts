@@ -14,7 +14,7 @@ import assert from 'node:assert/strict';
 import {
   LogError,
   type AppendedBatch,
-  type LastOfProducer,
+  type ProducerLastRecord,
   type LogConfig,
   type LogObserver,
   type PartitionId,
@@ -22,12 +22,12 @@ import {
 import { AbortedTransactions } from './aborted-transactions.ts';
 import type { PartitionCheckpoint } from '../checkpoint-file.ts';
 import { CompactionProgress } from '../compaction/compaction-progress.ts';
-import { LeaderEpochs } from '../../leader-epochs.ts';
+import { LeaderEpochCache } from '../../leader-epochs.ts';
 import type { LogContext, LogMember } from '../log-context.ts';
-import { LogStart } from './log-start.ts';
-import { partitionFolderName } from './partition-files.ts';
+import { LogStartOffset } from './log-start.ts';
+import { partitionDirectoryName } from './partition-files.ts';
 import { SegmentList } from './segment-list.ts';
-import { Serial } from '../../serial.ts';
+import { Mutex } from '../../serial.ts';
 import { SnapshotFiles } from './snapshot-files.ts';
 import { Tail } from '../../tail.ts';
 
@@ -36,19 +36,19 @@ export class LogState {
   /** The object that represents this log in commits and checkpoints. */
   readonly member: LogMember;
   readonly id: PartitionId;
-  readonly folder: string;
+  readonly directory: string;
   config: LogConfig;
   observer: LogObserver | undefined;
   readonly openedMs: number;
-  readonly io = new Serial();
+  readonly io = new Mutex();
 
   readonly tail = new Tail();
   readonly segments: SegmentList;
   readonly snapshots: SnapshotFiles;
-  readonly epochs: LeaderEpochs;
+  readonly epochs: LeaderEpochCache;
   readonly aborted: AbortedTransactions;
   readonly compaction: CompactionProgress;
-  readonly start: LogStart;
+  readonly start: LogStartOffset;
   endOffset: number;
   durableEndOffset: number;
   sizeInBytes: number;
@@ -62,33 +62,33 @@ export class LogState {
   /** Base offsets of the segments that have no batches on disk yet. */
   readonly newSegments = new Set<number>();
   /** True if directory entries have changed since the last directory sync. */
-  folderChanged = false;
+  directoryChanged = false;
 
   /** True once the log rejects appends. */
   closed = false;
   /** True once the partition is being removed and must do no more file I/O. */
-  gone = false;
+  removed = false;
   /** Set if the partition is offline. */
-  damage: LogError | undefined;
+  offlineError: LogError | undefined;
 
   constructor(context: LogContext, member: LogMember, checkpoint: PartitionCheckpoint, config: LogConfig) {
     this.context = context;
     this.member = member;
     this.id = checkpoint.id;
-    this.folder = `${context.folder}/${partitionFolderName(checkpoint.id)}`;
+    this.directory = `${context.directory}/${partitionDirectoryName(checkpoint.id)}`;
     this.config = config;
     this.openedMs = context.clock.now();
-    this.segments = new SegmentList(context.files, this.folder, checkpoint);
-    this.snapshots = new SnapshotFiles(context.disk, this.folder, checkpoint.snapshot);
-    this.epochs = new LeaderEpochs(checkpoint.epochs);
+    this.segments = new SegmentList(context.files, this.directory, checkpoint);
+    this.snapshots = new SnapshotFiles(context.disk, this.directory, checkpoint.snapshot);
+    this.epochs = new LeaderEpochCache(checkpoint.epochs);
     this.aborted = new AbortedTransactions(this.segments, this.io, checkpoint, context.logger);
     this.compaction = new CompactionProgress(checkpoint.compaction);
-    this.start = new LogStart(checkpoint.startOffset);
+    this.start = new LogStartOffset(checkpoint.startOffset);
     this.endOffset = checkpoint.endOffset;
     this.durableEndOffset = checkpoint.endOffset;
     this.sizeInBytes = checkpoint.sizeInBytes;
     this.checkpoint = checkpoint;
-    if (checkpoint.damage !== undefined) this.#outOfService(new Error(checkpoint.damage));
+    if (checkpoint.damage !== undefined) this.#markOffline(new Error(checkpoint.damage));
     // Recompute the size, because compaction may have replaced segments after the checkpoint.
     this.segments.onLoaded = () => {
       this.sizeInBytes = this.segments.known.reduce((sum, segment) => sum + segment.planned.size, 0);
@@ -110,13 +110,13 @@ export class LogState {
   }
 
   /** The reason that appends are rejected, if they are. */
-  get refusal(): LogError | undefined {
-    if (!this.closed) return this.context.refusal();
-    return this.damage ?? new LogError('CLOSED', `The log ${this.folder} is closed.`);
+  get appendError(): LogError | undefined {
+    if (!this.closed) return this.context.appendError();
+    return this.offlineError ?? new LogError('CLOSED', `The log ${this.directory} is closed.`);
   }
 
-  lastOfProducer(producerId: number): LastOfProducer | undefined {
-    return this.observer?.lastOfProducer(producerId);
+  lastOfProducer(producerId: number): ProducerLastRecord | undefined {
+    return this.observer?.lastRecordForProducer(producerId);
   }
 
   /** Appends batches to the in-memory tail. */
@@ -124,7 +124,7 @@ export class LogState {
     const active = this.segments.active!;
     let bytes = 0;
     for (const batch of batches) {
-      assert.equal(batch.baseOffset, this.endOffset, `the offsets of ${this.folder} must be contiguous`);
+      assert.equal(batch.baseOffset, this.endOffset, `the offsets of ${this.directory} must be contiguous`);
       this.epochs.assign(batch.leaderEpoch, batch.baseOffset);
       active.planned.advance(batch, batch.bytes.length, this.config.indexIntervalBytes);
       this.tail.push(batch);
@@ -136,7 +136,7 @@ export class LogState {
   }
 
   /** Rolls back all non-durable state. */
-  takeBack(): void {
+  rollBack(): void {
     const bytes = this.tail.discard();
     this.context.memory.discarded(bytes);
     this.sizeInBytes -= bytes;
@@ -169,7 +169,7 @@ export class LogState {
   }
 
   /** Marks the partition for inclusion in the next checkpoint. */
-  touch(): void {
+  markDirty(): void {
     this.dirtySince(this.context.commit.nextSequence);
   }
 
@@ -177,30 +177,30 @@ export class LogState {
   dirtySince(sequence: number): void {
     if (this.dirtyFrom === 0) this.dirtyFrom = sequence;
     if (this.dirtyAfter === 0) this.dirtyAfter = sequence;
-    this.context.dirty(this.member);
+    this.context.markDirty(this.member);
   }
 
   /** Adjusts the size by `bytes` after segments were replaced or deleted. */
   resized(bytes: number): void {
     this.sizeInBytes += bytes;
-    this.touch();
+    this.markDirty();
   }
 
   /** Takes the partition offline because its files are missing or corrupt. Returns the error for callers. */
-  takeOut(cause: Error): LogError {
-    if (this.damage !== undefined) return this.damage;
-    const damage = this.#outOfService(cause);
-    this.context.logger?.error?.({ event: 'storage.partition_offline', partition: this.folder, err: cause }, 'partition is offline');
-    return damage;
+  takeOffline(cause: Error): LogError {
+    if (this.offlineError !== undefined) return this.offlineError;
+    const offlineError = this.#markOffline(cause);
+    this.context.logger?.error?.({ event: 'storage.partition_offline', partition: this.directory, err: cause }, 'partition is offline');
+    return offlineError;
   }
 
-  #outOfService(cause: Error): LogError {
+  #markOffline(cause: Error): LogError {
     this.closed = true;
-    this.damage = new LogError(
+    this.offlineError = new LogError(
       'DAMAGED',
-      `Partition ${partitionFolderName(this.id)} is offline: ${cause.message}`,
+      `Partition ${partitionDirectoryName(this.id)} is offline: ${cause.message}`,
       { cause },
     );
-    return this.damage;
+    return this.offlineError;
   }
 }

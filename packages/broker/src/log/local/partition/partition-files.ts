@@ -22,17 +22,17 @@ export const KEPT_SUFFIX = '.kept';
 /** The file name limit of common file systems. */
 const MAX_NAME_BYTES = 255;
 
-export function partitionFolderName(id: PartitionId): string {
+export function partitionDirectoryName(id: PartitionId): string {
   return `${id.topic}-${id.partition}`;
 }
 
-export function removedFolderName(id: PartitionId): string {
+export function removedDirectoryName(id: PartitionId): string {
   const suffix = `-${id.partition}.${Buffer.from(id.topicId, 'base64url').toString('hex')}-delete`;
   return id.topic.slice(0, MAX_NAME_BYTES - suffix.length) + suffix;
 }
 
 /** Parses the directory name of a removed partition. Returns undefined for other names. */
-export function parseRemovedFolderName(name: string): { topicId: string; partition: number } | undefined {
+export function parseRemovedDirectoryName(name: string): { topicId: string; partition: number } | undefined {
   const match = /-(\d+)\.([0-9a-f]{32})-delete$/.exec(name);
   return match === null
     ? undefined
@@ -40,9 +40,9 @@ export function parseRemovedFolderName(name: string): { topicId: string; partiti
 }
 
 /** Parses a partition directory name. Returns undefined for other names. */
-export function parseFolderName(name: string): { topic: string; partition: number } | undefined {
+export function parseDirectoryName(name: string): { topic: string; partition: number } | undefined {
   const match = /^(.+)-(\d+)$/.exec(name);
-  return match === null || parseRemovedFolderName(name) !== undefined
+  return match === null || parseRemovedDirectoryName(name) !== undefined
     ? undefined
     : { topic: match[1]!, partition: Number(match[2]) };
 }

@@ -10,12 +10,12 @@
 import assert from 'node:assert/strict';
 
 import type { AppendedBatch } from '../../partition-log.ts';
-import { isDamage } from './damage.ts';
+import { isCorruption } from './damage.ts';
 import type { DirectTarget, DirectWrite } from '../wal/group-commit.ts';
 import type { LogState } from './log-state.ts';
 import { METADATA_FILE, encodePartitionMetadata } from './partition-files.ts';
 import type { Segment } from '../segment/segment.ts';
-import { writeHint } from '@moldau/runtime/small-files.ts';
+import { writeFileUnsynced } from '@moldau/runtime/small-files.ts';
 
 /** The maximum number of buffers per write (IOV_MAX). */
 const FLUSH_BATCHES = 1024;
@@ -26,25 +26,25 @@ const FLUSH_BYTES = 8 * 1024 * 1024;
 
 export class PartitionWriter {
   /** True if the partition directory exists. */
-  folderMade: boolean;
+  directoryCreated: boolean;
   /** True once a checkpoint has synced the parent directory. */
-  folderDurable: boolean;
+  directoryDurable: boolean;
   readonly #log: LogState;
-  #settlingSoon = false;
+  #checkpointRequested = false;
 
-  constructor(log: LogState, folderDurable: boolean) {
+  constructor(log: LogState, directoryDurable: boolean) {
     this.#log = log;
-    this.folderMade = folderDurable;
-    this.folderDurable = folderDurable;
+    this.directoryCreated = directoryDurable;
+    this.directoryDurable = directoryDurable;
   }
 
   /** Writes the durable batches. The caller must hold the I/O mutex. */
   async flush(): Promise<void> {
     const { tail } = this.#log;
-    while (tail.written < tail.durable && !this.#log.gone) {
+    while (tail.written < tail.durable && !this.#log.removed) {
       const first = tail.at(tail.written);
       const segment = this.#log.segments.find(first.baseOffset);
-      assert(segment !== undefined, `no segment of ${this.#log.folder} for offset ${first.baseOffset}`);
+      assert(segment !== undefined, `no segment of ${this.#log.directory} for offset ${first.baseOffset}`);
       const next = this.#log.segments.after(segment);
       const batches: AppendedBatch[] = [];
       let bytes = 0;
@@ -59,7 +59,7 @@ export class PartitionWriter {
         bytes += batch.bytes.length;
       }
       await this.finishBefore(segment);
-      if (!segment.created) await this.#prepareFolder();
+      if (!segment.created) await this.#prepareDirectory();
       await segment.write(batches, this.#log.config.indexIntervalBytes);
       this.#log.newSegments.delete(segment.baseOffset);
       tail.written += batches.length;
@@ -70,23 +70,23 @@ export class PartitionWriter {
 
   /** Truncates the segments before `segment` and completes their indexes. */
   async finishBefore(segment: Segment): Promise<void> {
-    for (const before of this.#log.segments.unfinishedBefore(segment)) {
-      if (!before.created) continue;
-      await before.trim();
-      await before.indexes.write(true);
-      before.finished = true;
+    for (const earlier of this.#log.segments.unfinishedBefore(segment)) {
+      if (!earlier.created) continue;
+      await earlier.trim();
+      await earlier.indexes.write(true);
+      earlier.finished = true;
     }
   }
 
   directTarget(from: number): DirectTarget | undefined {
     const { tail } = this.#log;
-    if (this.#log.damage !== undefined) return undefined;
+    if (this.#log.offlineError !== undefined) return undefined;
     const segment = this.#log.segments.active!;
     const first = tail.at(Math.min(tail.written, from));
     if (first.baseOffset < segment.baseOffset || tail.end - tail.written > DIRECT_BATCHES) return undefined;
-    if (!segment.entryDurable || !this.folderDurable) {
+    if (!segment.entryDurable || !this.directoryDurable) {
       // Files are created only for durable batches, and these could still be discarded.
-      this.#settleSoon();
+      this.#requestCheckpoint();
       return undefined;
     }
     let bytes = 0;
@@ -98,19 +98,19 @@ export class PartitionWriter {
    * Requests a checkpoint that makes the active segment's file durable, so that the next large commit can be
    * written directly.
    */
-  #settleSoon(): void {
-    if (this.#settlingSoon) return;
-    this.#settlingSoon = true;
+  #requestCheckpoint(): void {
+    if (this.#checkpointRequested) return;
+    this.#checkpointRequested = true;
     this.#log.context
-      .checkpointed(this.#log.member)
+      .awaitCheckpoint(this.#log.member)
       .catch(() => {})
       .finally(() => {
-        this.#settlingSoon = false;
+        this.#checkpointRequested = false;
       });
   }
 
   async writeDirect(upTo: number, target: DirectTarget): Promise<DirectWrite> {
-    const end = await this.#log.io.turn();
+    const unlock = await this.#log.io.acquire();
     const segment = this.#log.segments.find(target.segmentBase)!;
     const { tail } = this.#log;
     const batches: AppendedBatch[] = [];
@@ -120,36 +120,36 @@ export class PartitionWriter {
       bytes += tail.at(i).bytes.length;
     }
     const abandon = (): void => {
-      segment.abandonBehind();
-      end();
+      segment.abandonWrite();
+      unlock();
     };
     try {
       await this.finishBefore(segment);
       await segment.prepareToWrite();
-      if (this.#log.context.settings.durability === 'fsync') await segment.writeBehindDurably(batches);
-      else await segment.writeBehind(batches);
+      if (this.#log.context.config.durability === 'fsync') await segment.writeUncommittedDurably(batches);
+      else await segment.writeUncommitted(batches);
     } catch (error) {
       abandon();
-      throw isDamage(error) ? this.#log.takeOut(error) : error;
+      throw isCorruption(error) ? this.#log.takeOffline(error) : error;
     }
     const commit = (): void => {
-      segment.wrote(batches, this.#log.config.indexIntervalBytes);
+      segment.commitWrite(batches, this.#log.config.indexIntervalBytes);
       // The segment is fully synced. No flush can have written to it, because this write holds the I/O mutex.
-      if (this.#log.context.settings.durability === 'fsync') segment.dirty = false;
+      if (this.#log.context.config.durability === 'fsync') segment.dirty = false;
       this.#log.newSegments.delete(segment.baseOffset);
       tail.written = upTo;
       this.#log.context.memory.written(bytes);
-      end();
+      unlock();
     };
     return { commit, abandon };
   }
 
-  async #prepareFolder(): Promise<void> {
-    this.#log.folderChanged = true;
-    if (this.folderMade) return;
+  async #prepareDirectory(): Promise<void> {
+    this.#log.directoryChanged = true;
+    if (this.directoryCreated) return;
     const { disk } = this.#log.context;
-    await disk.makeDirectory(this.#log.folder);
-    await writeHint(disk, `${this.#log.folder}/${METADATA_FILE}`, encodePartitionMetadata(this.#log.id));
-    this.folderMade = true;
+    await disk.makeDirectory(this.#log.directory);
+    await writeFileUnsynced(disk, `${this.#log.directory}/${METADATA_FILE}`, encodePartitionMetadata(this.#log.id));
+    this.directoryCreated = true;
   }
 }

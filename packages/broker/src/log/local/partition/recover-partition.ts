@@ -25,12 +25,12 @@ export function recoverBatch(
 ): void {
   const { segments } = log.state;
   const { active } = segments;
-  takeUp(log, batch, beginsSegment, sequence);
+  addDurableBatch(log, batch, beginsSegment, sequence);
   if (segments.active !== active) beginRecovery(log.state);
 }
 
 /** Adds a batch from WAL frame `sequence` to the tail as durable. */
-export function takeUp(
+export function addDurableBatch(
   log: LocalPartitionLog,
   batch: AppendedBatch,
   beginsSegment: boolean,
@@ -71,7 +71,7 @@ export async function recoverSegment(
   ) {
     throw new LogError(
       'CORRUPT',
-      `${segment?.log.path ?? state.folder} ends at byte ${segment?.written.size ?? 0} and offset ${log.endOffset}, but WAL frame ${sequence} ` + `expects segment ${section.segmentBase}, byte ${section.position}, offset ${section.batches[0]!.baseOffset}.`,
+      `${segment?.log.path ?? state.directory} ends at byte ${segment?.written.size ?? 0} and offset ${log.endOffset}, but WAL frame ${sequence} ` + `expects segment ${section.segmentBase}, byte ${section.position}, offset ${section.batches[0]!.baseOffset}.`,
     );
   }
   await segment.prepareToWrite();
@@ -82,12 +82,12 @@ export async function recoverSegment(
     segment.planned.advance(batch, batch.length, indexIntervalBytes);
     state.sizeInBytes += batch.length;
   }
-  segment.wrote(batches, indexIntervalBytes);
+  segment.commitWrite(batches, indexIntervalBytes);
   // The data may be only in the page cache, if the process died between the write and the fsync.
   segment.log.dirty = true;
   state.endOffset = last.lastOffset + 1;
   state.durableEndOffset = state.endOffset;
-  state.folderChanged = true;
+  state.directoryChanged = true;
   state.dirtySince(sequence);
 }
 

@@ -1,46 +1,46 @@
 // Removing a partition must resolve all of its pending appends.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LogWorld, TOPIC_ID, appendMany } from '../log-fixture.ts';
+import { LocalLogFixture, TOPIC_ID, appendMany } from '../log-fixture.ts';
 
 const REMOVED = { topic: 'topic', topicId: TOPIC_ID, partition: 0 };
 
 test('commits in-flight batches and discards later ones', async () => {
-  const world = await LogWorld.start();
-  const log = await world.open();
+  const fixture = await LocalLogFixture.start();
+  const log = await fixture.open();
   appendMany(log, 2);
   // Wait until the first two batches are in flight. The third then waits for the next commit.
   await new Promise((resolve) => {
-    world.onCall = () => resolve(undefined);
-    void world.scheduler.runFor(0);
+    fixture.onCall = () => resolve(undefined);
+    void fixture.scheduler.runFor(0);
   });
-  world.onCall = () => {};
+  fixture.onCall = () => {};
   appendMany(log, 1);
   const startMoves = log.deleteBefore(0).then(() => 'moved');
-  await world.run(world.store.remove(REMOVED));
+  await fixture.run(fixture.store.remove(REMOVED));
   assert.equal(await startMoves, 'moved');
-  const events = world.witnesses[0]!.take().filter((event) => /durable|discarded/.test(event));
+  const events = fixture.observers[0]!.drainEvents().filter((event) => /durable|discarded/.test(event));
   assert.deepEqual(events, ['durable 2', 'discarded 2 CLOSED']);
 });
 
 test('discards pending batches and a pending start offset change', async () => {
-  const world = await LogWorld.start();
-  const log = await world.open();
-  const other = await world.open(1);
+  const fixture = await LocalLogFixture.start();
+  const log = await fixture.open();
+  const other = await fixture.open(1);
   appendMany(log, 1);
-  await world.settle();
-  world.witnesses[0]!.take();
+  await fixture.runFor();
+  fixture.observers[0]!.drainEvents();
   appendMany(log, 1);
   const moved = log.deleteBefore(1).then(
     () => 'moved',
-    () => 'refused',
+    () => 'rejected',
   );
   appendMany(other, 1);
-  await world.run(world.store.remove(REMOVED));
-  assert.equal(await world.run(moved), 'refused');
-  const events = world.witnesses[0]!.take().filter((event) => /durable|discarded/.test(event));
+  await fixture.run(fixture.store.remove(REMOVED));
+  assert.equal(await fixture.run(moved), 'rejected');
+  const events = fixture.observers[0]!.drainEvents().filter((event) => /durable|discarded/.test(event));
   assert.deepEqual(events, ['discarded 1 CLOSED']);
-  await world.settle();
+  await fixture.runFor();
   assert.equal(other.durableEndOffset, 1, 'other partitions are unaffected');
-  assert.deepEqual(world.fatal, []);
+  assert.deepEqual(fixture.fatal, []);
 });

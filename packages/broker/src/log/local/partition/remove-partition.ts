@@ -5,22 +5,22 @@
 import type { Disk } from '@moldau/runtime';
 
 import type { PartitionId } from '../../partition-log.ts';
-import { partitionFolderName, removedFolderName } from './partition-files.ts';
+import { partitionDirectoryName, removedDirectoryName } from './partition-files.ts';
 
 /**
  * Renames the directory, which makes the removal durable, and deletes its files.
  * @throws DiskError
  */
-export async function takeFolderAway(disk: Disk, storeFolder: string, id: PartitionId): Promise<void> {
-  const path = `${storeFolder}/${partitionFolderName(id)}`;
-  const removed = `${storeFolder}/${removedFolderName(id)}`;
+export async function removePartitionDirectory(disk: Disk, storeDirectory: string, id: PartitionId): Promise<void> {
+  const path = `${storeDirectory}/${partitionDirectoryName(id)}`;
+  const removed = `${storeDirectory}/${removedDirectoryName(id)}`;
   if (await disk.exists(path)) {
     await disk.rename(path, removed);
-  } else if (await disk.exists(storeFolder)) {
+  } else if (await disk.exists(storeDirectory)) {
     await disk.makeDirectory(removed);
   } else {
     return;
   }
-  await disk.syncDirectory(storeFolder);
+  await disk.syncDirectory(storeDirectory);
   for (const entry of await disk.list(removed)) await disk.remove(`${removed}/${entry.name}`);
 }

@@ -15,7 +15,7 @@ export async function replayInto(log: LogState, observer: LogObserver): Promise<
     if (next !== undefined && next.baseOffset <= from) continue;
     await scanSegment(segment, {
       from: await segment.indexes.locate(from),
-      whole: true,
+      verify: true,
       onBatch: (bytes, at) => {
         if (batchLastOffset(bytes, at) >= from) observer.replay(bytes, at);
       },
@@ -37,7 +37,7 @@ async function restore(log: LogState, observer: LogObserver): Promise<number> {
     }
   }
   if (!observer.restore(undefined, log.startOffset)) {
-    throw new LogError('FAILED', `${log.folder}: cannot initialize an empty producer state`);
+    throw new LogError('FAILED', `${log.directory}: cannot initialize an empty producer state`);
   }
   return log.startOffset;
 }

@@ -11,7 +11,7 @@ import type { LogState } from './log-state.ts';
 import type { Segment } from '../segment/segment.ts';
 
 /** Returns the start offset that retention allows, or 0 if nothing can be deleted. */
-export async function startByRetention(log: LogState, nowMs: number): Promise<number> {
+export async function findRetentionStart(log: LogState, nowMs: number): Promise<number> {
   await log.segments.load();
   return log.config.deletes ? Math.max(await startBySize(log), await startByTime(log, nowMs)) : 0;
 }
@@ -21,7 +21,7 @@ async function startBySize(log: LogState): Promise<number> {
   const { retentionBytes } = log.config;
   if (retentionBytes < 0) return 0;
   let excess = log.sizeInBytes - retentionBytes;
-  return startAfter(log, async (segment) => {
+  return endOfDeletablePrefix(log, async (segment) => {
     excess -= segment.planned.size;
     return excess >= 0;
   });
@@ -34,7 +34,7 @@ async function startBySize(log: LogState): Promise<number> {
 async function startByTime(log: LogState, nowMs: number): Promise<number> {
   const { retentionMs } = log.config;
   if (retentionMs < 0) return 0;
-  return startAfter(log, async (segment) => {
+  return endOfDeletablePrefix(log, async (segment) => {
     const known = segment.planned.maxTimestamp;
     const largest = known >= 0 ? known : (await segment.largestTimestamp()).timestamp;
     return nowMs - (largest >= 0 ? largest : log.openedMs) > retentionMs;
@@ -44,13 +44,13 @@ async function startByTime(log: LogState, nowMs: number): Promise<number> {
 /**
  * Returns the end offset of the oldest deletable segments. Rolls the active segment if it is deletable too.
  */
-async function startAfter(log: LogState, mayGo: (segment: Segment) => Promise<boolean>): Promise<number> {
+async function endOfDeletablePrefix(log: LogState, isDeletable: (segment: Segment) => Promise<boolean>): Promise<number> {
   let start = 0;
   for (const segment of log.segments.known) {
     const size = segment.planned.size;
     const next = log.segments.after(segment);
     // A segment emptied by compaction is deleted with its predecessors.
-    if (size === 0 ? next === undefined : !(await mayGo(segment))) break;
+    if (size === 0 ? next === undefined : !(await isDeletable(segment))) break;
     const end = next?.baseOffset ?? log.endOffset;
     // Delete only durable data that was evaluated. The active segment may have grown during the await.
     if (end > log.durableEndOffset || segment.planned.size !== size) break;
@@ -72,7 +72,7 @@ export async function hasSegmentBelowStart(log: LogState): Promise<boolean> {
  */
 export async function dropSegments(log: LogState, start: number): Promise<number> {
   const { context } = log;
-  const gone: Segment[] = [];
+  const dropped: Segment[] = [];
   for (
     let [segment, next] = log.segments.known;
     segment !== undefined && next !== undefined;
@@ -80,18 +80,18 @@ export async function dropSegments(log: LogState, start: number): Promise<number
   ) {
     if (next.baseOffset > start) break;
     log.segments.remove(segment);
-    context.cache.forget(segment);
+    context.cache.invalidate(segment);
     await segment.retire();
-    log.folderChanged = true;
+    log.directoryChanged = true;
     log.resized(-segment.planned.size);
-    gone.push(segment);
+    dropped.push(segment);
   }
-  destroyLater(log, gone);
-  return gone.length;
+  scheduleDeletion(log, dropped);
+  return dropped.length;
 }
 
 /** Deletes the files of removed segments after a delay that lets in-flight reads finish. */
-export function destroyLater({ context, config }: LogState, segments: readonly Segment[]): void {
+export function scheduleDeletion({ context, config }: LogState, segments: readonly Segment[]): void {
   if (segments.length === 0) return;
   context.clock.setTimer(config.fileDeleteDelayMs, () => {
     for (const segment of segments) {

@@ -7,7 +7,7 @@ import {
   batchProducerId,
 } from '@moldau/protocol/records/batch-header.ts';
 import type { AbortedTransaction } from '../../aborted-transaction.ts';
-import { loggedMarker } from '../../logged-marker.ts';
+import { readMarker } from '../../logged-marker.ts';
 import type { Segment } from '../segment/segment.ts';
 import type { SegmentList } from './segment-list.ts';
 import { scanSegment } from '../segment/segment-scan.ts';
@@ -32,7 +32,7 @@ export async function scanAborted(
       if (!open.has(producerId)) open.set(producerId, offset);
       return true;
     }
-    const marker = loggedMarker(bytes, at);
+    const marker = readMarker(bytes, at);
     const firstOffset = open.get(producerId);
     if (marker === undefined || firstOffset === undefined) return true;
     open.delete(producerId);
@@ -43,11 +43,11 @@ export async function scanAborted(
     }
     return true;
   };
-  for (const each of await segments.load()) {
-    if (each.baseOffset > segment.baseOffset) break;
-    await scanSegment(each, {
-      from: { position: 0, lastOffset: undefined, baseOffset: each.baseOffset },
-      whole: true,
+  for (const current of await segments.load()) {
+    if (current.baseOffset > segment.baseOffset) break;
+    await scanSegment(current, {
+      from: { position: 0, lastOffset: undefined, baseOffset: current.baseOffset },
+      verify: true,
       onBatch: visit,
     });
   }

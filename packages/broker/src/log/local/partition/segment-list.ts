@@ -4,19 +4,19 @@
 // Invariants: base offsets increase. The last segment is the active one.
 import type { PartitionCheckpoint } from '../checkpoint-file.ts';
 import { finishSwaps } from '../compaction/swap-record.ts';
-import type { OpenFiles } from '../segment/open-files.ts';
+import type { FilePool } from '../segment/open-files.ts';
 import { parseOffsetName } from './partition-files.ts';
 import { Segment } from '../segment/segment.ts';
-import { sideBySide } from '../../side-by-side.ts';
+import { forEachConcurrent } from '../../side-by-side.ts';
 import { SegmentProgress } from '../segment/segment-progress.ts';
 import type { Tail } from '../../tail.ts';
 
 /** A directory can hold tens of thousands of files, so they are processed concurrently. */
-const LOOKED_AT_ONCE = 16;
+const SCAN_CONCURRENCY = 16;
 
 export class SegmentList {
-  readonly #files: OpenFiles;
-  readonly folder: string;
+  readonly #files: FilePool;
+  readonly directory: string;
   #segments: Segment[] = [];
   /** True if the directory may hold older segments that have not been loaded. */
   #older: boolean;
@@ -30,18 +30,18 @@ export class SegmentList {
   onLoaded: () => void = () => {};
 
   constructor(
-    files: OpenFiles,
-    folder: string,
+    files: FilePool,
+    directory: string,
     checkpoint: Pick<PartitionCheckpoint, 'active' | 'endOffset' | 'compaction'>,
   ) {
     const { active } = checkpoint;
     this.#files = files;
-    this.folder = folder;
+    this.directory = directory;
     this.#checkpointEnd = checkpoint.endOffset;
     this.#older = checkpoint.endOffset > 0;
     this.#gapsBelow = checkpoint.compaction?.gapsBelow ?? 0;
     if (active !== undefined) {
-      this.#segments.push(new Segment(files, folder, active.baseOffset, active.progress));
+      this.#segments.push(new Segment(files, directory, active.baseOffset, active.progress));
     }
   }
 
@@ -54,7 +54,7 @@ export class SegmentList {
   }
 
   begin(baseOffset: number): Segment {
-    const segment = new Segment(this.#files, this.folder, baseOffset);
+    const segment = new Segment(this.#files, this.directory, baseOffset);
     this.#segments.push(segment);
     return segment;
   }
@@ -129,32 +129,32 @@ export class SegmentList {
   async #loadOlder(): Promise<void> {
     const { disk } = this.#files;
     const firstKnown = Math.min(this.#segments[0]?.baseOffset ?? Infinity, this.#checkpointEnd);
-    const older: Segment[] = [];
+    const olderSegments: Segment[] = [];
     const indexed = new Set<number>();
-    if (!(await disk.exists(this.folder))) {
+    if (!(await disk.exists(this.directory))) {
       this.#older = false;
       return;
     }
-    await finishSwaps(disk, this.folder);
-    await sideBySide(await disk.list(this.folder), LOOKED_AT_ONCE, async (entry) => {
+    await finishSwaps(disk, this.directory);
+    await forEachConcurrent(await disk.list(this.directory), SCAN_CONCURRENCY, async (entry) => {
       const parsed = parseOffsetName(entry.name);
       if (parsed === undefined) return;
       // Check this per file and as late as possible, because a new segment may start during the scan.
       const known = this.find(parsed.offset)?.baseOffset === parsed.offset;
       if (parsed.suffix.endsWith('.deleted')) {
-        await disk.remove(`${this.folder}/${entry.name}`);
+        await disk.remove(`${this.directory}/${entry.name}`);
       } else if (parsed.suffix === 'txnindex' && (known || parsed.offset < firstKnown)) {
         indexed.add(parsed.offset);
       } else if (parsed.suffix === 'log' && parsed.offset < firstKnown) {
-        const segment = await Segment.sealed(this.#files, this.folder, parsed.offset);
+        const segment = await Segment.sealed(this.#files, this.directory, parsed.offset);
         segment.compacted = parsed.offset < this.#gapsBelow;
-        older.push(segment);
+        olderSegments.push(segment);
       } else if (parsed.offset >= firstKnown && !known && parsed.suffix !== 'snapshot') {
-        await disk.remove(`${this.folder}/${entry.name}`);
+        await disk.remove(`${this.directory}/${entry.name}`);
       }
     });
-    older.sort((a, b) => a.baseOffset - b.baseOffset);
-    this.#segments = [...older, ...this.#segments];
+    olderSegments.sort((a, b) => a.baseOffset - b.baseOffset);
+    this.#segments = [...olderSegments, ...this.#segments];
     for (const segment of this.#segments) segment.hasAborted ??= indexed.has(segment.baseOffset);
     this.#older = false;
     this.onLoaded();

@@ -29,26 +29,26 @@ export function shouldRoll(log: LogState, arriving: readonly AppendedBatch[]): b
   }
   return (
     planned.size > config.segmentBytes - sizeInBytes ||
-    waited(log, planned.firstTimestamp, maxTimestamp) > longest(config) - jitter(segment, config) ||
+    segmentAgeMs(log, planned.firstTimestamp, maxTimestamp) > maxSegmentAgeMs(config) - jitter(segment, config) ||
     planned.indexEntries >= Math.floor(config.segmentIndexBytes / OFFSET_INDEX_ENTRY_BYTES)
   );
 }
 
 /** A compacted log also rolls after `max.compaction.lag.ms`, so that its records become cleanable in time. */
-function longest(config: LogConfig): number {
+function maxSegmentAgeMs(config: LogConfig): number {
   return config.compacts && config.maxCompactionLagMs > 0
     ? Math.min(config.segmentMs, config.maxCompactionLagMs)
     : config.segmentMs;
 }
 
 /** If the first record has no timestamp, the age is the time since the log was opened. */
-function waited(log: LogState, firstTimestamp: number, timestamp: number): number {
+function segmentAgeMs(log: LogState, firstTimestamp: number, timestamp: number): number {
   return firstTimestamp >= 0 ? timestamp - firstTimestamp : log.context.clock.now() - log.openedMs;
 }
 
 /** Spreads out the rolls of segments that started together. Deterministic for each segment. */
 function jitter(segment: Segment, config: LogConfig): number {
-  const range = Math.min(config.segmentJitterMs, longest(config));
+  const range = Math.min(config.segmentJitterMs, maxSegmentAgeMs(config));
   if (range <= 0) return 0;
   let hash = segment.baseOffset | 0;
   for (let i = 0; i < segment.log.path.length; i++)

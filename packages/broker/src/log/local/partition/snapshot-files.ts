@@ -7,7 +7,7 @@
 import type { Disk } from '@moldau/runtime';
 
 import { offsetName, parseOffsetName } from './partition-files.ts';
-import { readWhole, replaceWhole } from '@moldau/runtime/small-files.ts';
+import { readFileIfExists, replaceFileAtomically } from '@moldau/runtime/small-files.ts';
 
 const KEPT_SNAPSHOTS = 2;
 
@@ -19,13 +19,13 @@ export interface SnapshotMark {
 
 export class SnapshotFiles {
   readonly #disk: Disk;
-  readonly #folder: string;
-  #taken: { readonly offset: number; readonly content: Uint8Array | undefined }[] = [];
+  readonly #directory: string;
+  #pending: { readonly offset: number; readonly content: Uint8Array | undefined }[] = [];
   #newest: SnapshotMark | undefined;
 
-  constructor(disk: Disk, folder: string, newest: SnapshotMark | undefined) {
+  constructor(disk: Disk, directory: string, newest: SnapshotMark | undefined) {
     this.#disk = disk;
-    this.#folder = folder;
+    this.#directory = directory;
     this.#newest = newest;
   }
 
@@ -34,24 +34,24 @@ export class SnapshotFiles {
   }
 
   take(offset: number, content: Uint8Array | undefined): void {
-    if ((this.#taken.at(-1) ?? this.#newest)?.offset !== offset) this.#taken.push({ offset, content });
+    if ((this.#pending.at(-1) ?? this.#newest)?.offset !== offset) this.#pending.push({ offset, content });
   }
 
   /** Drops pending snapshots above `offset` after a failed commit. */
   truncate(offset: number): void {
-    this.#taken = this.#taken.filter((snapshot) => snapshot.offset <= offset);
+    this.#pending = this.#pending.filter((snapshot) => snapshot.offset <= offset);
   }
 
   /** Stores the pending snapshots at or below `writtenOffset`. Returns true if the directory changed. */
   async store(writtenOffset: number): Promise<boolean> {
     let changed = false;
-    while (this.#taken.length > 0 && this.#taken[0]!.offset <= writtenOffset) {
-      const { offset, content } = this.#taken[0]!;
+    while (this.#pending.length > 0 && this.#pending[0]!.offset <= writtenOffset) {
+      const { offset, content } = this.#pending[0]!;
       if (content !== undefined) {
-        await replaceWhole(this.#disk, `${this.#folder}/${offsetName(offset)}.snapshot`, content);
+        await replaceFileAtomically(this.#disk, `${this.#directory}/${offsetName(offset)}.snapshot`, content);
         changed = true;
       }
-      this.#taken.shift();
+      this.#pending.shift();
       this.#newest = { offset, stored: content !== undefined };
     }
     return changed;
@@ -59,9 +59,9 @@ export class SnapshotFiles {
 
   /** Offsets of the stored snapshots, newest first. */
   async list(): Promise<number[]> {
-    if (!(await this.#disk.exists(this.#folder))) return [];
+    if (!(await this.#disk.exists(this.#directory))) return [];
     const offsets: number[] = [];
-    for (const entry of await this.#disk.list(this.#folder)) {
+    for (const entry of await this.#disk.list(this.#directory)) {
       const parsed = parseOffsetName(entry.name);
       if (parsed?.suffix === 'snapshot') offsets.push(parsed.offset);
     }
@@ -69,7 +69,7 @@ export class SnapshotFiles {
   }
 
   read(offset: number): Promise<Uint8Array | undefined> {
-    return readWhole(this.#disk, `${this.#folder}/${offsetName(offset)}.snapshot`);
+    return readFileIfExists(this.#disk, `${this.#directory}/${offsetName(offset)}.snapshot`);
   }
 
   /** Deletes all but the newest snapshots, and any above the log end offset. */
@@ -77,7 +77,7 @@ export class SnapshotFiles {
     let kept = 0;
     for (const offset of await this.list()) {
       if (offset <= endOffset && kept < KEPT_SNAPSHOTS) kept += 1;
-      else await this.#disk.remove(`${this.#folder}/${offsetName(offset)}.snapshot`);
+      else await this.#disk.remove(`${this.#directory}/${offsetName(offset)}.snapshot`);
     }
   }
 }

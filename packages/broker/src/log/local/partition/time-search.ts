@@ -20,7 +20,7 @@ export async function findByTimestamp(
 ): Promise<FoundBatch | undefined> {
   const start = (): number => Math.max(log.startOffset, fromOffset);
   // Capture the unflushed batches first, because they may be flushed while the segments are searched.
-  const tail = unwritten(log);
+  const tail = unflushedBatches(log);
   for (const segment of await log.segments.load()) {
     if (segment.deleted || segment.written.size === 0) continue;
     try {
@@ -40,10 +40,10 @@ export async function findByTimestamp(
 /** Returns the first batch with the largest timestamp, at or after the log start and `fromOffset`. */
 export async function findMaxTimestamp(log: LogState, fromOffset: number): Promise<FoundBatch | undefined> {
   const start = (): number => Math.max(log.startOffset, fromOffset);
-  const tail = unwritten(log);
+  const tail = unflushedBatches(log);
   let best = { timestamp: -1, offset: -1 };
   for (const segment of await log.segments.load()) {
-    const largest = await largestOf(segment, start());
+    const largest = await findLargestTimestamp(segment, start());
     if (largest === undefined) return findMaxTimestamp(log, fromOffset);
     if (largest.timestamp > best.timestamp) best = largest;
   }
@@ -65,17 +65,17 @@ export async function findMaxTimestamp(log: LogState, fromOffset: number): Promi
  * Returns the segment's largest timestamp from `startOffset` on, or undefined if compaction has replaced the
  * segment.
  */
-async function largestOf(
+async function findLargestTimestamp(
   segment: Segment,
   startOffset: number,
 ): Promise<{ readonly timestamp: number; readonly offset: number } | undefined> {
   try {
-    const ofAll = await segment.largestTimestamp();
-    if (ofAll.offset >= startOffset || ofAll.timestamp < 0) return ofAll;
+    const overall = await segment.largestTimestamp();
+    if (overall.offset >= startOffset || overall.timestamp < 0) return overall;
     let largest = { timestamp: -1, offset: -1 };
     await scanSegment(segment, {
       from: await segment.indexes.locate(startOffset),
-      whole: false,
+      verify: false,
       onBatch: (bytes, at) => {
         const batch = { timestamp: recordsMaxTimestamp(bytes, at), offset: batchLastOffset(bytes, at) };
         if (batch.offset >= startOffset && batch.timestamp > largest.timestamp) largest = batch;
@@ -89,7 +89,7 @@ async function largestOf(
   }
 }
 
-function unwritten(log: LogState): AppendedBatch[] {
+function unflushedBatches(log: LogState): AppendedBatch[] {
   const batches: AppendedBatch[] = [];
   for (let i = log.tail.written; i < log.tail.durable; i++) {
     const batch = log.tail.at(i);
@@ -108,7 +108,7 @@ async function findInSegment(
   let found: { position: number; size: number } | undefined;
   await scanSegment(segment, {
     from: await segment.indexes.locateTime(timestamp),
-    whole: false,
+    verify: false,
     onBatch: (bytes, at, position, size) => {
       if (recordsMaxTimestamp(bytes, at) < timestamp || batchLastOffset(bytes, at) < startOffset) return true;
       found = { position, size };

@@ -12,7 +12,7 @@ import {
 import type { FrameBatchEntry } from '../wal/wal-frame.ts';
 
 /** Returns true if the batch at `at` is intact and matches the WAL frame's entry. */
-export function isBatchOf(bytes: Uint8Array, at: number, entry: FrameBatchEntry): boolean {
+export function matchesFrameEntry(bytes: Uint8Array, at: number, entry: FrameBatchEntry): boolean {
   return (
     at + entry.length <= bytes.length &&
     batchSizeInBytes(bytes, at) === entry.length &&

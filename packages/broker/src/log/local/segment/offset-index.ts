@@ -5,7 +5,7 @@
 //
 // Invariants: both columns increase.
 export const OFFSET_INDEX_ENTRY_BYTES = 8;
-const FIRST_CAPACITY = 16;
+const INITIAL_CAPACITY = 16;
 
 export interface IndexEntry {
   /** The last offset of the batch, relative to the segment's base offset. */
@@ -25,7 +25,7 @@ export class OffsetIndex {
 
   append(relativeOffset: number, position: number): void {
     if (this.#count * 2 === this.#entries.length) {
-      const larger = new Uint32Array(Math.max(FIRST_CAPACITY, this.#entries.length * 2));
+      const larger = new Uint32Array(Math.max(INITIAL_CAPACITY, this.#entries.length * 2));
       larger.set(this.#entries);
       this.#entries = larger;
     }
@@ -50,9 +50,9 @@ export class OffsetIndex {
     return this.#entry(this.#count - 1);
   }
 
-  #entry(number: number): IndexEntry | undefined {
-    if (number < 0) return undefined;
-    return { relativeOffset: this.#entries[number * 2]!, position: this.#entries[number * 2 + 1]! };
+  #entry(index: number): IndexEntry | undefined {
+    if (index < 0) return undefined;
+    return { relativeOffset: this.#entries[index * 2]!, position: this.#entries[index * 2 + 1]! };
   }
 
   /** Encodes the entries from index `from` on. */

@@ -3,26 +3,26 @@ import { describe, it } from 'node:test';
 import type { Disk, DiskFile } from '@moldau/runtime';
 import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
 import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
-import { OpenFiles, StoredFile } from './open-files.ts';
+import { FilePool, PooledFile } from './open-files.ts';
 
 const MAX = 5;
 
 /** Creates `count` files in a pool of size `max`, on a disk that counts opens and syncs. */
-async function world(count: number, max = MAX) {
+async function setUp(count: number, max = MAX) {
   const scheduler = SimulatedScheduler.fromSeed(1);
   const disk = new SimulatedDisk({ scheduler });
-  const seen = { open: 0, most: 0, syncs: 0 };
-  const pool = new OpenFiles(counting(disk, seen), max);
-  const files = Array.from({ length: count }, (_, i) => new StoredFile(pool, `/f${i}`));
+  const seen = { open: 0, peakOpen: 0, syncs: 0 };
+  const pool = new FilePool(countingDisk(disk, seen), max);
+  const files = Array.from({ length: count }, (_, i) => new PooledFile(pool, `/f${i}`));
   const run = <T>(work: Promise<T>): Promise<T> => scheduler.run(work);
   await run(Promise.all(files.map((file) => file.create())));
   return { disk, seen, pool, files, run };
 }
 
-function counting(disk: Disk, seen: { open: number; most: number; syncs: number }): Disk {
+function countingDisk(disk: Disk, seen: { open: number; peakOpen: number; syncs: number }): Disk {
   const open: Disk['open'] = async (path, options) => {
     seen.open += 1;
-    seen.most = Math.max(seen.most, seen.open);
+    seen.peakOpen = Math.max(seen.peakOpen, seen.open);
     const file = await disk.open(path, options);
     const count = (property: string | symbol): void => {
       if (property === 'close') seen.open -= 1;
@@ -48,22 +48,22 @@ function counting(disk: Disk, seen: { open: number; most: number; syncs: number 
   });
 }
 
-const bytes = (number: number): Uint8Array => Buffer.from([number]);
+const bytes = (value: number): Uint8Array => Buffer.from([value]);
 
 describe('FilePool', () => {
   it('never exceeds the limit, even if all files are dirty', async () => {
-    const { seen, files, run } = await world(100);
+    const { seen, files, run } = await setUp(100);
     await run(Promise.all(files.map((file, i) => file.write([bytes(i)], 0))));
     const target = new Uint8Array(1);
     for (const [i, file] of files.entries()) {
       assert.equal(await run(file.read(target, 0)), 1);
       assert.equal(target[0], i);
     }
-    assert.equal(seen.most, MAX);
+    assert.equal(seen.peakOpen, MAX);
   });
 
   it('syncs evicted files', async () => {
-    const { disk, files, pool, run } = await world(20);
+    const { disk, files, pool, run } = await setUp(20);
     await run(disk.syncDirectory('/'));
     await run(Promise.all(files.map((file, i) => file.write([bytes(i + 1)], 0))));
     for (const file of files) if (file.dirty) await run(file.sync());
@@ -74,14 +74,14 @@ describe('FilePool', () => {
   });
 
   it('keeps a file dirty if it is written during eviction', async () => {
-    const { files, run } = await world(2, 1);
+    const { files, run } = await setUp(2, 1);
     await run(files[0]!.write([bytes(1)], 0));
     await run(Promise.all([files[1]!.write([bytes(1)], 0), files[0]!.write([bytes(2)], 1)]));
     assert.equal(files[0]!.dirty, true);
   });
 
   it('reports a sync error from eviction at the next sync', async () => {
-    const { disk, files, run } = await world(20);
+    const { disk, files, run } = await setUp(20);
     await run(files[0]!.write([bytes(1)], 0));
     disk.faults.fail({ operation: 'sync', path: '/f0', code: 'IO' });
     await run(Promise.all(files.slice(1).map((file) => file.write([bytes(1)], 0))));
@@ -89,21 +89,21 @@ describe('FilePool', () => {
   });
 
   it('releases the slot if a file cannot be opened', async () => {
-    const { files, pool, run } = await world(1);
-    const missing = Array.from({ length: 3 * MAX }, (_, i) => new StoredFile(pool, `/missing${i}`));
+    const { files, pool, run } = await setUp(1);
+    const missing = Array.from({ length: 3 * MAX }, (_, i) => new PooledFile(pool, `/missing${i}`));
     const outcomes = await run(Promise.allSettled(missing.map((file) => file.read(new Uint8Array(1), 0))));
     assert(outcomes.every((outcome) => outcome.status === 'rejected'));
     await run(files[0]!.write([bytes(1)], 0));
   });
 
   it('evicts without scanning all open files', async () => {
-    const { files, run } = await world(400, 200);
-    let looks = 0;
+    const { files, run } = await setUp(400, 200);
+    let checks = 0;
     for (const file of files) {
       let { dirty } = file;
       Object.defineProperty(file, 'dirty', {
         get: () => {
-          looks += 1;
+          checks += 1;
           return dirty;
         },
         set: (value: boolean) => {
@@ -112,6 +112,6 @@ describe('FilePool', () => {
       });
     }
     for (const file of files) await run(file.write([bytes(1)], 0));
-    assert(looks <= 5 * files.length, `${looks} checks for ${files.length} files`);
+    assert(checks <= 5 * files.length, `${checks} checks for ${files.length} files`);
   });
 });

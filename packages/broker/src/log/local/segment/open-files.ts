@@ -8,19 +8,19 @@
 import type { Disk, DiskFile } from '@moldau/runtime';
 
 /** Syncing several files concurrently costs little more than syncing one. */
-const SYNC_TOGETHER = 16;
+const DIRTY_EVICTION_BATCH = 16;
 
-export class OpenFiles {
+export class FilePool {
   readonly disk: Disk;
   readonly #max: number;
-  readonly #open = new Set<StoredFile>();
+  readonly #open = new Set<PooledFile>();
   /**
    * Idle files, least recently used first. Clean and dirty files are kept apart, so eviction needs no search.
    */
-  readonly #idle = new Set<StoredFile>();
-  readonly #idleDirty = new Set<StoredFile>();
+  readonly #idle = new Set<PooledFile>();
+  readonly #idleDirty = new Set<PooledFile>();
   /** Slots in use, including files that are being opened or closed. */
-  #taken = 0;
+  #usedSlots = 0;
   #waiting: (() => void)[] = [];
 
   constructor(disk: Disk, max: number) {
@@ -29,36 +29,36 @@ export class OpenFiles {
   }
 
   /** Acquires a slot. Returns undefined if one was free, or else a promise that resolves once one is. */
-  enter(): Promise<void> | undefined {
-    if (this.#taken < this.#max) {
-      this.#taken += 1;
+  acquire(): Promise<void> | undefined {
+    if (this.#usedSlots < this.#max) {
+      this.#usedSlots += 1;
       return undefined;
     }
     return new Promise((resolve) => {
       this.#waiting.push(resolve);
-      this.#makeRoom();
+      this.#evictIdle();
     });
   }
 
-  leave(): void {
+  release(): void {
     const next = this.#waiting.shift();
-    if (next === undefined) this.#taken -= 1;
+    if (next === undefined) this.#usedSlots -= 1;
     else next();
   }
 
-  used(file: StoredFile): void {
-    this.forget(file);
+  markUsed(file: PooledFile): void {
+    this.untrack(file);
     this.#open.add(file);
   }
 
   /** Records that the file has no users. */
-  idle(file: StoredFile): void {
+  idle(file: PooledFile): void {
     if (!this.#open.has(file)) return;
     (file.dirty ? this.#idleDirty : this.#idle).add(file);
-    if (this.#waiting.length > 0) this.#makeRoom();
+    if (this.#waiting.length > 0) this.#evictIdle();
   }
 
-  forget(file: StoredFile): void {
+  untrack(file: PooledFile): void {
     this.#open.delete(file);
     this.#idle.delete(file);
     this.#idleDirty.delete(file);
@@ -66,14 +66,14 @@ export class OpenFiles {
 
   async close(): Promise<void> {
     const files = [...this.#open];
-    for (const file of files) this.forget(file);
+    for (const file of files) this.untrack(file);
     // Close concurrently, because one file may be waiting for another's slot.
     const outcomes = await Promise.allSettled(files.map((file) => file.close()));
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
   }
 
   /** Evicts the least recently used clean file. If there is none, evicts several dirty files concurrently. */
-  #makeRoom(): void {
+  #evictIdle(): void {
     for (const file of this.#idle) {
       if (!file.dirty) return this.#close(file);
       // The file became dirty while idle, through a failed sync or during recovery.
@@ -83,34 +83,34 @@ export class OpenFiles {
     let count = 0;
     for (const file of this.#idleDirty) {
       this.#close(file);
-      if (++count === SYNC_TOGETHER) return;
+      if (++count === DIRTY_EVICTION_BATCH) return;
     }
   }
 
-  #close(file: StoredFile): void {
-    this.forget(file);
-    file.makeWay();
+  #close(file: PooledFile): void {
+    this.untrack(file);
+    file.evict();
   }
 }
 
-export class StoredFile {
+export class PooledFile {
   /** Updated by `moveTo`. An open descriptor stays valid. */
   path: string;
   /** True if there are unsynced writes. */
   dirty = false;
-  readonly #pool: OpenFiles;
+  readonly #pool: FilePool;
   #handle: Promise<DiskFile> | undefined;
   #users = 0;
   /** Counts writes, to detect those that a sync did not cover. */
   #writes = 0;
   /** The eviction in progress, if any. */
-  #leaving: Promise<void> | undefined;
+  #evicting: Promise<void> | undefined;
   /** The error of a failed sync during eviction. Written data may be lost. */
-  #lost: unknown;
+  #syncError: unknown;
   /** The rename in progress, if any. Opening waits for it. */
   #moving: Promise<void> | undefined;
 
-  constructor(pool: OpenFiles, path: string) {
+  constructor(pool: FilePool, path: string) {
     this.#pool = pool;
     this.path = path;
   }
@@ -124,7 +124,7 @@ export class StoredFile {
   }
 
   write(buffers: readonly Uint8Array[], position: number): Promise<void> {
-    this.#written();
+    this.#markWritten();
     return this.#use((file) => file.write(buffers, position));
   }
 
@@ -133,8 +133,8 @@ export class StoredFile {
   }
 
   async sync(): Promise<void> {
-    await this.#leaving;
-    if (this.#lost !== undefined) throw this.#lost;
+    await this.#evicting;
+    if (this.#syncError !== undefined) throw this.#syncError;
     this.dirty = false;
     try {
       await this.#use((file) => file.sync());
@@ -145,7 +145,7 @@ export class StoredFile {
   }
 
   truncate(size: number): Promise<void> {
-    this.#written();
+    this.#markWritten();
     return this.#use((file) => file.truncate(size));
   }
 
@@ -176,26 +176,26 @@ export class StoredFile {
 
   /** Closes the file once its users are done. The next use reopens it. */
   async close(): Promise<void> {
-    this.#pool.forget(this);
-    await this.#leaving;
+    this.#pool.untrack(this);
+    await this.#evicting;
     const file = await this.#takeHandle();
     if (file === undefined) return;
     try {
       await file.close();
     } finally {
-      this.#pool.leave();
+      this.#pool.release();
     }
   }
 
   /** Syncs the file if it is dirty and closes it, to free its slot. Never rejects. */
-  makeWay(): void {
-    const leaving = this.#leave().finally(() => {
-      if (this.#leaving === leaving) this.#leaving = undefined;
+  evict(): void {
+    const evicting = this.#syncAndClose().finally(() => {
+      if (this.#evicting === evicting) this.#evicting = undefined;
     });
-    this.#leaving = leaving;
+    this.#evicting = evicting;
   }
 
-  async #leave(): Promise<void> {
+  async #syncAndClose(): Promise<void> {
     // Writes that start from here on wait for the file to reopen, so this sync does not cover them.
     const writes = this.#writes;
     const file = await this.#takeHandle();
@@ -205,12 +205,12 @@ export class StoredFile {
         await file.sync();
         if (this.#writes === writes) this.dirty = false;
       } catch (error) {
-        this.#lost = error;
+        this.#syncError = error;
       }
     }
     // A close error is harmless after the sync.
     await file.close().catch(() => {});
-    this.#pool.leave();
+    this.#pool.release();
   }
 
   /**
@@ -223,29 +223,29 @@ export class StoredFile {
     return handle === undefined ? Promise.resolve(undefined) : handle.catch(() => undefined);
   }
 
-  #written(): void {
+  #markWritten(): void {
     this.dirty = true;
     this.#writes += 1;
   }
 
   #openNow(mode: 'write' | 'create'): Promise<DiskFile> {
-    const opening = this.#enterAndOpen(mode, this.#leaving, this.#moving);
+    const opening = this.#acquireAndOpen(mode, this.#evicting, this.#moving);
     this.#handle = opening;
     opening.catch(() => {
-      this.#pool.forget(this);
+      this.#pool.untrack(this);
       if (this.#handle === opening) this.#handle = undefined;
     });
     return opening;
   }
 
-  async #enterAndOpen(mode: 'write' | 'create', ...before: (Promise<void> | undefined)[]): Promise<DiskFile> {
+  async #acquireAndOpen(mode: 'write' | 'create', ...before: (Promise<void> | undefined)[]): Promise<DiskFile> {
     for (const earlier of before) if (earlier !== undefined) await earlier;
-    const place = this.#pool.enter();
-    if (place !== undefined) await place;
+    const slot = this.#pool.acquire();
+    if (slot !== undefined) await slot;
     try {
       return await this.#pool.disk.open(this.path, { mode });
     } catch (error) {
-      this.#pool.leave();
+      this.#pool.release();
       throw error;
     }
   }
@@ -254,7 +254,7 @@ export class StoredFile {
     this.#users += 1;
     try {
       const handle = this.#handle ?? this.#openNow(mode);
-      this.#pool.used(this);
+      this.#pool.markUsed(this);
       return await work(await handle);
     } finally {
       this.#users -= 1;

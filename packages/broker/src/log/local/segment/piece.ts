@@ -8,51 +8,51 @@ import {
   batchLastOffset,
 } from '@moldau/protocol/records/batch-header.ts';
 
-import type { Batches } from '../../piece.ts';
-import type { MemoryPiece, ReusedMemory } from '../../reused-memory.ts';
-import { hasGoodCrc, plausibleBatchSize } from '../../batch-check.ts';
+import type { BatchChunk } from '../../piece.ts';
+import type { PoolAllocation, BufferPool } from '../../reused-memory.ts';
+import { hasValidCrc, plausibleBatchSize } from '../../batch-check.ts';
 import type { Segment } from './segment.ts';
-import { damaged, type Located } from './segment-scan.ts';
-import type { LocalLogSettings } from '../settings.ts';
+import { corruptFileError, type ScanPosition } from './segment-scan.ts';
+import type { LocalLogConfig } from '../settings.ts';
 
-export interface Piece extends Batches {
+export interface SegmentChunk extends BatchChunk {
   readonly segment: Segment;
   /** The file position after the last batch. */
   readonly filePosition: number;
 }
 
-type ReadSettings = Pick<LocalLogSettings, 'readAheadBytes' | 'verifyReads'>;
+type ReadConfig = Pick<LocalLogConfig, 'readAheadBytes' | 'verifyReads'>;
 
 /**
  * Reads from `from` until it has a chunk that starts with the batch containing `offset`, or with the first
  * batch after a compaction gap. Returns undefined if the segment ends first.
  * @throws DiskError, or LogError `CORRUPT`
  */
-export async function readPiece(
+export async function readChunk(
   segment: Segment,
-  from: Located,
+  from: ScanPosition,
   offset: number,
-  settings: ReadSettings,
-  memory: ReusedMemory,
-): Promise<Piece | undefined> {
-  const walk = new PieceWalk(segment, from, offset, settings.verifyReads);
-  let length = settings.readAheadBytes;
+  config: ReadConfig,
+  memory: BufferPool,
+): Promise<SegmentChunk | undefined> {
+  const parser = new ChunkParser(segment, from, offset, config.verifyReads);
+  let length = config.readAheadBytes;
   for (;;) {
-    const end = Math.min(walk.position + length, segment.written.size);
-    if (end <= walk.position) return undefined;
-    const taken = memory.take(end - walk.position);
-    const bytes = taken?.bytes ?? Buffer.allocUnsafeSlow(end - walk.position);
-    const got = await segment.log.read(bytes, walk.position);
-    if (got < bytes.length)
-      throw damaged(segment.log, walk.position + got, 'the file is truncated');
-    const piece = walk.over(bytes, taken);
-    if (piece !== undefined) return piece;
-    taken?.release();
-    length = Math.max(walk.neededBytes, settings.readAheadBytes);
+    const end = Math.min(parser.position + length, segment.written.size);
+    if (end <= parser.position) return undefined;
+    const allocation = memory.allocate(end - parser.position);
+    const bytes = allocation?.bytes ?? Buffer.allocUnsafeSlow(end - parser.position);
+    const bytesRead = await segment.log.read(bytes, parser.position);
+    if (bytesRead < bytes.length)
+      throw corruptFileError(segment.log, parser.position + bytesRead, 'the file is truncated');
+    const chunk = parser.parse(bytes, allocation);
+    if (chunk !== undefined) return chunk;
+    allocation?.release();
+    length = Math.max(parser.neededBytes, config.readAheadBytes);
   }
 }
 
-class PieceWalk {
+class ChunkParser {
   position: number;
   /** The read size needed for the batch at `position`, if known. */
   neededBytes = 0;
@@ -62,7 +62,7 @@ class PieceWalk {
   #lastOffset: number | undefined;
   #baseOffset: number | undefined;
 
-  constructor(segment: Segment, from: Located, offset: number, verify: boolean) {
+  constructor(segment: Segment, from: ScanPosition, offset: number, verify: boolean) {
     this.#segment = segment;
     this.position = from.position;
     this.#lastOffset = from.lastOffset;
@@ -74,7 +74,7 @@ class PieceWalk {
   /**
    * Parses the bytes read at `position`. Returns undefined if more must be read from the updated `position`.
    */
-  over(bytes: Uint8Array, memory: MemoryPiece | undefined): Piece | undefined {
+  parse(bytes: Uint8Array, memory: PoolAllocation | undefined): SegmentChunk | undefined {
     const segment = this.#segment;
     const first = this.position;
     const starts: number[] = [];
@@ -88,9 +88,9 @@ class PieceWalk {
       const size = this.#sizeAt(bytes, at, first, starts.length > 0);
       if (size === undefined) break;
       if (batchLastOffset(bytes, at) >= this.#offset) {
-        if (this.#verify && !hasGoodCrc(bytes, at)) {
+        if (this.#verify && !hasValidCrc(bytes, at)) {
           if (starts.length > 0) break;
-          throw damaged(segment.log, first + at, 'batch checksum mismatch');
+          throw corruptFileError(segment.log, first + at, 'batch checksum mismatch');
         }
         starts.push(at);
         baseOffsets.push(batchBaseOffset(bytes, at));
@@ -118,20 +118,20 @@ class PieceWalk {
    * Validates the batch at `at`, except for its CRC, and returns its size. Returns undefined if the batch is
    * incomplete, or is invalid but follows valid batches.
    */
-  #sizeAt(bytes: Uint8Array, at: number, first: number, afterGood: boolean): number | undefined {
+  #sizeAt(bytes: Uint8Array, at: number, first: number, afterValidBatch: boolean): number | undefined {
     const segment = this.#segment;
-    const left = segment.written.size - first - at;
-    if (bytes.length - at < RECORD_BATCH_OVERHEAD && left >= RECORD_BATCH_OVERHEAD) {
+    const remaining = segment.written.size - first - at;
+    if (bytes.length - at < RECORD_BATCH_OVERHEAD && remaining >= RECORD_BATCH_OVERHEAD) {
       this.neededBytes = RECORD_BATCH_OVERHEAD;
       return undefined;
     }
     const size = plausibleBatchSize(bytes, at, this.#baseOffset ?? segment.baseOffset);
-    if (size === undefined || size > left || !segment.follows(this.#baseOffset, batchBaseOffset(bytes, at))) {
-      if (afterGood) return undefined;
-      throw damaged(segment.log, first + at, 'invalid batch header');
+    if (size === undefined || size > remaining || !segment.follows(this.#baseOffset, batchBaseOffset(bytes, at))) {
+      if (afterValidBatch) return undefined;
+      throw corruptFileError(segment.log, first + at, 'invalid batch header');
     }
     if (this.#lastOffset !== undefined && batchLastOffset(bytes, at) !== this.#lastOffset) {
-      throw damaged(segment.log, first + at, 'the batch does not match the index');
+      throw corruptFileError(segment.log, first + at, 'the batch does not match the index');
     }
     if (at + size > bytes.length) {
       this.neededBytes = size;

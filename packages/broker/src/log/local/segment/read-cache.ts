@@ -6,12 +6,12 @@
 // - Cached chunks total at most `readCacheBytes`, apart from the chunk just read. Read-ahead uses at most
 //   half as much.
 import { LogError } from '../../partition-log.ts';
-import { PiecesAhead } from '../../pieces-ahead.ts';
-import { ReusedMemory } from '../../reused-memory.ts';
-import { readPiece, type Piece } from './piece.ts';
+import { ReadAhead } from '../../pieces-ahead.ts';
+import { BufferPool } from '../../reused-memory.ts';
+import { readChunk, type SegmentChunk } from './piece.ts';
 import type { Segment } from './segment.ts';
-import type { Located } from './segment-scan.ts';
-import type { LocalLogSettings } from '../settings.ts';
+import type { ScanPosition } from './segment-scan.ts';
+import type { LocalLogConfig } from '../settings.ts';
 
 /**
  * The number of finished segments whose indexes stay in memory. A 1 GB segment has about 5 MB of indexes by
@@ -20,20 +20,20 @@ import type { LocalLogSettings } from '../settings.ts';
 const MAX_INDEXED_SEGMENTS = 8;
 
 export class ReadCache {
-  readonly #settings: LocalLogSettings;
-  readonly #memory: ReusedMemory;
+  readonly #config: LocalLogConfig;
+  readonly #memory: BufferPool;
   /** Least recently used first. */
-  readonly #pieces = new Set<Piece>();
-  readonly #bySegment = new Map<Segment, Piece[]>();
-  readonly #ahead: PiecesAhead<Segment, Piece>;
+  readonly #chunks = new Set<SegmentChunk>();
+  readonly #bySegment = new Map<Segment, SegmentChunk[]>();
+  readonly #ahead: ReadAhead<Segment, SegmentChunk>;
   /** Segments whose indexes were loaded for reads, least recently used first. */
   readonly #indexed = new Set<Segment>();
   #bytes = 0;
 
-  constructor(settings: LocalLogSettings) {
-    this.#settings = settings;
-    this.#memory = new ReusedMemory(settings.readCacheBytes / 4);
-    this.#ahead = new PiecesAhead(settings);
+  constructor(config: LocalLogConfig) {
+    this.#config = config;
+    this.#memory = new BufferPool(config.readCacheBytes / 4);
+    this.#ahead = new ReadAhead(config);
   }
 
   get bytes(): number {
@@ -41,14 +41,14 @@ export class ReadCache {
   }
 
   /** Returns the cached chunk that contains `offset`, if any. */
-  find(segment: Segment, offset: number): Piece | undefined {
-    const pieces = this.#bySegment.get(segment);
-    if (pieces === undefined) return undefined;
-    for (const piece of pieces) {
-      if (offset >= piece.baseOffsets[0]! && offset <= piece.lastOffset) {
-        this.#pieces.delete(piece);
-        this.#pieces.add(piece);
-        return piece;
+  find(segment: Segment, offset: number): SegmentChunk | undefined {
+    const chunks = this.#bySegment.get(segment);
+    if (chunks === undefined) return undefined;
+    for (const chunk of chunks) {
+      if (offset >= chunk.baseOffsets[0]! && offset <= chunk.lastOffset) {
+        this.#chunks.delete(chunk);
+        this.#chunks.add(chunk);
+        return chunk;
       }
     }
     return undefined;
@@ -58,43 +58,43 @@ export class ReadCache {
    * Reads the chunk that contains `offset`, or the first chunk after a compaction gap. Returns undefined if
    * the segment ends first. The caller must release the chunk's buffer after use.
    */
-  async load(segment: Segment, offset: number): Promise<Piece | undefined> {
-    const pieces = this.#bySegment.get(segment);
-    const before = pieces?.find((piece) => piece.lastOffset + 1 === offset);
-    const ahead = before && this.#ahead.take(segment, before.filePosition);
+  async load(segment: Segment, offset: number): Promise<SegmentChunk | undefined> {
+    const chunks = this.#bySegment.get(segment);
+    const previous = chunks?.find((chunk) => chunk.lastOffset + 1 === offset);
+    const ahead = previous && this.#ahead.take(segment, previous.filePosition);
     if (ahead !== undefined) {
-      const piece = await ahead;
-      if (piece !== undefined && piece.lastOffset >= offset) return this.#keepForCaller(piece);
-      piece?.memory?.release();
+      const chunk = await ahead;
+      if (chunk !== undefined && chunk.lastOffset >= offset) return this.#insertAndRetain(chunk);
+      chunk?.memory?.release();
     }
-    const piece =
-      before === undefined
+    const chunk =
+      previous === undefined
         ? await this.#search(segment, offset)
-        : await this.#read(segment, behind(before), offset);
-    return piece === undefined ? undefined : this.#keepForCaller(piece);
+        : await this.#read(segment, positionAfter(previous), offset);
+    return chunk === undefined ? undefined : this.#insertAndRetain(chunk);
   }
 
   /** Prefetches the chunk after `chunk`. */
-  readAhead(piece: Piece): void {
-    const { segment, filePosition, lastOffset } = piece;
+  readAhead(chunk: SegmentChunk): void {
+    const { segment, filePosition, lastOffset } = chunk;
     if (filePosition >= segment.written.size || this.find(segment, lastOffset + 1) !== undefined) return;
-    this.#ahead.begin(segment, filePosition, () => this.#read(segment, behind(piece), lastOffset + 1));
+    this.#ahead.prefetch(segment, filePosition, () => this.#read(segment, positionAfter(chunk), lastOffset + 1));
   }
 
-  forget(segment: Segment): void {
+  invalidate(segment: Segment): void {
     // Iterate over a copy, because `#drop` modifies the list.
-    for (const piece of this.#bySegment.get(segment)?.slice() ?? []) this.#drop(piece);
+    for (const chunk of this.#bySegment.get(segment)?.slice() ?? []) this.#drop(chunk);
     this.#ahead.drop(segment);
     this.#indexed.delete(segment);
   }
 
-  async #search(segment: Segment, offset: number): Promise<Piece | undefined> {
-    const located = await segment.indexes.locate(offset);
-    this.#usedIndexes(segment);
+  async #search(segment: Segment, offset: number): Promise<SegmentChunk | undefined> {
+    const position = await segment.indexes.locate(offset);
+    this.#touchIndexes(segment);
     try {
-      return await this.#read(segment, located, offset);
+      return await this.#read(segment, position, offset);
     } catch (error) {
-      if (!(error instanceof LogError) || located.position === 0) throw error;
+      if (!(error instanceof LogError) || position.position === 0) throw error;
       // The index may be corrupt, so rebuild it from the `.log` file. If that fails too, report the original
       // error.
       try {
@@ -106,25 +106,25 @@ export class ReadCache {
     }
   }
 
-  #read(segment: Segment, from: Located, offset: number): Promise<Piece | undefined> {
-    return readPiece(segment, from, offset, this.#settings, this.#memory);
+  #read(segment: Segment, from: ScanPosition, offset: number): Promise<SegmentChunk | undefined> {
+    return readChunk(segment, from, offset, this.#config, this.#memory);
   }
 
-  #keepForCaller(piece: Piece): Piece {
-    piece.memory?.retain();
-    this.#pieces.add(piece);
-    const pieces = this.#bySegment.get(piece.segment);
-    if (pieces === undefined) this.#bySegment.set(piece.segment, [piece]);
-    else pieces.push(piece);
-    this.#bytes += piece.bytes.length;
-    for (const oldest of this.#pieces) {
-      if (this.#bytes <= this.#settings.readCacheBytes || oldest === piece) break;
+  #insertAndRetain(chunk: SegmentChunk): SegmentChunk {
+    chunk.memory?.retain();
+    this.#chunks.add(chunk);
+    const chunks = this.#bySegment.get(chunk.segment);
+    if (chunks === undefined) this.#bySegment.set(chunk.segment, [chunk]);
+    else chunks.push(chunk);
+    this.#bytes += chunk.bytes.length;
+    for (const oldest of this.#chunks) {
+      if (this.#bytes <= this.#config.readCacheBytes || oldest === chunk) break;
       this.#drop(oldest);
     }
-    return piece;
+    return chunk;
   }
 
-  #usedIndexes(segment: Segment): void {
+  #touchIndexes(segment: Segment): void {
     this.#indexed.delete(segment);
     this.#indexed.add(segment);
     for (const oldest of this.#indexed) {
@@ -134,17 +134,17 @@ export class ReadCache {
     }
   }
 
-  #drop(piece: Piece): void {
-    if (!this.#pieces.delete(piece)) return;
-    piece.memory?.release();
-    this.#bytes -= piece.bytes.length;
-    const pieces = this.#bySegment.get(piece.segment)!;
-    if (pieces.length === 1) this.#bySegment.delete(piece.segment);
-    else pieces.splice(pieces.indexOf(piece), 1);
+  #drop(chunk: SegmentChunk): void {
+    if (!this.#chunks.delete(chunk)) return;
+    chunk.memory?.release();
+    this.#bytes -= chunk.bytes.length;
+    const chunks = this.#bySegment.get(chunk.segment)!;
+    if (chunks.length === 1) this.#bySegment.delete(chunk.segment);
+    else chunks.splice(chunks.indexOf(chunk), 1);
   }
 }
 
 /** Returns the position of the next chunk. */
-function behind(piece: Piece): Located {
-  return { position: piece.filePosition, lastOffset: undefined, baseOffset: piece.lastOffset + 1 };
+function positionAfter(chunk: SegmentChunk): ScanPosition {
+  return { position: chunk.filePosition, lastOffset: undefined, baseOffset: chunk.lastOffset + 1 };
 }

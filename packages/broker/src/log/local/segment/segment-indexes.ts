@@ -14,13 +14,13 @@ import assert from 'node:assert/strict';
 
 import type { Disk } from '@moldau/runtime';
 import { batchLastOffset } from '@moldau/protocol/records/batch-header.ts';
-import { readWhole } from '@moldau/runtime/small-files.ts';
+import { readFileIfExists } from '@moldau/runtime/small-files.ts';
 
 import { LogError } from '../../partition-log.ts';
 import { recordsMaxTimestamp } from '../../batch-check.ts';
 import { OFFSET_INDEX_ENTRY_BYTES, OffsetIndex, type IndexEntry } from './offset-index.ts';
 import { SegmentProgress } from './segment-progress.ts';
-import { scanSegment, type Located, type ScannedSegment } from './segment-scan.ts';
+import { scanSegment, type ScanPosition, type ScannedSegment } from './segment-scan.ts';
 import { TIME_INDEX_ENTRY_BYTES, TimeIndex } from './time-index.ts';
 
 /** The index files of the active segment are written after this many new entries. */
@@ -65,18 +65,18 @@ export class SegmentIndexes {
   }
 
   /** Returns where to start scanning for the batch that contains `offset`. */
-  async locate(offset: number): Promise<Located> {
+  async locate(offset: number): Promise<ScanPosition> {
     // The start of the file needs no index. A sequential read of small segments therefore opens no index
     // files.
-    if (offset <= this.#segment.baseOffset) return this.#located(undefined);
+    if (offset <= this.#segment.baseOffset) return this.#toScanPosition(undefined);
     await this.load();
-    return this.#located(this.#offsets?.lookup(offset - this.#segment.baseOffset));
+    return this.#toScanPosition(this.#offsets?.lookup(offset - this.#segment.baseOffset));
   }
 
   /** Returns where to start scanning for the first batch at or after `timestamp`. */
-  async locateTime(timestamp: number): Promise<Located> {
+  async locateTime(timestamp: number): Promise<ScanPosition> {
     await this.load();
-    return this.#located(this.#offsets?.lookup(this.#times?.lookup(timestamp) ?? 0));
+    return this.#toScanPosition(this.#offsets?.lookup(this.#times?.lookup(timestamp) ?? 0));
   }
 
   /** Indexes the batch at `position`. The segment's `written` state must already include it. */
@@ -143,10 +143,10 @@ export class SegmentIndexes {
     this.#times = new TimeIndex();
     this.#storedOffsets = 0;
     this.#storedTimes = 0;
-    await this.#indexFrom(this.#located(undefined));
+    await this.#indexFrom(this.#toScanPosition(undefined));
   }
 
-  #located(entry: IndexEntry | undefined): Located {
+  #toScanPosition(entry: IndexEntry | undefined): ScanPosition {
     if (entry === undefined)
       return { position: 0, lastOffset: undefined, baseOffset: this.#segment.baseOffset };
     return {
@@ -158,27 +158,27 @@ export class SegmentIndexes {
 
   async #load(): Promise<void> {
     const size = this.#segment.written.size;
-    const storedOffsets = (await readWhole(this.#disk, this.#segment.path('.index'))) ?? new Uint8Array(0);
-    const storedTimes = (await readWhole(this.#disk, this.#segment.path('.timeindex'))) ?? new Uint8Array(0);
+    const storedOffsets = (await readFileIfExists(this.#disk, this.#segment.path('.index'))) ?? new Uint8Array(0);
+    const storedTimes = (await readFileIfExists(this.#disk, this.#segment.path('.timeindex'))) ?? new Uint8Array(0);
     const offsetIndex = OffsetIndex.decode(storedOffsets, size);
     const timeIndex = TimeIndex.decode(storedTimes);
-    const sound =
+    const valid =
       timeIndex !== undefined &&
       offsetIndex.count * OFFSET_INDEX_ENTRY_BYTES === storedOffsets.length &&
       (offsetIndex.count === 0 || timeIndex.count > 0 || this.#segment.written.maxTimestamp < 0);
-    if (!sound) {
+    if (!valid) {
       await this.rebuild();
       return;
     }
-    const unknown = this.#segment.written.maxTimestamp < 0;
+    const maxTimestampUnknown = this.#segment.written.maxTimestamp < 0;
     try {
       this.#offsets = offsetIndex;
       this.#times = timeIndex;
       this.#storedOffsets = offsetIndex.count;
       this.#storedTimes = timeIndex.count;
-      await this.#indexFrom(this.#located(offsetIndex.last));
+      await this.#indexFrom(this.#toScanPosition(offsetIndex.last));
       // The files are not synced, so a power failure may have truncated only the time index.
-      if (unknown) await this.#findLargestFrom(timeIndex.last?.relativeOffset ?? 0);
+      if (maxTimestampUnknown) await this.#findLargestFrom(timeIndex.last?.relativeOffset ?? 0);
     } catch (error) {
       if (!(error instanceof LogError) || offsetIndex.count === 0) throw error;
       await this.rebuild();
@@ -186,17 +186,17 @@ export class SegmentIndexes {
   }
 
   /** Scans from an indexed batch, or from the start, to the end and adds the missing entries. */
-  async #indexFrom(located: Located): Promise<void> {
+  async #indexFrom(from: ScanPosition): Promise<void> {
     const timeIndex = this.#times!;
     const progress = new SegmentProgress();
-    progress.size = located.position;
-    if (located.position > 0) {
+    progress.size = from.position;
+    if (from.position > 0) {
       progress.maxTimestamp = timeIndex.last?.timestamp ?? -1;
       progress.maxTimestampOffset = (timeIndex.last?.relativeOffset ?? -1) + this.#segment.baseOffset;
     }
     await scanSegment(this.#segment, {
-      from: located,
-      whole: false,
+      from,
+      verify: false,
       onBatch: (bytes, at, batchPosition, size) => {
         const last = batchLastOffset(bytes, at);
         const batch = { baseOffset: last, lastOffset: last, maxTimestamp: recordsMaxTimestamp(bytes, at) };
@@ -218,8 +218,8 @@ export class SegmentIndexes {
   async #findLargestFrom(relativeOffset: number): Promise<void> {
     const { written } = this.#segment;
     await scanSegment(this.#segment, {
-      from: this.#located(this.#offsets!.lookup(relativeOffset)),
-      whole: false,
+      from: this.#toScanPosition(this.#offsets!.lookup(relativeOffset)),
+      verify: false,
       onBatch: (bytes, at) => {
         const timestamp = recordsMaxTimestamp(bytes, at);
         if (timestamp <= written.maxTimestamp) return;

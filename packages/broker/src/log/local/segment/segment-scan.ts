@@ -6,20 +6,20 @@ import {
 } from '@moldau/protocol/records/batch-header.ts';
 
 import { LogError } from '../../partition-log.ts';
-import { hasGoodCrc, plausibleBatchSize } from '../../batch-check.ts';
-import type { StoredFile } from './open-files.ts';
+import { hasValidCrc, plausibleBatchSize } from '../../batch-check.ts';
+import type { PooledFile } from './open-files.ts';
 
 /** The view of a segment that a scan needs. */
 export interface ScannedSegment {
   readonly baseOffset: number;
-  readonly log: StoredFile;
+  readonly log: PooledFile;
   readonly written: { readonly size: number };
   /** Returns true if a batch may start at `offset` when the previous batch ended at `expected`. */
   follows(expected: number | undefined, offset: number): boolean;
 }
 
 /** The start of a batch in a segment. */
-export interface Located {
+export interface ScanPosition {
   readonly position: number;
   /**
    * The batch's last offset according to the index, used to detect a corrupt index. Undefined if not from the
@@ -31,9 +31,9 @@ export interface Located {
 }
 
 export interface ScanOptions {
-  readonly from: Located;
+  readonly from: ScanPosition;
   /** If true, each batch is read in full and its CRC is verified. Otherwise only headers are read. */
-  readonly whole: boolean;
+  readonly verify: boolean;
   /**
    * Receives each batch in order. `bytes` is reused after the call. Return false to stop. A returned promise
    * is awaited.
@@ -57,41 +57,41 @@ export async function scanSegment(segment: ScannedSegment, options: ScanOptions)
   const end = segment.written.size;
   let { position, baseOffset, lastOffset } = options.from;
   let block = new Uint8Array(Math.min(BLOCK_BYTES, Math.max(RECORD_BATCH_OVERHEAD, end - position)));
-  let blockAt = 0;
+  let blockStart = 0;
   let blockEnd = 0;
   const fill = async (bytes: number): Promise<void> => {
     if (bytes > block.length) block = new Uint8Array(bytes);
-    blockAt = position;
-    const got = await file.read(block.subarray(0, Math.min(block.length, end - position)), position);
-    blockEnd = position + got;
-    if (got < bytes) throw damaged(file, position, 'the file ends in the middle of a batch');
+    blockStart = position;
+    const bytesRead = await file.read(block.subarray(0, Math.min(block.length, end - position)), position);
+    blockEnd = position + bytesRead;
+    if (bytesRead < bytes) throw corruptFileError(file, position, 'the file ends in the middle of a batch');
   };
   while (position < end) {
     if (position + RECORD_BATCH_OVERHEAD > blockEnd) await fill(RECORD_BATCH_OVERHEAD);
-    const size = plausibleBatchSize(block, position - blockAt, baseOffset ?? segment.baseOffset);
+    const size = plausibleBatchSize(block, position - blockStart, baseOffset ?? segment.baseOffset);
     if (
       size === undefined ||
       position + size > end ||
-      !segment.follows(baseOffset, batchBaseOffset(block, position - blockAt))
+      !segment.follows(baseOffset, batchBaseOffset(block, position - blockStart))
     ) {
-      throw damaged(file, position, 'invalid batch header');
+      throw corruptFileError(file, position, 'invalid batch header');
     }
-    if (options.whole) {
+    if (options.verify) {
       if (position + size > blockEnd) await fill(size);
-      if (!hasGoodCrc(block, position - blockAt))
-        throw damaged(file, position, 'batch checksum mismatch');
+      if (!hasValidCrc(block, position - blockStart))
+        throw corruptFileError(file, position, 'batch checksum mismatch');
     }
-    const last = batchLastOffset(block, position - blockAt);
+    const last = batchLastOffset(block, position - blockStart);
     if (lastOffset !== undefined && last !== lastOffset)
-      throw damaged(file, position, 'the batch does not match the index');
+      throw corruptFileError(file, position, 'the batch does not match the index');
     lastOffset = undefined;
     baseOffset = last + 1;
-    const goesOn = options.onBatch(block, position - blockAt, position, size);
-    if ((goesOn instanceof Promise ? await goesOn : goesOn) === false) return;
+    const result = options.onBatch(block, position - blockStart, position, size);
+    if ((result instanceof Promise ? await result : result) === false) return;
     position += size;
   }
 }
 
-export function damaged(file: StoredFile, position: number, what: string): LogError {
-  return new LogError('CORRUPT', `${file.path} is corrupt at byte ${position}: ${what}.`);
+export function corruptFileError(file: PooledFile, position: number, reason: string): LogError {
+  return new LogError('CORRUPT', `${file.path} is corrupt at byte ${position}: ${reason}.`);
 }

@@ -10,7 +10,7 @@ import type { Disk } from '@moldau/runtime';
 import { RECORD_BATCH_OVERHEAD, batchMaxTimestamp } from '@moldau/protocol/records/batch-header.ts';
 
 import { LogError, type AppendedBatch } from '../../partition-log.ts';
-import { StoredFile, type OpenFiles } from './open-files.ts';
+import { PooledFile, type FilePool } from './open-files.ts';
 import { CLEANED_SUFFIX, DELETED_SUFFIX, SEGMENT_FILES, offsetName } from '../partition/partition-files.ts';
 import { SegmentIndexes } from './segment-indexes.ts';
 import { SegmentProgress, type SegmentProgressState } from './segment-progress.ts';
@@ -26,9 +26,9 @@ export interface WrittenBatch {
 
 export class Segment {
   readonly baseOffset: number;
-  readonly log: StoredFile;
+  readonly log: PooledFile;
   /** The `.txnindex` file. It exists only if the segment contains abort markers. */
-  readonly aborted: StoredFile;
+  readonly aborted: PooledFile;
   /** Whether the `.txnindex` file exists. Undefined until checked. */
   hasAborted: boolean | undefined;
   readonly indexes: SegmentIndexes;
@@ -58,18 +58,18 @@ export class Segment {
   #trimmed: boolean;
 
   constructor(
-    files: OpenFiles,
-    folder: string,
+    files: FilePool,
+    directory: string,
     baseOffset: number,
     existing?: SegmentProgressState,
     suffix = '',
   ) {
     this.#disk = files.disk;
     this.baseOffset = baseOffset;
-    this.#pathStem = `${folder}/${offsetName(baseOffset)}`;
+    this.#pathStem = `${directory}/${offsetName(baseOffset)}`;
     this.#suffix = suffix;
-    this.log = new StoredFile(files, this.path('.log'));
-    this.aborted = new StoredFile(files, this.path('.txnindex'));
+    this.log = new PooledFile(files, this.path('.log'));
+    this.aborted = new PooledFile(files, this.path('.txnindex'));
     this.hasAborted = existing === undefined ? false : undefined;
     this.written = new SegmentProgress(existing);
     this.planned = new SegmentProgress(existing);
@@ -80,8 +80,8 @@ export class Segment {
   }
 
   /** Opens an older segment found in the directory. All of its content is durable. */
-  static async sealed(files: OpenFiles, folder: string, baseOffset: number): Promise<Segment> {
-    const segment = new Segment(files, folder, baseOffset, new SegmentProgress());
+  static async sealed(files: FilePool, directory: string, baseOffset: number): Promise<Segment> {
+    const segment = new Segment(files, directory, baseOffset, new SegmentProgress());
     const size = await files.disk.fileSize(segment.log.path);
     segment.written.size = size;
     segment.planned.size = size;
@@ -91,8 +91,8 @@ export class Segment {
   }
 
   /** Creates an output segment for compaction. */
-  static cleaned(files: OpenFiles, folder: string, baseOffset: number): Segment {
-    const segment = new Segment(files, folder, baseOffset, undefined, CLEANED_SUFFIX);
+  static cleaned(files: FilePool, directory: string, baseOffset: number): Segment {
+    const segment = new Segment(files, directory, baseOffset, undefined, CLEANED_SUFFIX);
     segment.compacted = true;
     return segment;
   }
@@ -107,12 +107,12 @@ export class Segment {
    */
   async write(batches: readonly AppendedBatch[], indexIntervalBytes: number): Promise<void> {
     await this.prepareToWrite();
-    await this.writeBehind(batches);
-    this.wrote(batches, indexIntervalBytes);
+    await this.writeUncommitted(batches);
+    this.commitWrite(batches, indexIntervalBytes);
   }
 
   /** Writes batches after `written.size`. They take effect when `commitWrite` is called. */
-  async writeBehind(batches: readonly AppendedBatch[]): Promise<void> {
+  async writeUncommitted(batches: readonly AppendedBatch[]): Promise<void> {
     const trimmed = this.#trimmed;
     this.#trimmed = false;
     this.dirty = true;
@@ -124,9 +124,9 @@ export class Segment {
   }
 
   /** Like `writeUncommitted`, and also makes the whole segment durable. */
-  async writeBehindDurably(batches: readonly AppendedBatch[]): Promise<void> {
+  async writeUncommittedDurably(batches: readonly AppendedBatch[]): Promise<void> {
     if (this.dirty || this.log.dirty) {
-      await this.writeBehind(batches);
+      await this.writeUncommitted(batches);
       await this.sync();
       return;
     }
@@ -143,12 +143,12 @@ export class Segment {
   }
 
   /** Abandons an uncommitted write. Its bytes are truncated later. */
-  abandonBehind(): void {
+  abandonWrite(): void {
     this.#trimmed = false;
   }
 
   /** Adds batches that are already in the file to the `written` state and the indexes. */
-  wrote(batches: readonly WrittenBatch[], indexIntervalBytes: number): void {
+  commitWrite(batches: readonly WrittenBatch[], indexIntervalBytes: number): void {
     this.dirty = true;
     for (const batch of batches) {
       const position = this.written.size;

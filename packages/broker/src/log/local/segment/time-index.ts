@@ -5,7 +5,7 @@
 //
 // Invariants: both columns increase. The last entry of a finished segment holds its largest timestamp.
 export const TIME_INDEX_ENTRY_BYTES = 12;
-const FIRST_CAPACITY = 16;
+const INITIAL_TIME_CAPACITY = 16;
 
 export class TimeIndex {
   #timestamps = new Float64Array(0);
@@ -31,7 +31,7 @@ export class TimeIndex {
       return;
     }
     if (this.#count === this.#offsets.length) {
-      const capacity = Math.max(FIRST_CAPACITY, this.#offsets.length * 2);
+      const capacity = Math.max(INITIAL_TIME_CAPACITY, this.#offsets.length * 2);
       const timestamps = new Float64Array(capacity);
       timestamps.set(this.#timestamps);
       this.#timestamps = timestamps;

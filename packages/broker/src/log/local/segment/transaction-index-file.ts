@@ -9,11 +9,11 @@ import { ABORTED_ENTRY_BYTES, decodeAborted, encodeAborted } from './transaction
 /** Entries per read (17 kB). */
 const BLOCK_ENTRIES = 512;
 
-export interface EndOfWalk {
+export interface IndexScanResult {
   /** The number of entries before the point where the scan stopped. */
   readonly count: number;
   /** False if the scan stopped at invalid bytes. */
-  readonly sound: boolean;
+  readonly valid: boolean;
 }
 
 /** Visits the entries with markers at or after `fromOffset`, until `visit` returns false. */
@@ -21,25 +21,25 @@ export async function walkAborted(
   segment: Segment,
   fromOffset: number,
   visit: (entry: AbortedTransaction) => boolean | void,
-): Promise<EndOfWalk> {
+): Promise<IndexScanResult> {
   const file = segment.aborted;
   const size = await file.size();
   const total = Math.floor(size / ABORTED_ENTRY_BYTES);
-  let number = await firstBlockWith(segment, fromOffset, total);
+  let index = await findStartBlock(segment, fromOffset, total);
   let previous = segment.baseOffset - 1;
   const block = new Uint8Array(Math.min(BLOCK_ENTRIES, total) * ABORTED_ENTRY_BYTES);
-  while (number < total) {
-    const bytes = block.subarray(0, Math.min(BLOCK_ENTRIES, total - number) * ABORTED_ENTRY_BYTES);
-    if ((await file.read(bytes, number * ABORTED_ENTRY_BYTES)) < bytes.length)
-      return { count: number, sound: false };
-    for (let at = 0; at < bytes.length; at += ABORTED_ENTRY_BYTES, number += 1) {
+  while (index < total) {
+    const bytes = block.subarray(0, Math.min(BLOCK_ENTRIES, total - index) * ABORTED_ENTRY_BYTES);
+    if ((await file.read(bytes, index * ABORTED_ENTRY_BYTES)) < bytes.length)
+      return { count: index, valid: false };
+    for (let at = 0; at < bytes.length; at += ABORTED_ENTRY_BYTES, index += 1) {
       const entry = decodeAborted(bytes, at, previous + 1);
-      if (entry === undefined) return { count: number, sound: false };
+      if (entry === undefined) return { count: index, valid: false };
       previous = entry.lastOffset;
-      if (entry.lastOffset >= fromOffset && visit(entry) === false) return { count: number, sound: true };
+      if (entry.lastOffset >= fromOffset && visit(entry) === false) return { count: index, valid: true };
     }
   }
-  return { count: total, sound: size === total * ABORTED_ENTRY_BYTES };
+  return { count: total, valid: size === total * ABORTED_ENTRY_BYTES };
 }
 
 /** Returns the number of complete entries in the file. */
@@ -51,7 +51,7 @@ export async function countAborted(segment: Segment): Promise<number> {
  * Finds the last block that starts before `fromOffset` by binary search. Returns the index of its first
  * entry.
  */
-async function firstBlockWith(segment: Segment, fromOffset: number, total: number): Promise<number> {
+async function findStartBlock(segment: Segment, fromOffset: number, total: number): Promise<number> {
   let low = 0;
   let high = Math.ceil(total / BLOCK_ENTRIES);
   const bytes = new Uint8Array(ABORTED_ENTRY_BYTES);

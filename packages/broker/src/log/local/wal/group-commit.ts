@@ -7,7 +7,7 @@
 // - A failure discards the non-durable batches of every partition.
 import type { Clock, Timer } from '@moldau/runtime';
 
-import type { LocalLogSettings } from '../settings.ts';
+import type { LocalLogConfig } from '../settings.ts';
 import type { Tail } from '../../tail.ts';
 import type { WalFile, WalFiles } from './wal-files.ts';
 import {
@@ -56,7 +56,7 @@ export interface DirectWrite {
 }
 
 /** One partition's part of a group. */
-interface Share {
+interface GroupEntry {
   readonly member: CommitMember;
   readonly from: number;
   readonly upTo: number;
@@ -74,9 +74,9 @@ export interface GroupCommitState {
 export class GroupCommit {
   readonly #clock: Clock;
   readonly #wal: WalFiles;
-  readonly #settings: LocalLogSettings;
+  readonly #config: LocalLogConfig;
   readonly #frame = new FrameWriter();
-  #waiting: CommitMember[] = [];
+  #pending: CommitMember[] = [];
   #running = false;
   #scheduled = false;
   #stopped = false;
@@ -85,16 +85,16 @@ export class GroupCommit {
   #nextSequence: number;
   #durableSequence: number;
   #idleMark: Timer | undefined;
-  #settled: (() => void)[] = [];
+  #waiters: (() => void)[] = [];
   /** Called first when a commit fails, so that the store can handle the error. */
   onFailure: (error: unknown) => void = () => {};
   /** Called after each successful commit. */
   onCommitted: () => void = () => {};
 
-  constructor(clock: Clock, wal: WalFiles, settings: LocalLogSettings, state: GroupCommitState) {
+  constructor(clock: Clock, wal: WalFiles, config: LocalLogConfig, state: GroupCommitState) {
     this.#clock = clock;
     this.#wal = wal;
-    this.#settings = settings;
+    this.#config = config;
     this.#nextSequence = state.nextSequence;
     this.#durableSequence = state.durableSequence;
   }
@@ -106,20 +106,20 @@ export class GroupCommit {
 
   /** True if every appended batch is durable or discarded. */
   get idle(): boolean {
-    return !this.#running && this.#waiting.length === 0;
+    return !this.#running && this.#pending.length === 0;
   }
 
   add(member: CommitMember): void {
     if (!member.waiting) {
       member.waiting = true;
-      this.#waiting.push(member);
+      this.#pending.push(member);
     }
     this.#schedule();
   }
 
   /** Resolves when the in-flight commit succeeds or fails, or the next one if none is in flight. */
   next(): Promise<void> {
-    return new Promise((resolve) => this.#settled.push(resolve));
+    return new Promise((resolve) => this.#waiters.push(resolve));
   }
 
   /** Records that an fsync of the WAL has made all frames up to `sequence` durable. */
@@ -138,16 +138,16 @@ export class GroupCommit {
   }
 
   /** Clears the pending queue after its batches were discarded. */
-  forgetWaiting(): void {
-    for (const member of this.#waiting) member.waiting = false;
-    this.#waiting = [];
+  clearPending(): void {
+    for (const member of this.#pending) member.waiting = false;
+    this.#pending = [];
   }
 
   /** Stops committing. */
   stop(): void {
     this.#stopped = true;
     this.#idleMark?.cancel();
-    this.forgetWaiting();
+    this.clearPending();
     this.#wake();
   }
 
@@ -162,40 +162,40 @@ export class GroupCommit {
   }
 
   async #run(): Promise<void> {
-    if (this.#running || this.#stopped || this.#waiting.length === 0) return;
+    if (this.#running || this.#stopped || this.#pending.length === 0) return;
     this.#running = true;
     this.#idleMark?.cancel();
-    const { shares, bound } = this.#take();
+    const { entries, maxFrameBytes } = this.#take();
     try {
-      const direct = await this.#write(shares, bound);
+      const direct = await this.#write(entries, maxFrameBytes);
       if (this.#stopped) {
         // The store failed during the write and has discarded all non-durable batches.
         for (const write of direct) write.abandon();
         return;
       }
       const sequence = this.#nextSequence - 1;
-      for (const { member, upTo, start } of shares) member.committed(upTo, start, sequence);
+      for (const { member, upTo, start } of entries) member.committed(upTo, start, sequence);
       for (const write of direct) write.commit();
       this.count += 1;
       this.onCommitted();
-      if (this.#waiting.length === 0) this.#markWhenIdle();
+      if (this.#pending.length === 0) this.#scheduleIdleMark();
     } catch (error) {
-      for (const { member } of shares) member.definedInEpoch = 0;
+      for (const { member } of entries) member.definedInEpoch = 0;
       this.onFailure(error);
     } finally {
       this.#running = false;
       this.#wake();
-      if (this.#waiting.length > 0) this.#schedule();
+      if (this.#pending.length > 0) this.#schedule();
     }
   }
 
-  #take(): { shares: Share[]; bound: number } {
-    const shares: Share[] = [];
+  #take(): { entries: GroupEntry[]; maxFrameBytes: number } {
+    const entries: GroupEntry[] = [];
     let bytes = 0;
-    let bound = FRAME_FIXED_BYTES + WAL_ALIGNMENT;
+    let maxFrameBytes = FRAME_FIXED_BYTES + WAL_ALIGNMENT;
     let count = 0;
-    for (const member of this.#waiting) {
-      if (bytes >= this.#settings.commitMaxBytes) break;
+    for (const member of this.#pending) {
+      if (bytes >= this.#config.commitMaxBytes) break;
       count += 1;
       member.waiting = false;
       const { tail } = member;
@@ -204,44 +204,44 @@ export class GroupCommit {
       for (let i = from; i < upTo; i++) bytes += tail.at(i).bytes.length;
       tail.taken = upTo;
       // Each partition has up to two sections: batches and start offset.
-      bound += 2 * sectionBytesBound(member.id, 0) + (upTo - from) * 28;
-      shares.push({ member, from, upTo, start: member.pendingStart, target: undefined });
+      maxFrameBytes += 2 * sectionBytesBound(member.id, 0) + (upTo - from) * 28;
+      entries.push({ member, from, upTo, start: member.pendingStart, target: undefined });
     }
-    this.#waiting.splice(0, count);
-    if (this.#aimDirectly(shares, bytes)) {
+    this.#pending.splice(0, count);
+    if (this.#planDirectWrites(entries, bytes)) {
       this.directBytes += bytes;
-      return { shares, bound };
+      return { entries, maxFrameBytes };
     }
-    return { shares, bound: bound + bytes };
+    return { entries, maxFrameBytes: maxFrameBytes + bytes };
   }
 
   /**
    * Chooses direct writes if the group has many bytes for few partitions and each partition has a target
    * segment.
    */
-  #aimDirectly(shares: readonly Share[], bytes: number): boolean {
-    const { directMaxPartitions, directMinBytes } = this.#settings;
-    if (shares.length > directMaxPartitions || bytes < directMinBytes * shares.length) return false;
-    for (const share of shares) {
-      if (share.from === share.upTo) continue;
-      share.target = share.member.directTarget(share.from);
-      if (share.target === undefined) {
-        for (const other of shares) other.target = undefined;
+  #planDirectWrites(entries: readonly GroupEntry[], bytes: number): boolean {
+    const { directMaxPartitions, directMinBytes } = this.#config;
+    if (entries.length > directMaxPartitions || bytes < directMinBytes * entries.length) return false;
+    for (const entry of entries) {
+      if (entry.from === entry.upTo) continue;
+      entry.target = entry.member.directTarget(entry.from);
+      if (entry.target === undefined) {
+        for (const other of entries) other.target = undefined;
         return false;
       }
     }
     return true;
   }
 
-  async #write(shares: readonly Share[], bound: number): Promise<readonly DirectWrite[]> {
-    const file = this.#wal.current(bound) ?? (await this.#wal.advance(bound));
+  async #write(entries: readonly GroupEntry[], maxFrameBytes: number): Promise<readonly DirectWrite[]> {
+    const file = this.#wal.current(maxFrameBytes) ?? (await this.#wal.advance(maxFrameBytes));
     const frame = this.#frame;
     frame.begin(this.#nextSequence, this.#durableSequence, file.epoch);
-    for (const share of shares) this.#addToFrame(share);
-    const direct = shares.filter((share) => share.target !== undefined);
+    for (const entry of entries) this.#addToFrame(entry);
+    const direct = entries.filter((entry) => entry.target !== undefined);
     if (direct.length === 0) {
       await this.#writeFrame(file);
-      this.#frameCounts(file);
+      this.#onFrameWritten(file);
       return [];
     }
     const writes = direct.map(({ member, upTo, target }) => member.writeDirect(upTo, target!));
@@ -251,14 +251,14 @@ export class GroupCommit {
       outcome.status === 'fulfilled' && outcome.value !== undefined ? [outcome.value] : [],
     );
     if (failed === undefined) {
-      this.#frameCounts(file);
+      this.#onFrameWritten(file);
       return written;
     }
     for (const write of written) write.abandon();
     throw failed.reason;
   }
 
-  #addToFrame({ member, from, upTo, start, target }: Share): void {
+  #addToFrame({ member, from, upTo, start, target }: GroupEntry): void {
     const frame = this.#frame;
     if (target !== undefined) {
       frame.segmentBatches(member, target.segmentBase, target.position);
@@ -277,7 +277,7 @@ export class GroupCommit {
     const { buffers, byteLength } = this.#frame.finish();
     this.#untouched = false;
     this.#frameBytes = byteLength;
-    if (this.#settings.durability === 'fsync') {
+    if (this.#config.durability === 'fsync') {
       await file.file.writeDurably(buffers, file.end);
     } else {
       await file.file.write(buffers, file.end);
@@ -285,9 +285,9 @@ export class GroupCommit {
   }
 
   /** Called once the frame and its direct writes are complete. */
-  #frameCounts(file: WalFile): void {
-    if (this.#settings.durability === 'fsync') this.#durableSequence = this.#nextSequence;
-    this.#wal.wrote(file, this.#frameBytes, this.#nextSequence);
+  #onFrameWritten(file: WalFile): void {
+    if (this.#config.durability === 'fsync') this.#durableSequence = this.#nextSequence;
+    this.#wal.recordWrite(file, this.#frameBytes, this.#nextSequence);
     this.#nextSequence += 1;
   }
 
@@ -295,35 +295,35 @@ export class GroupCommit {
    * Schedules an empty frame for when the WAL becomes idle. Recovery can then distinguish corruption of the
    * last frame from a torn write.
    */
-  #markWhenIdle(): void {
-    if (this.#settings.durability !== 'fsync') return;
+  #scheduleIdleMark(): void {
+    if (this.#config.durability !== 'fsync') return;
     this.#idleMark?.cancel();
-    this.#idleMark = this.#clock.setTimer(this.#settings.idleMarkMs, () => void this.mark());
+    this.#idleMark = this.#clock.setTimer(this.#config.idleMarkMs, () => void this.writeIdleMark());
   }
 
   /** Writes an empty frame, which confirms that all earlier frames are durable. */
-  async mark(): Promise<void> {
+  async writeIdleMark(): Promise<void> {
     this.#idleMark?.cancel();
-    if (this.#untouched || this.#settings.durability !== 'fsync') return;
-    if (this.#running || this.#stopped || this.#waiting.length > 0) return;
+    if (this.#untouched || this.#config.durability !== 'fsync') return;
+    if (this.#running || this.#stopped || this.#pending.length > 0) return;
     this.#running = true;
     try {
       const file = this.#wal.current(WAL_ALIGNMENT) ?? (await this.#wal.advance(WAL_ALIGNMENT));
       this.#frame.begin(this.#nextSequence, this.#durableSequence, file.epoch);
       await this.#writeFrame(file);
-      this.#frameCounts(file);
+      this.#onFrameWritten(file);
     } catch (error) {
       this.onFailure(error);
     } finally {
       this.#running = false;
       this.#wake();
-      if (this.#waiting.length > 0) this.#schedule();
+      if (this.#pending.length > 0) this.#schedule();
     }
   }
 
   #wake(): void {
-    const settled = this.#settled;
-    this.#settled = [];
-    for (const wake of settled) wake();
+    const waiters = this.#waiters;
+    this.#waiters = [];
+    for (const wake of waiters) wake();
   }
 }

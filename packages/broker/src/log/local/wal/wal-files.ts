@@ -12,7 +12,7 @@
 import type { Disk, DiskFile } from '@moldau/runtime';
 
 import { makeDurableDirectory } from '@moldau/runtime/small-files.ts';
-import type { LocalLogSettings } from '../settings.ts';
+import type { LocalLogConfig } from '../settings.ts';
 import { alignUp } from './wal-frame.ts';
 
 export interface WalFile {
@@ -34,17 +34,17 @@ export interface WalFilesState {
   readonly sealed: WalFile[];
 }
 
-export const WAL_FOLDER = 'wal';
+export const WAL_DIRECTORY = 'wal';
 
-export function walFileName(number: number): string {
-  return `${String(number).padStart(8, '0')}.wal`;
+export function walFileName(fileNumber: number): string {
+  return `${String(fileNumber).padStart(8, '0')}.wal`;
 }
 
 export class WalFiles {
   readonly #disk: Disk;
-  readonly #folder: string;
-  #folderMade: Promise<void> | undefined;
-  readonly #settings: LocalLogSettings;
+  readonly #directory: string;
+  #directoryCreated: Promise<void> | undefined;
+  readonly #config: LocalLogConfig;
   #nextEpoch: number;
   #nextFileNumber: number;
   readonly #free: WalFile[];
@@ -55,10 +55,10 @@ export class WalFiles {
   /** Called when a file has been sealed, or when a commit is waiting for a file to be released. */
   onSealed: () => void = () => {};
 
-  constructor(disk: Disk, storeFolder: string, settings: LocalLogSettings, state: WalFilesState) {
+  constructor(disk: Disk, storeDirectory: string, config: LocalLogConfig, state: WalFilesState) {
     this.#disk = disk;
-    this.#folder = `${storeFolder}/${WAL_FOLDER}`;
-    this.#settings = settings;
+    this.#directory = `${storeDirectory}/${WAL_DIRECTORY}`;
+    this.#config = config;
     this.#nextEpoch = state.nextEpoch;
     this.#nextFileNumber = state.nextFileNumber;
     this.#free = state.free;
@@ -102,13 +102,13 @@ export class WalFiles {
    * @throws DiskError, including `NO_SPACE`
    */
   async advance(bytes: number): Promise<WalFile> {
-    const needed = Math.max(alignUp(bytes), this.#settings.walFileBytes);
+    const needed = Math.max(alignUp(bytes), this.#config.walFileBytes);
     if (this.#current !== undefined) {
       this.#sealed.push(this.#current);
       this.#current = undefined;
       this.onSealed();
     }
-    while (this.#sealed.length > 0 && this.sealedBytes + needed > this.#settings.walMaxBytes) {
+    while (this.#sealed.length > 0 && this.sealedBytes + needed > this.#config.walMaxBytes) {
       await new Promise<void>((resolve) => {
         this.#waiting.push(resolve);
         this.onSealed();
@@ -127,15 +127,15 @@ export class WalFiles {
   }
 
   /** Call after each write. Prepares the next file once the current one is half full. */
-  wrote(file: WalFile, bytes: number, sequence: number): void {
+  recordWrite(file: WalFile, bytes: number, sequence: number): void {
     file.end += bytes;
     file.lastSequence = sequence;
     if (
       this.#next === undefined &&
       file.end > file.capacity / 2 &&
-      this.sealedBytes + file.capacity < this.#settings.walMaxBytes
+      this.sealedBytes + file.capacity < this.#config.walMaxBytes
     ) {
-      const next = this.#prepare(this.#settings.walFileBytes);
+      const next = this.#prepare(this.#config.walFileBytes);
       this.#next = next;
       // The commit that needs the file will retry and report the error.
       next.catch(() => {
@@ -186,7 +186,7 @@ export class WalFiles {
     for (const file of this.#free) {
       await file.file.close();
       kept += file.capacity;
-      if (kept > this.#settings.walKeptBytes) {
+      if (kept > this.#config.walKeptBytes) {
         await this.#disk.remove(file.path);
       }
     }
@@ -197,7 +197,7 @@ export class WalFiles {
   async #takeNext(): Promise<WalFile> {
     const next = this.#next;
     if (next === undefined) {
-      return this.#prepare(this.#settings.walFileBytes);
+      return this.#prepare(this.#config.walFileBytes);
     }
     this.#next = undefined;
     return next;
@@ -207,25 +207,25 @@ export class WalFiles {
    * Creates the WAL directory on first use, by a commit or a checkpoint. This also syncs the directory
    * entries left by the previous process, above all the checkpoint.
    */
-  makeFolder(): Promise<void> {
-    this.#folderMade ??= makeDurableDirectory(this.#disk, this.#folder).catch((error: unknown) => {
-      this.#folderMade = undefined;
+  ensureDirectory(): Promise<void> {
+    this.#directoryCreated ??= makeDurableDirectory(this.#disk, this.#directory).catch((error: unknown) => {
+      this.#directoryCreated = undefined;
       throw error;
     });
-    return this.#folderMade;
+    return this.#directoryCreated;
   }
 
   async #prepare(capacity: number): Promise<WalFile> {
-    await this.makeFolder();
+    await this.ensureDirectory();
     const found = this.#free.findIndex((file) => file.capacity >= capacity);
     if (found >= 0) {
       return this.#free.splice(found, 1)[0]!;
     }
-    const path = `${this.#folder}/${walFileName(this.#nextFileNumber++)}`;
+    const path = `${this.#directory}/${walFileName(this.#nextFileNumber++)}`;
     const file = await this.#disk.open(path, { mode: 'create' });
     try {
       await file.allocate(capacity);
-      await this.#disk.syncDirectory(this.#folder);
+      await this.#disk.syncDirectory(this.#directory);
     } catch (error) {
       await file.close().catch(() => {});
       await this.#disk.remove(path).catch(() => {});

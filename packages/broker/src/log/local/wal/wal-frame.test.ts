@@ -14,7 +14,7 @@ function partition(walNumber: number, topic = `topic-${walNumber}`): WalPartitio
   };
 }
 
-function frameOf(write: (frame: FrameWriter) => void, epoch = 5): Buffer {
+function buildFrame(write: (frame: FrameWriter) => void, epoch = 5): Buffer {
   const frame = new FrameWriter();
   frame.begin(12, 11, epoch);
   write(frame);
@@ -24,7 +24,7 @@ function frameOf(write: (frame: FrameWriter) => void, epoch = 5): Buffer {
 describe('WAL frame', () => {
   it('round-trips all section kinds', () => {
     const p = partition(7);
-    const bytes = frameOf((frame) => {
+    const bytes = buildFrame((frame) => {
       frame.batches(p);
       frame.batch(batchAt(40, { records: 3, epoch: 2 }), true);
       frame.batch(batchAt(43), false);
@@ -57,9 +57,9 @@ describe('WAL frame', () => {
 
   it('defines a partition once per file', () => {
     const p = partition(3);
-    const first = decodeFrameHeader(frameOf((frame) => frame.startOffset(p, 1)))!;
-    const second = decodeFrameHeader(frameOf((frame) => frame.startOffset(p, 2)))!;
-    const inNextFile = decodeFrameHeader(frameOf((frame) => frame.startOffset(p, 2), 6))!;
+    const first = decodeFrameHeader(buildFrame((frame) => frame.startOffset(p, 1)))!;
+    const second = decodeFrameHeader(buildFrame((frame) => frame.startOffset(p, 2)))!;
+    const inNextFile = decodeFrameHeader(buildFrame((frame) => frame.startOffset(p, 2), 6))!;
     assert.deepEqual(
       [first.definitions.size, second.definitions.size, inNextFile.definitions.size],
       [1, 0, 1],
@@ -73,7 +73,7 @@ describe('WAL frame', () => {
         fc.maxSafeNat(),
         (topic, offset) => {
           const header = decodeFrameHeader(
-            frameOf((frame) => frame.startOffset(partition(1, topic), offset)),
+            buildFrame((frame) => frame.startOffset(partition(1, topic), offset)),
           )!;
           assert.equal(header.definitions.get(1)!.topic, topic.toWellFormed());
           assert.deepEqual(header.sections, [{ kind: 'start', walNumber: 1, startOffset: offset }]);
@@ -83,15 +83,15 @@ describe('WAL frame', () => {
   });
 
   it('is rejected if any header byte changes', () => {
-    const bytes = frameOf((frame) => {
+    const bytes = buildFrame((frame) => {
       frame.batches(partition(1));
       frame.batch(batchAt(0), false);
     });
     const { headerBytes } = decodeFrameHeader(bytes)!;
     for (let at = 0; at < headerBytes; at++) {
-      const damaged = Buffer.from(bytes);
-      damaged[at]! ^= 1 << (at % 8);
-      assert.equal(decodeFrameHeader(damaged), undefined, `byte ${at}`);
+      const corrupt = Buffer.from(bytes);
+      corrupt[at]! ^= 1 << (at % 8);
+      assert.equal(decodeFrameHeader(corrupt), undefined, `byte ${at}`);
     }
   });
 

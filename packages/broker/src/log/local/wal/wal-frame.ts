@@ -70,11 +70,11 @@ export interface FrameBatchEntry {
 }
 
 export type FrameSection =
-  | { readonly kind: 'batches'; readonly number: number; readonly batches: readonly FrameBatchEntry[] }
-  | { readonly kind: 'start'; readonly number: number; readonly startOffset: number }
+  | { readonly kind: 'batches'; readonly walNumber: number; readonly batches: readonly FrameBatchEntry[] }
+  | { readonly kind: 'start'; readonly walNumber: number; readonly startOffset: number }
   | {
       readonly kind: 'segment';
-      readonly number: number;
+      readonly walNumber: number;
       readonly segmentBase: number;
       readonly position: number;
       readonly batches: readonly FrameBatchEntry[];
@@ -145,7 +145,7 @@ export class FrameWriter {
   /** Starts a section of directly written batches. Call `batchInSegment` for each. */
   segmentBatches(partition: WalPartition, segmentBase: number, position: number): void {
     this.#section(KIND_SEGMENT, partition);
-    this.#room(16);
+    this.#ensureCapacity(16);
     this.#at = putUint64(this.#header, this.#at, segmentBase);
     this.#at = putUint64(this.#header, this.#at, position);
     this.#beginBatches();
@@ -158,7 +158,7 @@ export class FrameWriter {
   }
 
   batchInSegment(batch: AppendedBatch, beginsSegment: boolean): void {
-    this.#room(BATCH_ENTRY_BYTES);
+    this.#ensureCapacity(BATCH_ENTRY_BYTES);
     const header = this.#header;
     let at = putUint64(header, this.#at, batch.baseOffset);
     at = header.writeInt32BE(batch.lastOffset - batch.baseOffset, at);
@@ -189,7 +189,7 @@ export class FrameWriter {
   }
 
   #beginBatches(): void {
-    this.#room(4);
+    this.#ensureCapacity(4);
     this.#countAt = this.#at;
     this.#count = 0;
     this.#at = this.#header.writeUInt32BE(0, this.#at);
@@ -197,7 +197,7 @@ export class FrameWriter {
 
   #section(kind: number, partition: WalPartition): void {
     const defines = partition.definedInEpoch !== this.#epoch;
-    this.#room(sectionBytesBound(partition.id, 0));
+    this.#ensureCapacity(sectionBytesBound(partition.id, 0));
     const header = this.#header;
     const from = this.#at;
     header.writeUInt8(kind, from);
@@ -218,7 +218,7 @@ export class FrameWriter {
     this.#sections += 1;
   }
 
-  #room(bytes: number): void {
+  #ensureCapacity(bytes: number): void {
     if (this.#at + bytes > this.#header.length) {
       const larger = Buffer.allocUnsafeSlow(Math.max(this.#header.length * 2, this.#at + bytes));
       this.#header.copy(larger, 0, 0, this.#at);
@@ -293,7 +293,7 @@ class SectionReader {
     const kind = view.readUInt8(this.at);
     const defined = view.readUInt8(this.at + 1) === FLAG_DEFINED;
     const nameBytes = view.readUInt16BE(this.at + 2);
-    const number = view.readUInt32BE(this.at + 4);
+    const walNumber = view.readUInt32BE(this.at + 4);
     this.at += SECTION_FIXED_BYTES;
     if (defined) {
       if (!this.#has(DEFINITION_FIXED_BYTES + nameBytes)) return false;
@@ -304,7 +304,7 @@ class SectionReader {
         this.at + DEFINITION_FIXED_BYTES,
         this.at + DEFINITION_FIXED_BYTES + nameBytes,
       );
-      this.definitions.set(number, { topic, topicId, partition });
+      this.definitions.set(walNumber, { topic, topicId, partition });
       this.at += DEFINITION_FIXED_BYTES + nameBytes;
     }
     switch (kind) {
@@ -312,12 +312,12 @@ class SectionReader {
         const batches = this.#batches();
         if (batches === undefined) return false;
         for (const batch of batches) this.bodyBytes += batch.length;
-        this.sections.push({ kind: 'batches', number, batches });
+        this.sections.push({ kind: 'batches', walNumber, batches });
         return true;
       }
       case KIND_START: {
         if (!this.#has(8)) return false;
-        this.sections.push({ kind: 'start', number, startOffset: getUint64(view, this.at) });
+        this.sections.push({ kind: 'start', walNumber, startOffset: getUint64(view, this.at) });
         this.at += 8;
         return true;
       }
@@ -328,7 +328,7 @@ class SectionReader {
         this.at += 16;
         const batches = this.#batches();
         if (batches === undefined) return false;
-        this.sections.push({ kind: 'segment', number, segmentBase, position, batches });
+        this.sections.push({ kind: 'segment', walNumber, segmentBase, position, batches });
         return true;
       }
       default:

@@ -10,7 +10,7 @@
 import type { Disk, DiskFile } from '@moldau/runtime';
 
 import { LogError, type PartitionId } from '../../partition-log.ts';
-import { isBatchOf } from '../segment/batch-check.ts';
+import { matchesFrameEntry } from '../segment/batch-check.ts';
 import type { WalFile } from './wal-files.ts';
 import {
   FRAME_FIXED_BYTES,
@@ -38,8 +38,8 @@ export interface ScannedFrame {
 export interface WalScanOptions {
   readonly disk: Disk;
   /** The store's directory, which contains `quarantine/`. */
-  readonly storeFolder: string;
-  readonly walFolder: string;
+  readonly storeDirectory: string;
+  readonly walDirectory: string;
   /** The first sequence that is still needed. */
   readonly fromSequence: number;
   /** Files with an older epoch are obsolete. */
@@ -92,17 +92,17 @@ export async function scanWal(options: WalScanOptions): Promise<WalScanResult> {
 }
 
 async function openFiles(options: WalScanOptions): Promise<{ files: ScannedFile[]; nextFileNumber: number }> {
-  const { disk, walFolder } = options;
+  const { disk, walDirectory } = options;
   const files: ScannedFile[] = [];
   let nextFileNumber = 1;
-  if (!(await disk.exists(walFolder))) {
+  if (!(await disk.exists(walDirectory))) {
     return { files, nextFileNumber };
   }
-  for (const entry of await disk.list(walFolder)) {
-    const number = /^(\d+)\.wal$/.exec(entry.name)?.[1];
-    if (number === undefined) continue;
-    nextFileNumber = Math.max(nextFileNumber, Number(number) + 1);
-    const path = `${walFolder}/${entry.name}`;
+  for (const entry of await disk.list(walDirectory)) {
+    const fileNumber = /^(\d+)\.wal$/.exec(entry.name)?.[1];
+    if (fileNumber === undefined) continue;
+    nextFileNumber = Math.max(nextFileNumber, Number(fileNumber) + 1);
+    const path = `${walDirectory}/${entry.name}`;
     const file = await disk.open(path, { mode: 'write' });
     const capacity = await file.size();
     if (capacity < WAL_ALIGNMENT) {
@@ -151,7 +151,7 @@ class WalScan {
   readonly #options: WalScanOptions;
   readonly #files: readonly ScannedFile[];
   /** Where and why the next expected frame is invalid, if known. */
-  #breakage: { readonly path: string; readonly position: number; readonly reason: string } | undefined;
+  #failure: { readonly path: string; readonly position: number; readonly reason: string } | undefined;
 
   constructor(options: WalScanOptions, files: readonly ScannedFile[]) {
     this.#options = options;
@@ -173,8 +173,8 @@ class WalScan {
       brokenIn = file;
       brokenAt = await this.#scanFile(file);
     }
-    await this.#refuseIfLaterFramesCountOnIt(brokenIn, brokenAt);
-    return this.#breakage !== undefined;
+    await this.#throwIfConfirmedDurable(brokenIn, brokenAt);
+    return this.#failure !== undefined;
   }
 
   /** Passes on the frames of one file. Returns the position of the first invalid frame. */
@@ -185,13 +185,13 @@ class WalScan {
     let previous = 0;
     while (header !== undefined && header.epoch === file.first!.epoch) {
       if (previous !== 0 && header.sequence !== previous + 1) break;
-      for (const [number, id] of header.definitions) partitions.set(number, id);
+      for (const [walNumber, id] of header.definitions) partitions.set(walNumber, id);
       if (header.sequence >= this.expected) {
         if (header.sequence !== this.expected) break;
         const body = await this.#readBody(file, position, header, partitions);
         if (body === undefined) return position;
         this.expected += 1;
-        this.#breakage = undefined;
+        this.#failure = undefined;
         await this.#options.onFrame({ header, body, partitions });
       }
       previous = header.sequence;
@@ -208,41 +208,41 @@ class WalScan {
     partitions: ReadonlyMap<number, PartitionId>,
   ): Promise<Uint8Array | undefined> {
     const body = new Uint8Array(header.bodyBytes);
-    const got = await file.file.read(body, position + header.headerBytes);
+    const bytesRead = await file.file.read(body, position + header.headerBytes);
     let at = 0;
-    let reason = got < body.length ? 'the file ends in the middle of the frame' : undefined;
+    let reason = bytesRead < body.length ? 'the file ends in the middle of the frame' : undefined;
     for (const section of header.sections) {
       if (reason !== undefined) break;
       if (section.kind === 'segment') {
-        reason = await this.#options.checkSegment(section, partitions.get(section.number));
+        reason = await this.#options.checkSegment(section, partitions.get(section.walNumber));
         if (reason !== undefined && (await this.#findLaterFrame(file, position)) !== undefined) {
           this.#options.segmentLost(section, reason);
           reason = undefined;
         }
       } else if (section.kind === 'batches') {
-        reason = badBatch(body, at, section.batches, position + header.headerBytes);
+        reason = findCorruptBatch(body, at, section.batches, position + header.headerBytes);
         for (const batch of section.batches) at += batch.length;
       }
     }
     if (reason === undefined) return body;
-    this.#breakage = { path: file.path, position, reason };
+    this.#failure = { path: file.path, position, reason };
     return undefined;
   }
 
   /** Throws if a later frame confirms that the invalid frame was durable. */
-  async #refuseIfLaterFramesCountOnIt(brokenIn: ScannedFile | undefined, brokenAt: number): Promise<void> {
-    const witness = await this.#findLaterFrame(brokenIn, brokenAt);
-    if (witness === undefined) return;
-    const at = this.#breakage ?? {
-      path: (brokenIn ?? witness.file).path,
+  async #throwIfConfirmedDurable(brokenIn: ScannedFile | undefined, brokenAt: number): Promise<void> {
+    const proof = await this.#findLaterFrame(brokenIn, brokenAt);
+    if (proof === undefined) return;
+    const at = this.#failure ?? {
+      path: (brokenIn ?? proof.file).path,
       position: brokenIn === undefined ? 0 : brokenAt,
       reason: 'invalid frame header',
     };
-    const copy = await quarantine(this.#options.disk, this.#options.storeFolder, at.path);
+    const copy = await quarantine(this.#options.disk, this.#options.storeDirectory, at.path);
     throw new LogError(
       'CORRUPT',
       `The write-ahead log is corrupt: frame ${this.expected} in ${at.path} at byte ${at.position}: ${at.reason}. ` +
-        `It was acknowledged, according to frame ${witness.sequence} in ${witness.file.path} at byte ${witness.position}. ` +
+        `It was acknowledged, according to frame ${proof.sequence} in ${proof.file.path} at byte ${proof.position}. ` +
         `Nothing was changed. A copy is in ${copy}.`,
     );
   }
@@ -256,20 +256,20 @@ class WalScan {
       const { first } = file;
       const mayHold = first === undefined ? !file.blank : first.sequence > this.expected;
       if (file !== brokenIn && !mayHold) continue;
-      const witness = await this.#findWitness(file, file === brokenIn ? brokenAt : 0);
-      if (witness !== undefined) return { file, ...witness };
+      const proof = await this.#findConfirmingFrame(file, file === brokenIn ? brokenAt : 0);
+      if (proof !== undefined) return { file, ...proof };
     }
     return undefined;
   }
 
-  async #findWitness(
+  async #findConfirmingFrame(
     file: ScannedFile,
     from: number,
   ): Promise<{ sequence: number; position: number } | undefined> {
     const block = new Uint8Array(RESYNC_BLOCK_BYTES);
     for (let position = from; position < file.capacity; position += block.length) {
-      const got = await file.file.read(block, position);
-      for (let at = 0; at + FRAME_FIXED_BYTES <= got; at += WAL_ALIGNMENT) {
+      const bytesRead = await file.file.read(block, position);
+      for (let at = 0; at + FRAME_FIXED_BYTES <= bytesRead; at += WAL_ALIGNMENT) {
         const peeked = peekFrame(block.subarray(at, at + FRAME_FIXED_BYTES));
         if (
           peeked === undefined ||
@@ -287,7 +287,7 @@ class WalScan {
   }
 }
 
-function badBatch(
+function findCorruptBatch(
   body: Uint8Array,
   from: number,
   batches: readonly FrameBatchEntry[],
@@ -295,7 +295,7 @@ function badBatch(
 ): string | undefined {
   let at = from;
   for (const batch of batches) {
-    if (!isBatchOf(body, at, batch)) {
+    if (!matchesFrameEntry(body, at, batch)) {
       return `the batch with offsets ${batch.baseOffset} to ${batch.lastOffset} at byte ${base + at} is corrupt`;
     }
     at += batch.length;

@@ -46,9 +46,9 @@ export interface Assignor {
 }
 
 /** An asynchronous assignor, used for custom assignors. */
-export interface SlowAssignor extends Omit<Assignor, 'assign'> {
+export interface AsyncAssignor extends Omit<Assignor, 'assign'> {
   /** @throws KafkaError */
-  decide(topics: GroupTopics, members: readonly MemberSubscription[]): Promise<GroupAssignment>;
+  assignAsync(topics: GroupTopics, members: readonly MemberSubscription[]): Promise<GroupAssignment>;
 }
 
 /** The Java client's member order: static members by instance id, then dynamic members by member id. */
@@ -68,7 +68,7 @@ export const compareStrings = (a: string, b: string): number => (a < b ? -1 : a 
  * Whether rack-aware assignment can help: members and replicas share a rack, and not every partition is on
  * every rack.
  */
-export function racksMatter(
+export function useRackAwareAssignment(
   memberRacks: ReadonlySet<string>,
   partitions: readonly (readonly string[])[],
 ): boolean {
@@ -78,5 +78,5 @@ export function racksMatter(
 }
 
 /** Returns the member's rack, or undefined if it has none. */
-export const rackOf = (member: MemberSubscription): string | undefined =>
+export const memberRack = (member: MemberSubscription): string | undefined =>
   member.rack === null || member.rack === '' ? undefined : member.rack;

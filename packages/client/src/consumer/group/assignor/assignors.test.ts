@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 
 import { PartitionSet, partitionKey } from '../partition-set.ts';
-import { assignorOf } from './assignors.ts';
+import { resolveAssignor } from './assignors.ts';
 import type { GroupAssignment, GroupTopics, MemberSubscription } from './assignor.ts';
 
 const TOPICS = ['a', 'b', 'c'];
@@ -63,15 +63,15 @@ function checkAllowed(
 }
 
 /** Simulates cooperative rebalances until no member has to revoke a partition. */
-function settle(topics: GroupTopics, members: readonly MemberSubscription[]): GroupAssignment {
+function converge(topics: GroupTopics, members: readonly MemberSubscription[]): GroupAssignment {
   let joining = members;
   for (let round = 1; ; round++) {
-    const assignment = assignorOf('cooperative-sticky').assign(topics, joining);
-    const gaveUp = joining.some((member) => {
+    const assignment = resolveAssignor('cooperative-sticky').assign(topics, joining);
+    const anyRevoked = joining.some((member) => {
       const after = new PartitionSet(assignment.get(member.memberId));
       return new PartitionSet(member.owned).minus(after).length > 0;
     });
-    if (!gaveUp) return assignment;
+    if (!anyRevoked) return assignment;
     assert.ok(round < 4, 'the assignment converges in a few rounds');
     joining = joining.map((member) => ({
       ...member,
@@ -85,7 +85,7 @@ for (const name of ['range', 'roundrobin', 'cooperative-sticky'] as const) {
   test(`${name} assigns each partition to at most one subscriber`, () => {
     fc.assert(
       fc.property(topicsArbitrary, membersArbitrary, (topics, members) => {
-        const owners = checkAllowed(topics, members, assignorOf(name).assign(topics, members));
+        const owners = checkAllowed(topics, members, resolveAssignor(name).assign(topics, members));
         if (name === 'cooperative-sticky') return;
         for (const [topic, partitions] of topics) {
           if (!members.some((member) => member.topics.includes(topic))) continue;
@@ -101,16 +101,16 @@ for (const name of ['range', 'roundrobin', 'cooperative-sticky'] as const) {
 test('cooperative-sticky converges to a complete and balanced assignment', () => {
   fc.assert(
     fc.property(topicsArbitrary, membersArbitrary, (topics, members) => {
-      const assignment = settle(topics, members);
+      const assignment = converge(topics, members);
       const owners = checkAllowed(topics, members, assignment);
       for (const [topic, partitions] of topics) {
-        const takers = members.filter((member) => member.topics.includes(topic));
+        const subscribers = members.filter((member) => member.topics.includes(topic));
         for (const partition of partitions.keys()) {
           const owner = owners.get(partitionKey({ topic, partition }));
-          assert.equal(owner === undefined, takers.length === 0);
-          for (const taker of takers) {
-            const gap = assignment.get(owner!)!.length - assignment.get(taker.memberId)!.length;
-            assert.ok(gap <= 1, `${topic}-${partition} could move from ${owner} to ${taker.memberId}`);
+          assert.equal(owner === undefined, subscribers.length === 0);
+          for (const subscriber of subscribers) {
+            const gap = assignment.get(owner!)!.length - assignment.get(subscriber.memberId)!.length;
+            assert.ok(gap <= 1, `${topic}-${partition} could move from ${owner} to ${subscriber.memberId}`);
           }
         }
       }
@@ -121,13 +121,13 @@ test('cooperative-sticky converges to a complete and balanced assignment', () =>
 test('cooperative-sticky moves nothing when nothing changed', () => {
   fc.assert(
     fc.property(topicsArbitrary, membersArbitrary, (topics, members) => {
-      const before = settle(topics, members);
-      const again = members.map((member) => ({
+      const before = converge(topics, members);
+      const rejoining = members.map((member) => ({
         ...member,
         owned: before.get(member.memberId)!,
         generation: 9,
       }));
-      const after = assignorOf('cooperative-sticky').assign(topics, again);
+      const after = resolveAssignor('cooperative-sticky').assign(topics, rejoining);
       for (const [memberId, partitions] of before) {
         assert.ok(new PartitionSet(partitions).equals(new PartitionSet(after.get(memberId))));
       }
@@ -150,12 +150,12 @@ test('cooperative-sticky moves only the partitions of a member that leaves', () 
           userData: null,
           rack: null,
         }));
-        const before = settle(topics, joining);
-        const left = joining
+        const before = converge(topics, joining);
+        const remaining = joining
           .slice(1)
           .map((member) => ({ ...member, owned: before.get(member.memberId)!, generation: 4 }));
-        const after = settle(topics, left);
-        for (const { memberId } of left) {
+        const after = converge(topics, remaining);
+        for (const { memberId } of remaining) {
           assert.deepEqual(
             new PartitionSet(before.get(memberId)).minus(new PartitionSet(after.get(memberId))),
             [],

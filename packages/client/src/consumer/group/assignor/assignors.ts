@@ -1,9 +1,9 @@
 // The built-in assignors, by name.
 
 import { clientError } from '../../../errors/kafka-error.ts';
-import type { Assignor, SlowAssignor } from './assignor.ts';
+import type { Assignor, AsyncAssignor } from './assignor.ts';
 import { cooperativeStickyAssignor } from './cooperative-sticky-assignor.ts';
-import { assignorFrom, type OwnAssignor } from './own-assignor.ts';
+import { adaptCustomAssignor, type CustomAssignor } from './own-assignor.ts';
 import { rangeAssignor } from './range-assignor.ts';
 import { roundRobinAssignor } from './round-robin-assignor.ts';
 
@@ -23,13 +23,13 @@ export type AssignorName = keyof typeof ASSIGNORS;
  *
  * @throws KafkaError INVALID_ARGUMENT if it is neither
  */
-export function assignorOf(chosen: AssignorName): Assignor;
-export function assignorOf(chosen: AssignorName | OwnAssignor): Assignor | SlowAssignor;
-export function assignorOf(chosen: AssignorName | OwnAssignor): Assignor | SlowAssignor {
+export function resolveAssignor(chosen: AssignorName): Assignor;
+export function resolveAssignor(chosen: AssignorName | CustomAssignor): Assignor | AsyncAssignor;
+export function resolveAssignor(chosen: AssignorName | CustomAssignor): Assignor | AsyncAssignor {
   if (typeof chosen === 'string' && Object.hasOwn(ASSIGNORS, chosen)) return ASSIGNORS[chosen];
-  const own: Partial<OwnAssignor> | undefined = typeof chosen === 'object' ? (chosen ?? {}) : undefined;
-  if (typeof own?.name === 'string' && own.name !== '' && typeof own.assign === 'function')
-    return assignorFrom(chosen as OwnAssignor);
+  const custom: Partial<CustomAssignor> | undefined = typeof chosen === 'object' ? (chosen ?? {}) : undefined;
+  if (typeof custom?.name === 'string' && custom.name !== '' && typeof custom.assign === 'function')
+    return adaptCustomAssignor(chosen as CustomAssignor);
   throw clientError('INVALID_ARGUMENT', `invalid assignor ${JSON.stringify(chosen)}`, {
     hint: `Use one of ${Object.keys(ASSIGNORS).join(', ')}, or an object with a \`name\` and an ` + '`assign` function.',
   });

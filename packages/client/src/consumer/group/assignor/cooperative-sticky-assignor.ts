@@ -16,7 +16,7 @@ import { assignUniformly } from './uniform-sticky.ts';
 export const cooperativeStickyAssignor: Assignor = {
   name: 'cooperative-sticky',
   cooperative: true,
-  userData: generationBytes,
+  userData: encodeGeneration,
   assign: assignInTwoSteps,
 };
 
@@ -31,7 +31,7 @@ function assignInTwoSteps(topics: GroupTopics, members: readonly MemberSubscript
     return without(assignment, moving);
   }
   const assignment = assignMixed(relevant, ordered, previous);
-  return without(assignment, moved(ordered, assignment));
+  return without(assignment, findMoved(ordered, assignment));
 }
 
 function sameTopics(members: readonly MemberSubscription[]): boolean {
@@ -43,7 +43,7 @@ function sameTopics(members: readonly MemberSubscription[]): boolean {
 }
 
 /** Returns the partitions that move from one member to another. */
-function moved(members: readonly MemberSubscription[], assignment: GroupAssignment): PartitionSet {
+function findMoved(members: readonly MemberSubscription[], assignment: GroupAssignment): PartitionSet {
   const revoked = new PartitionSet();
   const added = new PartitionSet();
   for (const { memberId, owned } of members) {
@@ -67,22 +67,22 @@ function without(assignment: GroupAssignment, moving: PartitionSet): GroupAssign
  * Deduplicates owned partitions, and takes the generation from the user data if the subscription has none.
  */
 function withGeneration(member: MemberSubscription): MemberSubscription {
-  const seen = new Map(member.owned.map((partition) => [partitionKey(partition), partition]));
+  const unique = new Map(member.owned.map((partition) => [partitionKey(partition), partition]));
   return {
     ...member,
-    owned: [...seen.values()],
-    generation: member.generation >= 0 ? member.generation : generationFrom(member.userData),
+    owned: [...unique.values()],
+    generation: member.generation >= 0 ? member.generation : decodeGeneration(member.userData),
   };
 }
 
-function generationBytes(generation: number): Uint8Array {
+function encodeGeneration(generation: number): Uint8Array {
   const bytes = new Uint8Array(4);
   new DataView(bytes.buffer).setInt32(0, generation);
   return bytes;
 }
 
 /** Returns -1 if the user data holds no generation. It may come from another client and be arbitrary. */
-function generationFrom(userData: Uint8Array | null): number {
+function decodeGeneration(userData: Uint8Array | null): number {
   if (userData === null || userData.length < 4) return -1;
   return Math.max(-1, new DataView(userData.buffer, userData.byteOffset, userData.length).getInt32(0));
 }

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 
-import { assignorOf } from './assignors.ts';
+import { resolveAssignor } from './assignors.ts';
 import type { GroupTopics, MemberSubscription } from './assignor.ts';
 import type { TopicPartition } from '../../../record.ts';
 
@@ -22,7 +22,7 @@ const CASES = readFileSync(new URL('java-assignments.golden.jsonl', import.meta.
   .split('\n')
   .map((line) => JSON.parse(line) as GoldenCase);
 
-const partitionsFrom = (text: string): TopicPartition[] =>
+const parsePartitions = (text: string): TopicPartition[] =>
   text === ''
     ? []
     : text.split(' ').map((name) => {
@@ -30,49 +30,49 @@ const partitionsFrom = (text: string): TopicPartition[] =>
         return { topic: `topic-${topic}`, partition: Number(partition) };
       });
 
-const textOf = (partitions: readonly TopicPartition[]): string =>
+const formatPartitions = (partitions: readonly TopicPartition[]): string =>
   partitions
     .map(({ topic, partition }) => `${topic.slice('topic-'.length)}-${partition}`)
     .toSorted((a, b) => a.localeCompare(b, 'en', { numeric: true }))
     .join(' ');
 
-function topicsOf(golden: GoldenCase): GroupTopics {
+function parseTopics(golden: GoldenCase): GroupTopics {
   return new Map(
     Object.entries(golden.topics).map(([topic, racks]) => [
       `topic-${topic}`,
-      racks.split(',').map((of) => of.split('').map((rack) => `rack-${rack}`)),
+      racks.split(',').map((digits) => digits.split('').map((rack) => `rack-${rack}`)),
     ]),
   );
 }
 
-const membersOf = (golden: GoldenCase): MemberSubscription[] =>
+const parseMembers = (golden: GoldenCase): MemberSubscription[] =>
   golden.members.map(([memberId, isStatic, rack, topics, owned, generation]) => ({
     memberId,
     groupInstanceId: isStatic === 1 ? `instance-${memberId}` : null,
     topics: topics.split('').map((topic) => `topic-${topic}`),
-    owned: partitionsFrom(owned),
+    owned: parsePartitions(owned),
     generation,
     userData: null,
     rack,
   }));
 
-const squares = (texts: readonly string[]): number =>
-  texts.reduce((sum, text) => sum + partitionsFrom(text).length ** 2, 0);
+const sumOfSquares = (texts: readonly string[]): number =>
+  texts.reduce((sum, text) => sum + parsePartitions(text).length ** 2, 0);
 
 for (const name of ['range', 'roundrobin', 'cooperative-sticky'] as const) {
   test(`${name} matches the Java assignor`, () => {
     const cases = CASES.filter((golden) => golden.assignor === name);
     assert.ok(cases.length > 10, 'the golden file has cases');
     for (const golden of cases) {
-      const members = membersOf(golden);
-      const assignment = assignorOf(name).assign(topicsOf(golden), members);
-      const ours = golden.members.map(([memberId]) => textOf(assignment.get(memberId)!));
-      const javas = golden.members.map((member) => member[6]);
-      const alike = new Set(golden.members.map((member) => member[3])).size === 1;
-      if (name === 'cooperative-sticky' && !alike) {
-        assert.ok(squares(ours) <= squares(javas), `${ours.join(' | ')} is as balanced as ${javas.join(' | ')}`);
+      const members = parseMembers(golden);
+      const assignment = resolveAssignor(name).assign(parseTopics(golden), members);
+      const actual = golden.members.map(([memberId]) => formatPartitions(assignment.get(memberId)!));
+      const expected = golden.members.map((member) => member[6]);
+      const sameSubscriptions = new Set(golden.members.map((member) => member[3])).size === 1;
+      if (name === 'cooperative-sticky' && !sameSubscriptions) {
+        assert.ok(sumOfSquares(actual) <= sumOfSquares(expected), `${actual.join(' | ')} is as balanced as ${expected.join(' | ')}`);
       } else {
-        assert.deepEqual(ours, javas, JSON.stringify(golden));
+        assert.deepEqual(actual, expected, JSON.stringify(golden));
       }
     }
   });

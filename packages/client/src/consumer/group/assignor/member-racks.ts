@@ -3,11 +3,11 @@
 
 import type { TopicPartition } from '../../../record.ts';
 import { partitionKey } from '../partition-set.ts';
-import { racksMatter, rackOf, type GroupTopics, type MemberSubscription } from './assignor.ts';
+import { useRackAwareAssignment, memberRack, type GroupTopics, type MemberSubscription } from './assignor.ts';
 
 export class MemberRacks {
   /** Whether the assignment is rack-aware. */
-  readonly matter: boolean;
+  readonly enabled: boolean;
   readonly #members = new Map<string, string>();
   readonly #partitions = new Map<string, ReadonlySet<string>>();
   /** For each partition, the number of members in one of its replica racks. */
@@ -16,12 +16,12 @@ export class MemberRacks {
   constructor(topics: GroupTopics, members: readonly MemberSubscription[]) {
     const perRack = new Map<string, number>();
     for (const member of members) {
-      const rack = rackOf(member);
+      const rack = memberRack(member);
       if (rack === undefined) continue;
       this.#members.set(member.memberId, rack);
       perRack.set(rack, (perRack.get(rack) ?? 0) + 1);
     }
-    this.matter = perRack.size > 0 && racksMatter(new Set(perRack.keys()), [...topics.values()].flat());
+    this.enabled = perRack.size > 0 && useRackAwareAssignment(new Set(perRack.keys()), [...topics.values()].flat());
     if (perRack.size === 0) return;
     for (const [topic, partitions] of topics) {
       for (const [partition, racks] of partitions.entries()) {
@@ -35,21 +35,21 @@ export class MemberRacks {
   }
 
   /** Whether the member has a rack in which the partition has no replica. */
-  far(memberId: string, partition: TopicPartition): boolean {
-    if (!this.matter) return false;
+  isRackMismatch(memberId: string, partition: TopicPartition): boolean {
+    if (!this.enabled) return false;
     const rack = this.#members.get(memberId);
     return rack !== undefined && this.#partitions.get(partitionKey(partition))?.has(rack) !== true;
   }
 
   /** Whether the partition has a replica in the member's rack. */
-  near(memberId: string, partition: TopicPartition): boolean {
-    if (!this.matter) return false;
+  isRackLocal(memberId: string, partition: TopicPartition): boolean {
+    if (!this.enabled) return false;
     const rack = this.#members.get(memberId);
     return rack !== undefined && this.#partitions.get(partitionKey(partition))?.has(rack) === true;
   }
 
   /** Sorts partitions by their number of rack-local members, fewest first. */
-  hardestFirst(partitions: readonly TopicPartition[]): TopicPartition[] {
+  sortByLocalMembers(partitions: readonly TopicPartition[]): TopicPartition[] {
     if (this.#localMembers.size === 0) return [...partitions]; const count = (partition: TopicPartition): number => this.#localMembers.get(partitionKey(partition)) ?? 0; return partitions.toSorted((a, b) => count(a) - count(b));
   }
 }

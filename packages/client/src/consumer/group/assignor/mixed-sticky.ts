@@ -28,10 +28,10 @@ class MixedSticky {
   readonly #racks: MemberRacks;
   readonly #previous: PreviousOwners;
   /** The sorted member ids that subscribe to each topic. */
-  readonly #takers = new Map<string, string[]>();
+  readonly #subscribers = new Map<string, string[]>();
   readonly #sizes = new Map<string, number>();
   readonly #owners = new Map<string, string>();
-  readonly #kept = new PartitionSet();
+  readonly #retained = new PartitionSet();
 
   constructor(topics: GroupTopics, members: readonly MemberSubscription[], previous: PreviousOwners) {
     this.#topics = topics;
@@ -42,9 +42,9 @@ class MixedSticky {
     )) {
       this.#sizes.set(memberId, 0);
       for (const topic of new Set(subscribed)) {
-        const takers = this.#takers.get(topic);
-        if (takers === undefined) this.#takers.set(topic, [memberId]);
-        else takers.push(memberId);
+        const subscribers = this.#subscribers.get(topic);
+        if (subscribers === undefined) this.#subscribers.set(topic, [memberId]);
+        else subscribers.push(memberId);
       }
     }
   }
@@ -53,15 +53,15 @@ class MixedSticky {
     for (const [memberId, owned] of this.#previous.owned) {
       for (const partition of owned) this.#keep(memberId, partition);
     }
-    const all = this.#hardestFirst();
-    const fresh = all.filter((partition) => !this.#kept.has(partition));
-    for (const partition of fresh) {
-      const takers = this.#takers.get(partition.topic)!;
-      const near = takers.filter((memberId) => this.#racks.near(memberId, partition));
-      this.#move(partition, this.#smallest(near.length > 0 ? near : takers));
+    const all = this.#mostConstrainedFirst();
+    const unowned = all.filter((partition) => !this.#retained.has(partition));
+    for (const partition of unowned) {
+      const subscribers = this.#subscribers.get(partition.topic)!;
+      const rackLocal = subscribers.filter((memberId) => this.#racks.isRackLocal(memberId, partition));
+      this.#move(partition, this.#leastLoaded(rackLocal.length > 0 ? rackLocal : subscribers));
     }
-    this.#even(fresh);
-    this.#even(all);
+    this.#balance(unowned);
+    this.#balance(all);
     const assignment: GroupAssignment = new Map([...this.#sizes.keys()].map((memberId) => [memberId, []]));
     for (const partition of all.toSorted(byTopicAndPartition)) {
       assignment.get(this.#owners.get(partitionKey(partition))!)!.push(partition);
@@ -71,43 +71,43 @@ class MixedSticky {
 
   #keep(memberId: string, partition: TopicPartition): void {
     const exists = partition.partition < (this.#topics.get(partition.topic)?.length ?? 0);
-    const may = this.#takers.get(partition.topic)?.includes(memberId) === true;
-    if (!exists || !may || this.#racks.far(memberId, partition)) return;
+    const isSubscribed = this.#subscribers.get(partition.topic)?.includes(memberId) === true;
+    if (!exists || !isSubscribed || this.#racks.isRackMismatch(memberId, partition)) return;
     this.#move(partition, memberId);
-    this.#kept.add(partition);
+    this.#retained.add(partition);
   }
 
-  #hardestFirst(): TopicPartition[] {
+  #mostConstrainedFirst(): TopicPartition[] {
     const all: TopicPartition[] = [];
     for (const [topic, racks] of this.#topics) {
-      if (!this.#takers.has(topic)) continue;
+      if (!this.#subscribers.has(topic)) continue;
       for (const partition of racks.keys()) all.push({ topic, partition });
     }
-    const takers = (partition: TopicPartition): number => this.#takers.get(partition.topic)!.length;
-    return all.sort((a, b) => takers(a) - takers(b) || byTopicAndPartition(a, b));
+    const subscribers = (partition: TopicPartition): number => this.#subscribers.get(partition.topic)!.length;
+    return all.sort((a, b) => subscribers(a) - subscribers(b) || byTopicAndPartition(a, b));
   }
 
-  #even(partitions: readonly TopicPartition[]): void {
+  #balance(partitions: readonly TopicPartition[]): void {
     for (let moved = true; moved;) {
       moved = false;
       for (const partition of partitions) {
         const owner = this.#owners.get(partitionKey(partition))!;
         const size = this.#sizes.get(owner)!;
-        const better = this.#takers
+        const better = this.#subscribers
           .get(partition.topic)!
-          .filter((taker) => this.#sizes.get(taker)! + 1 < size);
+          .filter((subscriber) => this.#sizes.get(subscriber)! + 1 < size);
         if (better.length === 0) continue;
-        const near = this.#racks.near(owner, partition)
-          ? better.filter((taker) => this.#racks.near(taker, partition))
+        const rackLocal = this.#racks.isRackLocal(owner, partition)
+          ? better.filter((subscriber) => this.#racks.isRackLocal(subscriber, partition))
           : [];
-        this.#move(partition, this.#smallest(near.length > 0 ? near : better));
+        this.#move(partition, this.#leastLoaded(rackLocal.length > 0 ? rackLocal : better));
         moved = true;
       }
     }
   }
 
-  #smallest(memberIds: readonly string[]): string {
-    return memberIds.reduce((best, one) => (this.#sizes.get(one)! < this.#sizes.get(best)! ? one : best));
+  #leastLoaded(memberIds: readonly string[]): string {
+    return memberIds.reduce((best, candidate) => (this.#sizes.get(candidate)! < this.#sizes.get(best)! ? candidate : best));
   }
 
   #move(partition: TopicPartition, to: string): void {

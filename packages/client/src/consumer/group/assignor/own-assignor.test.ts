@@ -5,7 +5,7 @@ import { test } from 'node:test';
 
 import type { TopicPartition } from '../../../record.ts';
 import type { MemberSubscription } from './assignor.ts';
-import { assignorFrom, type OwnAssignor } from './own-assignor.ts';
+import { adaptCustomAssignor, type CustomAssignor } from './own-assignor.ts';
 
 const member = (memberId: string, ...topics: string[]): MemberSubscription => ({
   memberId,
@@ -22,8 +22,8 @@ const TOPICS = new Map([
   ['pears', [[]]],
 ]);
 const at = (topic: string, partition: number): TopicPartition => ({ topic, partition });
-const assign = (own: OwnAssignor['assign']) =>
-  assignorFrom({ name: 'mine', assign: own }).decide(TOPICS, MEMBERS);
+const assign = (custom: CustomAssignor['assign']) =>
+  adaptCustomAssignor({ name: 'mine', assign: custom }).assignAsync(TOPICS, MEMBERS);
 
 test('passes partition counts and user data, and accepts a partial assignment', async () => {
   const assignment = await assign((topics, members) => {
@@ -47,15 +47,15 @@ test('passes partition counts and user data, and accepts a partial assignment', 
 });
 
 test('rejects invalid assignments with a descriptive error', async () => {
-  const refusals: [RegExp, Record<string, TopicPartition[]>][] = [
+  const cases: [RegExp, Record<string, TopicPartition[]>][] = [
     [/mine assigned partitions to unknown member c/, { c: [] }],
     [/mine assigned pears-0 to a, which did not subscribe/, { a: [at('pears', 0)] }],
     [/mine assigned apples-2, which does not exist/, { a: [at('apples', 2)] }],
     [/mine assigned apples-0 to two members/, { a: [at('apples', 0)], bb: [at('apples', 0)] }],
   ];
-  for (const [message, answer] of refusals)
+  for (const [message, result] of cases)
     await assert.rejects(
-      assign(async () => new Map(Object.entries(answer))),
+      assign(async () => new Map(Object.entries(result))),
       message,
     );
   const failing = (): never => {

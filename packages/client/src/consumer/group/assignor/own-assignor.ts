@@ -5,7 +5,7 @@
 
 import { clientError, type KafkaError } from '../../../errors/kafka-error.ts';
 import type { TopicPartition } from '../../../record.ts';
-import type { GroupAssignment, GroupTopics, MemberSubscription, SlowAssignor } from './assignor.ts';
+import type { GroupAssignment, GroupTopics, MemberSubscription, AsyncAssignor } from './assignor.ts';
 
 /** A group member, as passed to a custom assignor. */
 export interface SubscribedMember {
@@ -22,7 +22,7 @@ export interface SubscribedMember {
  * A custom partition assignor for the classic protocol. All members of the group must have an assignor with
  * the same name.
  */
-export interface OwnAssignor {
+export interface CustomAssignor {
   /** The protocol name sent in JoinGroup. Members written in other languages must use the same one. */
   readonly name: string;
   /** Data that this member sends to the group leader, such as a weight or a zone. */
@@ -44,49 +44,49 @@ export interface OwnAssignor {
 
 type PartitionsByMember = ReadonlyMap<string, readonly TopicPartition[]>;
 
-export function assignorFrom(own: OwnAssignor): SlowAssignor {
+export function adaptCustomAssignor(custom: CustomAssignor): AsyncAssignor {
   return {
-    name: own.name,
+    name: custom.name,
     cooperative: false,
     ignoresSubscriptions: true,
-    userData: () => own.userData ?? null,
-    decide: (topics, members) => assignBy(own, topics, members),
+    userData: () => custom.userData ?? null,
+    assignAsync: (topics, members) => assignAndValidate(custom, topics, members),
   };
 }
 
 /** @throws KafkaError INVALID_ARGUMENT if the assignor throws or returns an invalid assignment */
-async function assignBy(
-  own: OwnAssignor,
+async function assignAndValidate(
+  custom: CustomAssignor,
   topics: GroupTopics,
   members: readonly MemberSubscription[],
 ): Promise<GroupAssignment> {
-  const wrong = (what: string, cause?: unknown): KafkaError =>
-    clientError('INVALID_ARGUMENT', `the assignor ${own.name} ${what}`, { fatal: true, cause });
+  const invalid = (problem: string, cause?: unknown): KafkaError =>
+    clientError('INVALID_ARGUMENT', `the assignor ${custom.name} ${problem}`, { fatal: true, cause });
   const sizes = new Map([...topics].map(([topic, partitions]) => [topic, partitions.length]));
-  const told = members.map(({ memberId, groupInstanceId, topics: subscribed, userData, rack }) => {
+  const publicMembers = members.map(({ memberId, groupInstanceId, topics: subscribed, userData, rack }) => {
     return { memberId, groupInstanceId, topics: subscribed, userData, rack };
   });
   let assigned: [string, readonly TopicPartition[]][];
   try {
-    assigned = [...(await own.assign(sizes, told))];
+    assigned = [...(await custom.assign(sizes, publicMembers))];
   } catch (error) {
-    throw wrong(`failed: ${error instanceof Error ? error.message : String(error)}`, error);
+    throw invalid(`failed: ${error instanceof Error ? error.message : String(error)}`, error);
   }
   const assignment: GroupAssignment = new Map(members.map(({ memberId }) => [memberId, []]));
   const subscribed = new Map(members.map((member) => [member.memberId, new Set(member.topics)]));
-  const given = new Set<string>();
+  const assignedNames = new Set<string>();
   for (const [memberId, partitions] of assigned) {
-    const mine = assignment.get(memberId);
-    if (mine === undefined) throw wrong(`assigned partitions to unknown member ${memberId}`);
+    const memberPartitions = assignment.get(memberId);
+    if (memberPartitions === undefined) throw invalid(`assigned partitions to unknown member ${memberId}`);
     for (const { topic, partition } of partitions) {
-      const place = `${topic}-${partition}`;
+      const name = `${topic}-${partition}`;
       if (subscribed.get(memberId)?.has(topic) !== true)
-        throw wrong(`assigned ${place} to ${memberId}, which did not subscribe to the topic`);
+        throw invalid(`assigned ${name} to ${memberId}, which did not subscribe to the topic`);
       if (!Number.isInteger(partition) || partition < 0 || partition >= (sizes.get(topic) ?? 0))
-        throw wrong(`assigned ${place}, which does not exist, to ${memberId}`);
-      if (given.has(place)) throw wrong(`assigned ${place} to two members`);
-      given.add(place);
-      mine.push({ topic, partition });
+        throw invalid(`assigned ${name}, which does not exist, to ${memberId}`);
+      if (assignedNames.has(name)) throw invalid(`assigned ${name} to two members`);
+      assignedNames.add(name);
+      memberPartitions.push({ topic, partition });
     }
   }
   return assignment;

@@ -8,8 +8,8 @@
 
 import {
   byInstanceThenMember,
-  racksMatter,
-  rackOf,
+  useRackAwareAssignment,
+  memberRack,
   type Assignor,
   type GroupAssignment,
   type GroupTopics,
@@ -27,22 +27,22 @@ export const rangeAssignor: Assignor = {
 function assignRanges(topics: GroupTopics, members: readonly MemberSubscription[]): GroupAssignment {
   const assignment: GroupAssignment = new Map(members.map((member) => [member.memberId, []]));
   const sorted = members.toSorted(byInstanceThenMember);
-  const shares: TopicShares[] = [];
+  const states: TopicAssignmentState[] = [];
   for (const [topic, racks] of topics) {
-    const readers = sorted.filter((member) => member.topics.includes(topic));
-    if (racks.length > 0 && readers.length > 0) shares.push(new TopicShares(topic, racks, readers));
+    const subscribers = sorted.filter((member) => member.topics.includes(topic));
+    if (racks.length > 0 && subscribers.length > 0) states.push(new TopicAssignmentState(topic, racks, subscribers));
   }
-  if (shares.some((share) => share.racksMatter)) {
-    for (const alike of groupAlike(shares)) {
-      if (alike.length > 1) giveTogether(alike);
-      else if (alike[0]!.racksMatter)
-        alike[0]!.giveRanges((reader, partition) => alike[0]!.near(reader, partition));
+  if (states.some((state) => state.rackAware)) {
+    for (const copartitioned of groupCopartitioned(states)) {
+      if (copartitioned.length > 1) assignCopartitioned(copartitioned);
+      else if (copartitioned[0]!.rackAware)
+        copartitioned[0]!.assignRanges((subscriber, partition) => copartitioned[0]!.isRackLocal(subscriber, partition));
     }
   }
-  for (const share of shares) {
-    share.giveRanges(() => true);
-    for (const [partition, memberId] of share.owners.entries()) {
-      assignment.get(memberId!)!.push({ topic: share.topic, partition });
+  for (const state of states) {
+    state.assignRanges(() => true);
+    for (const [partition, memberId] of state.owners.entries()) {
+      assignment.get(memberId!)!.push({ topic: state.topic, partition });
     }
   }
   for (const partitions of assignment.values()) partitions.sort(byTopicAndPartition);
@@ -50,88 +50,88 @@ function assignRanges(topics: GroupTopics, members: readonly MemberSubscription[
 }
 
 /** The assignment state of one topic. */
-class TopicShares {
+class TopicAssignmentState {
   readonly topic: string;
-  readonly readers: readonly MemberSubscription[];
-  readonly racksMatter: boolean;
+  readonly subscribers: readonly MemberSubscription[];
+  readonly rackAware: boolean;
   /**
    * Encodes the subscribers, their racks and the partition count. Topics with equal keys are assigned
    * together.
    */
-  readonly shape: string;
+  readonly groupingKey: string;
   /** The owner of each partition, or undefined while it is unassigned. */
   readonly owners: (string | undefined)[];
   readonly #racks: readonly ReadonlySet<string>[];
-  readonly #given = new Map<string, number>();
-  readonly #least: number;
+  readonly #assignedCount = new Map<string, number>();
+  readonly #minQuota: number;
   /** Number of subscribers that get one partition more than `#minQuota`. */
-  #extra: number;
+  #extraCount: number;
 
-  constructor(topic: string, racks: readonly (readonly string[])[], readers: readonly MemberSubscription[]) {
+  constructor(topic: string, racks: readonly (readonly string[])[], subscribers: readonly MemberSubscription[]) {
     this.topic = topic;
-    this.readers = readers;
+    this.subscribers = subscribers;
     this.owners = Array.from({ length: racks.length });
-    this.#racks = racks.map((of) => new Set(of));
-    this.#least = Math.floor(racks.length / readers.length);
-    this.#extra = racks.length % readers.length;
-    const readersRacks = new Set(readers.map(rackOf).filter((rack) => rack !== undefined));
-    this.racksMatter = racksMatter(readersRacks, racks);
-    this.shape = JSON.stringify([
-      readersRacks.size === 0 ? 0 : racks.length,
-      readers.map((reader) => [reader.memberId, rackOf(reader) ?? null]),
+    this.#racks = racks.map((replicaRacks) => new Set(replicaRacks));
+    this.#minQuota = Math.floor(racks.length / subscribers.length);
+    this.#extraCount = racks.length % subscribers.length;
+    const subscriberRacks = new Set(subscribers.map(memberRack).filter((rack) => rack !== undefined));
+    this.rackAware = useRackAwareAssignment(subscriberRacks, racks);
+    this.groupingKey = JSON.stringify([
+      subscriberRacks.size === 0 ? 0 : racks.length,
+      subscribers.map((subscriber) => [subscriber.memberId, memberRack(subscriber) ?? null]),
     ]);
   }
 
-  near(reader: MemberSubscription, partition: number): boolean {
-    const rack = rackOf(reader);
+  isRackLocal(subscriber: MemberSubscription, partition: number): boolean {
+    const rack = memberRack(subscriber);
     return rack === undefined || this.#racks[partition]!.has(rack);
   }
 
-  mayTake(reader: MemberSubscription): number {
-    const given = this.#given.get(reader.memberId) ?? 0;
-    return Math.max(0, this.#least + (this.#extra > 0 ? 1 : 0) - given);
+  remainingQuota(subscriber: MemberSubscription): number {
+    const assignedCount = this.#assignedCount.get(subscriber.memberId) ?? 0;
+    return Math.max(0, this.#minQuota + (this.#extraCount > 0 ? 1 : 0) - assignedCount);
   }
 
-  give(reader: MemberSubscription, partitions: readonly number[]): void {
+  assign(subscriber: MemberSubscription, partitions: readonly number[]): void {
     if (partitions.length === 0) return;
-    for (const partition of partitions) this.owners[partition] = reader.memberId;
-    const given = (this.#given.get(reader.memberId) ?? 0) + partitions.length;
-    this.#given.set(reader.memberId, given);
-    if (given > this.#least) this.#extra--;
+    for (const partition of partitions) this.owners[partition] = subscriber.memberId;
+    const assignedCount = (this.#assignedCount.get(subscriber.memberId) ?? 0) + partitions.length;
+    this.#assignedCount.set(subscriber.memberId, assignedCount);
+    if (assignedCount > this.#minQuota) this.#extraCount--;
   }
 
-  giveRanges(may: (reader: MemberSubscription, partition: number) => boolean): void {
-    for (const reader of this.readers) {
+  assignRanges(isEligible: (subscriber: MemberSubscription, partition: number) => boolean): void {
+    for (const subscriber of this.subscribers) {
       const range: number[] = [];
-      const most = this.mayTake(reader);
+      const quota = this.remainingQuota(subscriber);
       for (const [partition, owner] of this.owners.entries()) {
-        if (range.length === most) break;
-        if (owner === undefined && may(reader, partition)) range.push(partition);
+        if (range.length === quota) break;
+        if (owner === undefined && isEligible(subscriber, partition)) range.push(partition);
       }
-      this.give(reader, range);
+      this.assign(subscriber, range);
     }
   }
 }
 
-function groupAlike(shares: readonly TopicShares[]): TopicShares[][] {
-  return [...Map.groupBy(shares, (share) => share.shape).values()];
+function groupCopartitioned(states: readonly TopicAssignmentState[]): TopicAssignmentState[][] {
+  return [...Map.groupBy(states, (state) => state.groupingKey).values()];
 }
 
 /**
  * Assigns partition i of all these topics to one subscriber that is rack-local to all of them and has quota
  * left.
  */
-function giveTogether(shares: readonly TopicShares[]): void {
-  const first = shares[0]!;
-  if (first.readers.every((reader) => rackOf(reader) === undefined)) return;
-  const remaining = new Set(first.readers);
+function assignCopartitioned(states: readonly TopicAssignmentState[]): void {
+  const first = states[0]!;
+  if (first.subscribers.every((subscriber) => memberRack(subscriber) === undefined)) return;
+  const remaining = new Set(first.subscribers);
   for (const partition of first.owners.keys()) {
-    const reader = [...remaining].find((candidate) =>
-      shares.every((share) => share.near(candidate, partition) && share.mayTake(candidate) > 0),
+    const subscriber = [...remaining].find((candidate) =>
+      states.every((state) => state.isRackLocal(candidate, partition) && state.remainingQuota(candidate) > 0),
     );
-    if (reader === undefined) continue;
-    for (const share of shares) share.give(reader, [partition]);
-    if (shares.every((share) => share.mayTake(reader) === 0)) remaining.delete(reader);
+    if (subscriber === undefined) continue;
+    for (const state of states) state.assign(subscriber, [partition]);
+    if (states.every((state) => state.remainingQuota(subscriber) === 0)) remaining.delete(subscriber);
     if (remaining.size === 0) break;
   }
 }

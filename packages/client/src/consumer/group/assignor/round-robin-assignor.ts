@@ -20,19 +20,19 @@ export const roundRobinAssignor: Assignor = {
 
 function assignRoundRobin(topics: GroupTopics, members: readonly MemberSubscription[]): GroupAssignment {
   const assignment: GroupAssignment = new Map(members.map((member) => [member.memberId, []]));
-  const circle = members
+  const ring = members
     .toSorted(byInstanceThenMember)
     .map(({ memberId, topics: subscribed }) => ({ memberId, subscribed: new Set(subscribed) }));
-  const everySubscribed = new Set(members.flatMap((member) => member.topics));
+  const subscribedTopics = new Set(members.flatMap((member) => member.topics));
   let next = 0;
   for (const topic of [...topics.keys()].toSorted()) {
-    if (!everySubscribed.has(topic)) continue;
+    if (!subscribedTopics.has(topic)) continue;
     for (const partition of topics.get(topic)!.keys()) {
-      while (!circle[next]!.subscribed.has(topic)) next = (next + 1) % circle.length;
-      const mine = assignment.get(circle[next]!.memberId);
-      assert(mine !== undefined, 'every member has a list');
-      mine.push({ topic, partition });
-      next = (next + 1) % circle.length;
+      while (!ring[next]!.subscribed.has(topic)) next = (next + 1) % ring.length;
+      const memberPartitions = assignment.get(ring[next]!.memberId);
+      assert(memberPartitions !== undefined, 'every member has a list');
+      memberPartitions.push({ topic, partition });
+      next = (next + 1) % ring.length;
     }
   }
   return assignment;

@@ -45,16 +45,16 @@ class UniformSticky {
   readonly #assignment: GroupAssignment;
   readonly #moving = new PartitionSet();
   /** The previous owners of the partitions that step 1 did not retain. */
-  readonly #given = new Map<string, string>();
-  readonly #kept = new PartitionSet();
-  readonly #least: number;
-  readonly #most: number;
+  readonly #releasedBy = new Map<string, string>();
+  readonly #retained = new PartitionSet();
+  readonly #minQuota: number;
+  readonly #maxQuota: number;
   /** How many more members may reach `#maxQuota`. Always 0 if the quotas are equal. */
   #extras: number;
   /** Members with fewer than `#minQuota` partitions. */
-  #below: string[] = [];
+  #belowMinQuota: string[] = [];
   /** Members with exactly `#minQuota` partitions that may get one more. */
-  #atLeast: string[] = [];
+  #atMinQuota: string[] = [];
 
   constructor(topics: GroupTopics, members: readonly MemberSubscription[], previous: PreviousOwners) {
     this.#topics = topics;
@@ -63,44 +63,44 @@ class UniformSticky {
     this.#assignment = new Map(members.map((member) => [member.memberId, []]));
     let partitions = 0;
     for (const racks of topics.values()) partitions += racks.length;
-    this.#least = Math.floor(partitions / members.length);
-    this.#most = Math.ceil(partitions / members.length);
+    this.#minQuota = Math.floor(partitions / members.length);
+    this.#maxQuota = Math.ceil(partitions / members.length);
     this.#extras = partitions % members.length;
   }
 
   assign(): StickyAssignment {
     for (const memberId of this.#assignment.keys()) this.#keepOwned(memberId);
-    this.#below.sort(compareStrings);
-    this.#atLeast.sort(compareStrings);
-    let rest = this.#racks.hardestFirst(this.#unassigned());
-    if (this.#racks.matter) rest = this.#dealByRack(rest);
-    this.#deal(rest);
+    this.#belowMinQuota.sort(compareStrings);
+    this.#atMinQuota.sort(compareStrings);
+    let rest = this.#racks.sortByLocalMembers(this.#unassigned());
+    if (this.#racks.enabled) rest = this.#assignByRack(rest);
+    this.#assignRoundRobin(rest);
     return { assignment: this.#assignment, moving: this.#moving };
   }
 
   #keepOwned(memberId: string): void {
     const owned: TopicPartition[] = [];
     for (const partition of this.#previous.owned.get(memberId)!) {
-      if (this.#racks.far(memberId, partition)) this.#given.set(partitionKey(partition), memberId);
+      if (this.#racks.isRackMismatch(memberId, partition)) this.#releasedBy.set(partitionKey(partition), memberId);
       else owned.push(partition);
     }
     owned.sort((a, b) => a.partition - b.partition || compareStrings(a.topic, b.topic));
-    let keeps = owned.length;
-    if (owned.length < this.#least) {
-      this.#below.push(memberId);
-    } else if (owned.length >= this.#most && this.#extras > 0) {
-      keeps = this.#most;
+    let keepCount = owned.length;
+    if (owned.length < this.#minQuota) {
+      this.#belowMinQuota.push(memberId);
+    } else if (owned.length >= this.#maxQuota && this.#extras > 0) {
+      keepCount = this.#maxQuota;
       this.#takeExtra();
     } else {
-      keeps = this.#least;
-      if (this.#extras > 0) this.#atLeast.push(memberId);
+      keepCount = this.#minQuota;
+      if (this.#extras > 0) this.#atMinQuota.push(memberId);
     }
-    for (const [at, partition] of owned.entries()) {
-      if (at < keeps) {
+    for (const [index, partition] of owned.entries()) {
+      if (index < keepCount) {
         this.#assignment.get(memberId)!.push(partition);
-        this.#kept.add(partition);
+        this.#retained.add(partition);
       } else {
-        this.#given.set(partitionKey(partition), memberId);
+        this.#releasedBy.set(partitionKey(partition), memberId);
       }
     }
   }
@@ -108,85 +108,85 @@ class UniformSticky {
   /** Uses up one extra slot. After the last one, members at `#minQuota` are full. */
   #takeExtra(): void {
     this.#extras--;
-    if (this.#extras === 0) this.#atLeast = [];
+    if (this.#extras === 0) this.#atMinQuota = [];
   }
 
   #unassigned(): TopicPartition[] {
     const all: TopicPartition[] = [];
     for (const [topic, racks] of this.#topics) {
       for (const partition of racks.keys()) {
-        if (!this.#kept.has({ topic, partition })) all.push({ topic, partition });
+        if (!this.#retained.has({ topic, partition })) all.push({ topic, partition });
       }
     }
     return all.sort(byTopicAndPartition);
   }
 
   /** Assigns partitions to rack-local members below quota. Returns the remaining partitions. */
-  #dealByRack(partitions: readonly TopicPartition[]): TopicPartition[] {
-    const left: TopicPartition[] = [];
-    let turn = 0;
+  #assignByRack(partitions: readonly TopicPartition[]): TopicPartition[] {
+    const remaining: TopicPartition[] = [];
+    let cursor = 0;
     for (const partition of partitions) {
-      let at = this.#nearest(partition, this.#below, turn);
-      if (at !== undefined) {
-        const memberId = this.#below[at]!;
-        const size = this.#give(partition, memberId);
-        if (size >= this.#least) {
-          this.#below.splice(at, 1);
-          if (size < this.#most && this.#extras > 0) this.#atLeast.push(memberId);
+      let index = this.#findRackLocal(partition, this.#belowMinQuota, cursor);
+      if (index !== undefined) {
+        const memberId = this.#belowMinQuota[index]!;
+        const size = this.#assignTo(partition, memberId);
+        if (size >= this.#minQuota) {
+          this.#belowMinQuota.splice(index, 1);
+          if (size < this.#maxQuota && this.#extras > 0) this.#atMinQuota.push(memberId);
         } else {
-          at++;
+          index++;
         }
-        turn = this.#below.length === 0 ? 0 : at % this.#below.length;
+        cursor = this.#belowMinQuota.length === 0 ? 0 : index % this.#belowMinQuota.length;
         continue;
       }
-      at = this.#nearest(partition, this.#atLeast, 0);
-      if (at === undefined) {
-        left.push(partition);
+      index = this.#findRackLocal(partition, this.#atMinQuota, 0);
+      if (index === undefined) {
+        remaining.push(partition);
         continue;
       }
-      const [memberId] = this.#atLeast.splice(at, 1);
-      this.#give(partition, memberId!);
+      const [memberId] = this.#atMinQuota.splice(index, 1);
+      this.#assignTo(partition, memberId!);
       this.#takeExtra();
     }
-    return left;
+    return remaining;
   }
 
-  #nearest(partition: TopicPartition, members: readonly string[], from: number): number | undefined {
+  #findRackLocal(partition: TopicPartition, members: readonly string[], from: number): number | undefined {
     for (let i = 0; i < members.length; i++) {
-      const at = (from + i) % members.length;
-      if (this.#racks.near(members[at]!, partition)) return at;
+      const index = (from + i) % members.length;
+      if (this.#racks.isRackLocal(members[index]!, partition)) return index;
     }
     return undefined;
   }
 
-  #deal(partitions: readonly TopicPartition[]): void {
-    let turn = 0;
+  #assignRoundRobin(partitions: readonly TopicPartition[]): void {
+    let cursor = 0;
     for (const partition of partitions) {
-      if (this.#below.length === 0) {
-        const memberId = this.#atLeast.shift();
+      if (this.#belowMinQuota.length === 0) {
+        const memberId = this.#atMinQuota.shift();
         assert(memberId !== undefined, 'the quotas add up to all partitions');
-        this.#give(partition, memberId);
+        this.#assignTo(partition, memberId);
         continue;
       }
-      if (turn >= this.#below.length) turn = 0;
-      const memberId = this.#below[turn]!;
-      if (this.#give(partition, memberId) === this.#least) {
-        this.#below.splice(turn, 1);
-        this.#atLeast.push(memberId);
+      if (cursor >= this.#belowMinQuota.length) cursor = 0;
+      const memberId = this.#belowMinQuota[cursor]!;
+      if (this.#assignTo(partition, memberId) === this.#minQuota) {
+        this.#belowMinQuota.splice(cursor, 1);
+        this.#atMinQuota.push(memberId);
       } else {
-        turn++;
+        cursor++;
       }
     }
   }
 
   /** Assigns a partition. Returns the member's new partition count. */
-  #give(partition: TopicPartition, memberId: string): number {
-    const mine = this.#assignment.get(memberId)!;
-    mine.push(partition);
-    const before = this.#given.get(partitionKey(partition));
-    if ((before !== undefined && before !== memberId) || this.#previous.contested.has(partition)) {
+  #assignTo(partition: TopicPartition, memberId: string): number {
+    const memberPartitions = this.#assignment.get(memberId)!;
+    memberPartitions.push(partition);
+    const previousOwner = this.#releasedBy.get(partitionKey(partition));
+    if ((previousOwner !== undefined && previousOwner !== memberId) || this.#previous.contested.has(partition)) {
       this.#moving.add(partition);
     }
-    return mine.length;
+    return memberPartitions.length;
   }
 }

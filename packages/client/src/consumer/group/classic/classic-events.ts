@@ -44,7 +44,7 @@ export type ClassicInput =
       readonly attempt: number;
       readonly topics: GroupTopics;
       /** The result of `assignAsync`. */
-      readonly decided?: GroupAssignment | undefined;
+      readonly customAssignment?: GroupAssignment | undefined;
     }
   /** The consumer has completed this revocation. */
   | { readonly type: 'revoked'; readonly revocation: number }
@@ -56,7 +56,7 @@ export type ClassicInput =
       readonly generation: number;
     }
   /** `notify` says whether to send LeaveGroup. */
-  | { readonly type: 'leave'; readonly tell: boolean };
+  | { readonly type: 'leave'; readonly notify: boolean };
 
 export type ClassicEffect =
   | OwnershipEffect
@@ -69,7 +69,7 @@ export type ClassicEffect =
       readonly attempt: number;
       readonly topics: readonly string[];
       /** Runs a custom assignor, which may be asynchronous, on the topics that were found. */
-      readonly decide: (topics: GroupTopics) => Promise<GroupAssignment | undefined>;
+      readonly assignAsync: (topics: GroupTopics) => Promise<GroupAssignment | undefined>;
     }
   /** As the leader, watch `topics` for partition changes. An empty list stops watching. */
   | { readonly type: 'watch topics'; readonly attempt: number; readonly topics: readonly string[] }

@@ -14,7 +14,7 @@ import { newSyncGroupResponse } from '@moldau/protocol/generated/sync-group.ts';
 import { clientError } from '../../../errors/kafka-error.ts';
 import type { TopicPartition } from '../../../record.ts';
 import type { GroupOptions } from '../../membership.ts';
-import { assignmentBytes, assignmentOf, subscriptionBytes, subscriptionOf } from '../subscription-bytes.ts';
+import { encodeAssignment, decodeAssignment, encodeSubscription, decodeSubscription } from '../subscription-bytes.ts';
 import type { ClassicEffect, ClassicInput } from './classic-events.ts';
 import { ClassicMember } from './classic-member.ts';
 
@@ -31,7 +31,7 @@ const at = (...partitions: number[]): TopicPartition[] =>
   partitions.map((partition) => ({ topic: 'apples', partition }));
 
 /** The encoded subscription of a member that subscribes to `apples`. */
-const APPLES = subscriptionBytes({
+const APPLES = encodeSubscription({
   topics: ['apples'],
   owned: [],
   generation: -1,
@@ -39,7 +39,7 @@ const APPLES = subscriptionBytes({
   rack: null,
 });
 
-class Story {
+class MemberDriver {
   lines: string[] = [];
   readonly member: ClassicMember;
   readonly assignor: string;
@@ -53,7 +53,7 @@ class Story {
     this.assignor = typeof assignor === 'string' ? assignor : assignor.name;
   }
 
-  in(input: ClassicInput): this {
+  feed(input: ClassicInput): this {
     for (const effect of this.member.handle(input, this.now)) {
       const text = this.#text(effect);
       if (text !== '') this.lines.push(`${this.now} ${text}`);
@@ -63,11 +63,11 @@ class Story {
 
   tick(): this {
     this.now = Math.max(this.now, this.member.due);
-    return this.in({ type: 'tick' });
+    return this.feed({ type: 'tick' });
   }
 
   joined(response: Partial<JoinGroupResponse>): this {
-    return this.in({
+    return this.feed({
       type: 'joined',
       attempt: this.attempt,
       sentAt: this.now,
@@ -84,18 +84,18 @@ class Story {
     const response = newSyncGroupResponse({
       errorCode,
       protocolName: this.assignor,
-      assignment: assignmentBytes(partitions),
+      assignment: encodeAssignment(partitions),
     });
-    return this.in({ type: 'synced', attempt: this.attempt, sentAt: this.now, response });
+    return this.feed({ type: 'synced', attempt: this.attempt, sentAt: this.now, response });
   }
 
-  alive(errorCode = 0): this {
+  heartbeatResponse(errorCode = 0): this {
     const { request } = this.#heartbeat!;
-    return this.in({ type: 'heartbeat response', request, sentAt: this.now, errorCode });
+    return this.feed({ type: 'heartbeat response', request, sentAt: this.now, errorCode });
   }
 
   /** Returns the transcript lines since the last call. */
-  told(): string[] {
+  drainLines(): string[] {
     const { lines } = this;
     this.lines = [];
     return lines;
@@ -108,16 +108,16 @@ class Story {
       case 'join': {
         this.attempt = effect.attempt;
         const { memberId, protocols, reason } = effect.request;
-        const { owned, generation } = subscriptionOf('', null, protocols[0]!.metadata);
+        const { owned, generation } = decodeSubscription('', null, protocols[0]!.metadata);
         return `-> Join '${memberId}' has [${list(owned)}] of ${generation}: ${reason}`;
       }
       case 'sync': {
         this.attempt = effect.attempt;
         const { generationId, assignments } = effect.request;
-        const shares = assignments.map(
-          ({ memberId, assignment }) => ` ${memberId}=[${list(assignmentOf(assignment)!)}]`,
+        const assignmentTexts = assignments.map(
+          ({ memberId, assignment }) => ` ${memberId}=[${list(decodeAssignment(assignment)!)}]`,
         );
-        return `-> Sync ${generationId}${shares.join('')}`;
+        return `-> Sync ${generationId}${assignmentTexts.join('')}`;
       }
       case 'heartbeat':
         this.#heartbeat = effect;
@@ -141,18 +141,18 @@ class Story {
   }
 }
 
-const running = (options: Partial<GroupOptions> = {}): Story => {
-  const story = new Story(options).in({ type: 'start', topics: ['apples'] });
-  story.joined({ generationId: 1 }).tick().synced(at(0, 1)).alive();
-  story.told();
-  return story;
+const runningMember = (options: Partial<GroupOptions> = {}): MemberDriver => {
+  const driver = new MemberDriver(options).feed({ type: 'start', topics: ['apples'] });
+  driver.joined({ generationId: 1 }).tick().synced(at(0, 1)).heartbeatResponse();
+  driver.drainLines();
+  return driver;
 };
 
 test('rejoins with the assigned member id and applies the assignment after the sync and heartbeat responses', () => {
-  const story = new Story().in({ type: 'start', topics: ['apples'] });
-  story.joined({ errorCode: ErrorCode.MEMBER_ID_REQUIRED, memberId: 'm' });
-  story.joined({ generationId: 1 }).synced(at(0, 1)).tick().alive();
-  assert.deepEqual(story.told(), [
+  const driver = new MemberDriver().feed({ type: 'start', topics: ['apples'] });
+  driver.joined({ errorCode: ErrorCode.MEMBER_ID_REQUIRED, memberId: 'm' });
+  driver.joined({ generationId: 1 }).synced(at(0, 1)).tick().heartbeatResponse();
+  assert.deepEqual(driver.drainLines(), [
     '1000 -> Join \'\' has [] of -1: the consumer is starting',
     '1000 -> Join \'m\' has [] of -1: the coordinator assigned a member id',
     '1000 -> Sync 1',
@@ -164,23 +164,23 @@ test('rejoins with the assigned member id and applies the assignment after the s
 
 test('ignores unsubscribed partitions from a KafkaJS leader, and otherwise rejoins', () => {
   const assigned = [...at(0), { topic: 'pears', partition: 0 }];
-  const taken = (assignor: 'range' | 'RoundRobinAssigner'): string | undefined => {
-    const story = new Story({ assignors: [assignor] }).in({ type: 'start', topics: ['apples'] });
-    const lines = story.joined({ generationId: 1 }).synced(assigned).tick().alive().tick().told();
+  const lastOutcome = (assignor: 'range' | 'RoundRobinAssigner'): string | undefined => {
+    const driver = new MemberDriver({ assignors: [assignor] }).feed({ type: 'start', topics: ['apples'] });
+    const lines = driver.joined({ generationId: 1 }).synced(assigned).tick().heartbeatResponse().tick().drainLines();
     return lines.findLast((line) => / assigned | Join /.test(line));
   };
-  assert.equal(taken('RoundRobinAssigner'), '1000 assigned apples-0');
+  assert.equal(lastOutcome('RoundRobinAssigner'), '1000 assigned apples-0');
   assert.equal(
-    taken('range'),
+    lastOutcome('range'),
     "1100 -> Join 'm' has [] of 1: the assignment does not match the subscription",
   );
 });
 
 test('cooperative: keeps its partitions while joining, then revokes the moved ones and rejoins', () => {
-  const story = running();
-  story.tick().alive(ErrorCode.REBALANCE_IN_PROGRESS);
-  story.joined({ generationId: 2 }).tick().alive().synced(at(1, 5));
-  assert.deepEqual(story.told(), [
+  const driver = runningMember();
+  driver.tick().heartbeatResponse(ErrorCode.REBALANCE_IN_PROGRESS);
+  driver.joined({ generationId: 2 }).tick().heartbeatResponse().synced(at(1, 5));
+  assert.deepEqual(driver.drainLines(), [
     '4000 -> Heartbeat 1',
     "4000 -> Join 'm' has [apples-0 apples-1] of 1: the group is rebalancing",
     '4000 is rebalancing',
@@ -189,17 +189,17 @@ test('cooperative: keeps its partitions while joining, then revokes the moved on
     '4000 assigned apples-5',
     '4000 revoke#4 until 64000 apples-0',
   ]);
-  story.now = 5000;
-  assert.deepEqual(story.in({ type: 'revoked', revocation: 4 }).told(), [
+  driver.now = 5000;
+  assert.deepEqual(driver.feed({ type: 'revoked', revocation: 4 }).drainLines(), [
     '5000 -> Join \'m\' has [apples-1 apples-5] of 2: partitions were revoked',
   ]);
 });
 
 test('eager: revokes everything before joining and keeps sending heartbeats', () => {
-  const story = running({ assignors: ['range'] });
-  story.tick().alive(ErrorCode.REBALANCE_IN_PROGRESS).tick().alive(ErrorCode.REBALANCE_IN_PROGRESS);
-  story.in({ type: 'revoked', revocation: 3 });
-  assert.deepEqual(story.told(), [
+  const driver = runningMember({ assignors: ['range'] });
+  driver.tick().heartbeatResponse(ErrorCode.REBALANCE_IN_PROGRESS).tick().heartbeatResponse(ErrorCode.REBALANCE_IN_PROGRESS);
+  driver.feed({ type: 'revoked', revocation: 3 });
+  assert.deepEqual(driver.drainLines(), [
     '4000 -> Heartbeat 1',
     // The deadline is measured from the last heartbeat that saw no rebalance.
     '4000 revoke#3 until 61000 apples-0 apples-1',
@@ -210,81 +210,81 @@ test('eager: revokes everything before joining and keeps sending heartbeats', ()
 });
 
 test('leaves the group and fails when its custom assignor throws', () => {
-  const story = new Story({ assignors: [{ name: 'by weight', assign: () => new Map() }] });
-  story.in({ type: 'start', topics: ['apples'] });
+  const driver = new MemberDriver({ assignors: [{ name: 'by weight', assign: () => new Map() }] });
+  driver.feed({ type: 'start', topics: ['apples'] });
   const member = newJoinGroupResponseMember({ memberId: 'm', metadata: APPLES });
-  story.joined({ generationId: 1, leader: 'm', members: [member] }).told();
-  story.in({ type: 'failed', attempt: story.attempt, error: clientError('INVALID_ARGUMENT', 'no weights') });
-  assert.deepEqual(story.told(), [
+  driver.joined({ generationId: 1, leader: 'm', members: [member] }).drainLines();
+  driver.feed({ type: 'failed', attempt: driver.attempt, error: clientError('INVALID_ARGUMENT', 'no weights') });
+  assert.deepEqual(driver.drainLines(), [
     '1000 -> Leave m: the consumer is being closed',
     '1000 is failed INVALID_ARGUMENT',
   ]);
 });
 
 test('sends heartbeats during a pending JoinGroup and resends it at growing intervals', () => {
-  const story = running();
-  story.tick().alive(ErrorCode.REBALANCE_IN_PROGRESS).told();
-  while (story.now < 40_000) {
-    story.tick();
-    if (story.now % 3000 === 1000) story.alive(ErrorCode.REBALANCE_IN_PROGRESS);
+  const driver = runningMember();
+  driver.tick().heartbeatResponse(ErrorCode.REBALANCE_IN_PROGRESS).drainLines();
+  while (driver.now < 40_000) {
+    driver.tick();
+    if (driver.now % 3000 === 1000) driver.heartbeatResponse(ErrorCode.REBALANCE_IN_PROGRESS);
   }
-  const told = story.told();
-  assert.equal(told.filter((line) => line.endsWith('Heartbeat 1')).length, 12);
+  const drainLines = driver.drainLines();
+  assert.equal(drainLines.filter((line) => line.endsWith('Heartbeat 1')).length, 12);
   const join = "-> Join 'm' has [apples-0 apples-1] of 1: the group is rebalancing";
   assert.deepEqual(
-    told.filter((line) => !line.includes('Heartbeat')),
+    drainLines.filter((line) => !line.includes('Heartbeat')),
     [`8000 ${join}`, `16000 ${join}`, `32000 ${join}`],
   );
 });
 
 test('waits one second for the JoinGroup response after ILLEGAL_GENERATION, then loses its partitions', () => {
-  const story = running();
-  story.tick().alive(ErrorCode.REBALANCE_IN_PROGRESS).told();
-  story.alive(ErrorCode.ILLEGAL_GENERATION).tick();
-  assert.deepEqual(story.told(), [
+  const driver = runningMember();
+  driver.tick().heartbeatResponse(ErrorCode.REBALANCE_IN_PROGRESS).drainLines();
+  driver.heartbeatResponse(ErrorCode.ILLEGAL_GENERATION).tick();
+  assert.deepEqual(driver.drainLines(), [
     '5000 lost apples-0 apples-1',
     '5000 -> Join \'m\' has [] of -1: the JoinGroup response was lost',
   ]);
-  const intime = running();
-  intime.tick().alive(ErrorCode.REBALANCE_IN_PROGRESS).told();
-  intime.alive(ErrorCode.ILLEGAL_GENERATION).joined({ generationId: 2 }).tick().alive().synced(at(0, 1));
-  assert.deepEqual(intime.told(), ['4000 -> Sync 2', '4000 -> Heartbeat 2', '4000 is running']);
+  const onTime = runningMember();
+  onTime.tick().heartbeatResponse(ErrorCode.REBALANCE_IN_PROGRESS).drainLines();
+  onTime.heartbeatResponse(ErrorCode.ILLEGAL_GENERATION).joined({ generationId: 2 }).tick().heartbeatResponse().synced(at(0, 1));
+  assert.deepEqual(onTime.drainLines(), ['4000 -> Sync 2', '4000 -> Heartbeat 2', '4000 is running']);
 });
 
 test('loses its partitions when it has skipped a generation', () => {
-  const story = running();
-  story.tick().alive(ErrorCode.REBALANCE_IN_PROGRESS).told();
-  story.joined({ generationId: 3 });
-  assert.deepEqual(story.told(), ['4000 lost apples-0 apples-1', '4000 -> Sync 3']);
+  const driver = runningMember();
+  driver.tick().heartbeatResponse(ErrorCode.REBALANCE_IN_PROGRESS).drainLines();
+  driver.joined({ generationId: 3 });
+  assert.deepEqual(driver.drainLines(), ['4000 lost apples-0 apples-1', '4000 -> Sync 3']);
 });
 
 test('loses its partitions if JoinGroup exceeds the rebalance timeout, despite heartbeats', () => {
-  const story = running({ rebalanceTimeout: 20_000 });
-  while (story.now < 21_000) {
-    story.tick();
-    if (story.now % 3000 === 1000) story.alive(ErrorCode.REBALANCE_IN_PROGRESS);
+  const driver = runningMember({ rebalanceTimeout: 20_000 });
+  while (driver.now < 21_000) {
+    driver.tick();
+    if (driver.now % 3000 === 1000) driver.heartbeatResponse(ErrorCode.REBALANCE_IN_PROGRESS);
   }
   assert.deepEqual(
-    story.told().filter((line) => line.includes('lost')),
+    driver.drainLines().filter((line) => line.includes('lost')),
     ['21000 lost apples-0 apples-1'],
   );
 });
 
 test('resends SyncGroup after a disconnect or a missing response', () => {
-  const story = running();
-  story.tick().alive(ErrorCode.REBALANCE_IN_PROGRESS).joined({ generationId: 2 }).tick().alive().told();
+  const driver = runningMember();
+  driver.tick().heartbeatResponse(ErrorCode.REBALANCE_IN_PROGRESS).joined({ generationId: 2 }).tick().heartbeatResponse().drainLines();
   const error = clientError('CONNECTION_FAILED', 'cut', { retriable: true });
-  story.in({ type: 'failed', attempt: story.attempt, error }).tick().told();
-  story.tick().alive().tick().synced(at(0, 1));
-  assert.deepEqual(story.told(), ['7000 -> Heartbeat 2', '8100 -> Sync 2', '8100 is running']);
+  driver.feed({ type: 'failed', attempt: driver.attempt, error }).tick().drainLines();
+  driver.tick().heartbeatResponse().tick().synced(at(0, 1));
+  assert.deepEqual(driver.drainLines(), ['7000 -> Heartbeat 2', '8100 -> Sync 2', '8100 is running']);
 });
 
 test('loses its partitions and rejoins after the session timeout', () => {
-  const story = running();
+  const driver = runningMember();
   const error = clientError('TIMED_OUT', 'no response', { retriable: true });
-  while (story.now < 11_000) story.tick().in({ type: 'heartbeat failed', error });
+  while (driver.now < 11_000) driver.tick().feed({ type: 'heartbeat failed', error });
   assert.deepEqual(
-    story.told().filter((line) => !line.endsWith('Heartbeat 1')),
+    driver.drainLines().filter((line) => !line.endsWith('Heartbeat 1')),
     [
       '11000 lost apples-0 apples-1',
       '11000 -> Join \'m\' has [] of -1: the session timed out',
@@ -294,48 +294,48 @@ test('loses its partitions and rejoins after the session timeout', () => {
 });
 
 test('loses its partitions when fenced, and resets its id after UNKNOWN_MEMBER_ID', () => {
-  for (const [errorCode, memberId, why] of [
+  for (const [errorCode, memberId, reason] of [
     [ErrorCode.ILLEGAL_GENERATION, 'm', 'the generation is stale'],
     [ErrorCode.UNKNOWN_MEMBER_ID, '', 'the member id is unknown to the coordinator'],
   ] as const) {
-    assert.deepEqual(running().tick().alive(errorCode).told().slice(1), [
+    assert.deepEqual(runningMember().tick().heartbeatResponse(errorCode).drainLines().slice(1), [
       '4000 lost apples-0 apples-1',
-      `4000 -> Join '${memberId}' has [] of -1: ${why}`,
+      `4000 -> Join '${memberId}' has [] of -1: ${reason}`,
       '4000 is rebalancing',
     ]);
   }
 });
 
 test('rejoins after the assignment if the subscription grew while joining', () => {
-  const grows: readonly ((story: Story) => Story)[] = [
-    (story) =>
-      story
-        .in({ type: 'subscribe', topics: ['apples', 'pears'] })
+  const variants: readonly ((driver: MemberDriver) => MemberDriver)[] = [
+    (driver) =>
+      driver
+        .feed({ type: 'subscribe', topics: ['apples', 'pears'] })
         .joined({ generationId: 1 })
         .tick(),
-    (story) =>
-      story
+    (driver) =>
+      driver
         .joined({ generationId: 1 })
         .tick()
-        .in({ type: 'subscribe', topics: ['pears', 'apples'] }),
+        .feed({ type: 'subscribe', topics: ['pears', 'apples'] }),
   ];
-  for (const grow of grows) {
-    const story = new Story().in({ type: 'start', topics: ['apples'] });
-    story.joined({ errorCode: ErrorCode.MEMBER_ID_REQUIRED, memberId: 'm' });
-    grow(story).synced(at(0)).alive();
-    assert.deepEqual(story.told().slice(2), [
+  for (const grow of variants) {
+    const driver = new MemberDriver().feed({ type: 'start', topics: ['apples'] });
+    driver.joined({ errorCode: ErrorCode.MEMBER_ID_REQUIRED, memberId: 'm' });
+    grow(driver).synced(at(0)).heartbeatResponse();
+    assert.deepEqual(driver.drainLines().slice(2), [
       '1000 -> Sync 1',
       '1000 -> Heartbeat 1',
       '1000 assigned apples-0',
       "1000 -> Join 'm' has [apples-0] of 1: the subscription has changed",
       '1000 is rebalancing',
     ]);
-    story
+    driver
       .joined({ generationId: 2 })
       .synced([...at(0), { topic: 'pears', partition: 0 }])
       .tick()
-      .alive();
-    assert.deepEqual(story.told().slice(1), [
+      .heartbeatResponse();
+    assert.deepEqual(driver.drainLines().slice(1), [
       '1000 -> Heartbeat 2',
       '1000 assigned pears-0',
       '1000 is running',
@@ -344,23 +344,23 @@ test('rejoins after the assignment if the subscription grew while joining', () =
 });
 
 test('fails permanently on FENCED_INSTANCE_ID', () => {
-  const story = running({ groupInstanceId: 'i' });
-  assert.deepEqual(story.tick().alive(ErrorCode.FENCED_INSTANCE_ID).told().slice(1), [
+  const driver = runningMember({ groupInstanceId: 'i' });
+  assert.deepEqual(driver.tick().heartbeatResponse(ErrorCode.FENCED_INSTANCE_ID).drainLines().slice(1), [
     '4000 lost apples-0 apples-1',
     '4000 is failed FENCED_INSTANCE_ID',
   ]);
-  assert.deepEqual(story.in({ type: 'subscribe', topics: ['pears'] }).told(), []);
-  assert.equal(story.member.due, Infinity);
+  assert.deepEqual(driver.feed({ type: 'subscribe', topics: ['pears'] }).drainLines(), []);
+  assert.equal(driver.member.due, Infinity);
 });
 
 test('rediscovers the coordinator after NOT_COORDINATOR', () => {
-  const story = running();
-  story.tick().alive(ErrorCode.NOT_COORDINATOR).tick().alive();
-  assert.deepEqual(story.told(), ['4000 -> Heartbeat 1', '4000 coordinator moved', '4100 -> Heartbeat 1']);
+  const driver = runningMember();
+  driver.tick().heartbeatResponse(ErrorCode.NOT_COORDINATOR).tick().heartbeatResponse();
+  assert.deepEqual(driver.drainLines(), ['4000 -> Heartbeat 1', '4000 coordinator moved', '4100 -> Heartbeat 1']);
 });
 
 test('as the leader, assigns partitions and rejoins when the topics change', () => {
-  const story = new Story().in({ type: 'start', topics: ['apples'] });
+  const driver = new MemberDriver().feed({ type: 'start', topics: ['apples'] });
   const members = ['m', 'n'].map((memberId) =>
     newJoinGroupResponseMember({
       memberId,
@@ -369,12 +369,12 @@ test('as the leader, assigns partitions and rejoins when the topics change', () 
   );
   const topics = (count: number): ClassicInput => ({
     type: 'topics',
-    attempt: story.attempt,
+    attempt: driver.attempt,
     topics: new Map([['apples', Array.from({ length: count }, () => [])]]),
   });
-  story.joined({ generationId: 1, leader: 'm', members }).in(topics(3)).tick().alive().synced(at(0, 2));
-  story.in(topics(3)).in(topics(4));
-  assert.deepEqual(story.told().slice(1), [
+  driver.joined({ generationId: 1, leader: 'm', members }).feed(topics(3)).tick().heartbeatResponse().synced(at(0, 2));
+  driver.feed(topics(3)).feed(topics(4));
+  assert.deepEqual(driver.drainLines().slice(1), [
     '1000 find apples',
     '1000 -> Sync 1 m=[apples-0 apples-2] n=[apples-1]',
     '1000 -> Heartbeat 1',
@@ -387,25 +387,25 @@ test('as the leader, assigns partitions and rejoins when the topics change', () 
 });
 
 test('retries a retriable join error and reports stalled after three failures', () => {
-  const story = new Story().in({ type: 'start', topics: ['apples'] });
-  for (let tries = 0; tries < 3; tries++) {
-    story.joined({ errorCode: ErrorCode.COORDINATOR_LOAD_IN_PROGRESS }).tick();
+  const driver = new MemberDriver().feed({ type: 'start', topics: ['apples'] });
+  for (let attempts = 0; attempts < 3; attempts++) {
+    driver.joined({ errorCode: ErrorCode.COORDINATOR_LOAD_IN_PROGRESS }).tick();
   }
   assert.deepEqual(
-    story.told().filter((line) => !line.includes('Join')),
+    driver.drainLines().filter((line) => !line.includes('Join')),
     ['1200 is stalled'],
   );
-  story.joined({ errorCode: ErrorCode.INCONSISTENT_GROUP_PROTOCOL });
-  assert.deepEqual(story.told(), ['1300 is failed INCONSISTENT_GROUP_PROTOCOL']);
+  driver.joined({ errorCode: ErrorCode.INCONSISTENT_GROUP_PROTOCOL });
+  assert.deepEqual(driver.drainLines(), ['1300 is failed INCONSISTENT_GROUP_PROTOCOL']);
 });
 
 test('sends LeaveGroup with a reason unless it is static or notify is false', () => {
-  assert.deepEqual(running().in({ type: 'leave', tell: true }).told(), [
+  assert.deepEqual(runningMember().feed({ type: 'leave', notify: true }).drainLines(), [
     '1000 -> Leave m: the consumer is being closed',
     '1000 is left',
   ]);
-  assert.deepEqual(running({ groupInstanceId: 'i' }).in({ type: 'leave', tell: true }).told(), [
+  assert.deepEqual(runningMember({ groupInstanceId: 'i' }).feed({ type: 'leave', notify: true }).drainLines(), [
     '1000 is left',
   ]);
-  assert.deepEqual(running().in({ type: 'leave', tell: false }).told(), ['1000 is left']);
+  assert.deepEqual(runningMember().feed({ type: 'leave', notify: false }).drainLines(), ['1000 is left']);
 });

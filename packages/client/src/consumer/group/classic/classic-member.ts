@@ -36,19 +36,19 @@ import type { SyncGroupRequest, SyncGroupResponse } from '@moldau/protocol/gener
 import type { KafkaError } from '../../../errors/kafka-error.ts';
 import type { TopicPartition } from '../../../record.ts';
 import type { GroupMetadata, GroupOptions, MembershipState } from '../../membership.ts';
-import type { Assignor, GroupAssignment, GroupTopics, SlowAssignor } from '../assignor/assignor.ts';
-import { assignorOf } from '../assignor/assignors.ts';
-import { coordinatorMoved, groupError, mayRetry } from '../group-errors.ts';
+import type { Assignor, GroupAssignment, GroupTopics, AsyncAssignor } from '../assignor/assignor.ts';
+import { resolveAssignor } from '../assignor/assignors.ts';
+import { isCoordinatorMoved, groupError, isRetriableGroupError } from '../group-errors.ts';
 import { Ownership } from '../ownership.ts';
 import { PartitionSet } from '../partition-set.ts';
-import { ToldState } from '../told-state.ts';
+import { ReportedState } from '../told-state.ts';
 import type { ClassicEffect, ClassicInput } from './classic-events.ts';
-import { assignedBy, heartbeatOf, joinOf, syncOf } from './classic-requests.ts';
+import { parseAssignment, buildHeartbeatRequest, buildJoinGroupRequest, buildSyncGroupRequest } from './classic-requests.ts';
 import { ClassicSession } from './classic-session.ts';
-import { Entry } from './entry.ts';
-import { entryRefusal } from './entry-refusal.ts';
-import { Leadership } from './leadership.ts';
-import { ToldTopics } from './told-topics.ts';
+import { JoinRetry } from './entry.ts';
+import { classifyJoinError } from './entry-refusal.ts';
+import { GroupLeader } from './leadership.ts';
+import { JoinedSubscription } from './told-topics.ts';
 
 type Phase =
   | 'idle'
@@ -62,30 +62,30 @@ type Phase =
   | 'failed';
 
 /** Consecutive failures after which the state is `stalled`. */
-const STALLED_AFTER = 3;
+const STALL_THRESHOLD = 3;
 
 export class ClassicMember {
   readonly ownership = new Ownership();
   readonly #options: GroupOptions;
   readonly #backoff: (failures: number) => number;
-  readonly #entry: Entry;
-  readonly #assignors: readonly (Assignor | SlowAssignor)[];
+  readonly #joinRetry: JoinRetry;
+  readonly #assignors: readonly (Assignor | AsyncAssignor)[];
   readonly #cooperative: boolean;
   /** The assignor that the coordinator selected for this generation. */
-  #assignor: Assignor | SlowAssignor;
+  #assignor: Assignor | AsyncAssignor;
   #phase: Phase = 'idle';
-  readonly #topics = new ToldTopics();
+  readonly #topics = new JoinedSubscription();
   #memberId = '';
   #generation = -1;
   #reason = 'the consumer is starting';
   /** Set while this member is the group leader. */
-  #leadership: Leadership | undefined;
+  #leadership: GroupLeader | undefined;
   #syncRequest: SyncGroupRequest | undefined;
   readonly #session: ClassicSession;
   /** A SyncGroup response that is waiting for the first heartbeat response of its generation. */
   #synced: { readonly response: SyncGroupResponse; readonly sentAt: number } | undefined;
   #everStable = false;
-  readonly #told = new ToldState();
+  readonly #reportedState = new ReportedState();
   #effects: ClassicEffect[] = [];
   #now = 0;
 
@@ -93,15 +93,15 @@ export class ClassicMember {
   constructor(options: GroupOptions, backoff: (failures: number) => number) {
     this.#options = options;
     this.#backoff = backoff;
-    this.#entry = new Entry(backoff);
+    this.#joinRetry = new JoinRetry(backoff);
     this.#session = new ClassicSession(options.heartbeatInterval, options.sessionTimeout);
-    this.#assignors = options.assignors.map(assignorOf);
+    this.#assignors = options.assignors.map(resolveAssignor);
     this.#assignor = this.#assignors[0]!;
     this.#cooperative = this.#assignors.every((assignor) => assignor.cooperative);
   }
 
   get state(): MembershipState {
-    return this.#told.current;
+    return this.#reportedState.current;
   }
 
   get metadata(): GroupMetadata {
@@ -115,110 +115,110 @@ export class ClassicMember {
 
   /** Monotonic time of the next `tick`, in ms. */
   get due(): number {
-    return Math.min(this.#entry.due, this.#session.due, this.ownership.deadline, this.#claimEnd);
+    return Math.min(this.#joinRetry.due, this.#session.due, this.ownership.deadline, this.#ownershipDeadline);
   }
 
   /**
    * Monotonic time at which owned partitions are lost. A coordinator that has no JoinGroup by then removes
    * the member, despite its heartbeats.
    */
-  get #claimEnd(): number {
-    const entering = this.#phase === 'joining' || this.#phase === 'waiting' || this.#phase === 'syncing';
-    if (!entering || this.ownership.owned.size === 0) return Infinity;
-    return this.#session.calmAt + this.#options.rebalanceTimeout;
+  get #ownershipDeadline(): number {
+    const isJoining = this.#phase === 'joining' || this.#phase === 'waiting' || this.#phase === 'syncing';
+    if (!isJoining || this.ownership.owned.size === 0) return Infinity;
+    return this.#session.lastStableAt + this.#options.rebalanceTimeout;
   }
 
   handle(input: ClassicInput, now: number): ClassicEffect[] {
     this.#effects = [];
     this.#now = now;
     if (this.#phase !== 'left' && this.#phase !== 'failed') {
-      this.#take(input);
-      this.#tellState();
+      this.#process(input);
+      this.#reportState();
     }
     return this.#effects;
   }
 
-  #take(input: ClassicInput): void {
+  #process(input: ClassicInput): void {
     switch (input.type) {
       case 'start':
-        this.#topics.want(input.topics);
+        this.#topics.set(input.topics);
         this.#rejoin(this.#reason);
         break;
       case 'subscribe':
         // A JoinGroup in flight has the old topics. The member rejoins once that assignment is applied.
-        if (this.#topics.want(input.topics) && this.#phase === 'stable')
+        if (this.#topics.set(input.topics) && this.#phase === 'stable')
           this.#rejoin('the subscription has changed');
         break;
       case 'tick':
         this.#tick();
         break;
       case 'joined':
-        if (this.#phase === 'joining' && this.#entry.answered(input.attempt)) {
-          this.#joined(input.response, input.sentAt);
+        if (this.#phase === 'joining' && this.#joinRetry.complete(input.attempt)) {
+          this.#handleJoinResponse(input.response, input.sentAt);
         }
         break;
       case 'topics':
-        if (input.attempt === this.#entry.attempt) this.#topicsFound(input.topics, input.decided);
+        if (input.attempt === this.#joinRetry.attempt) this.#handleTopics(input.topics, input.customAssignment);
         break;
       case 'synced':
-        if (this.#phase === 'syncing' && this.#entry.answered(input.attempt)) {
+        if (this.#phase === 'syncing' && this.#joinRetry.complete(input.attempt)) {
           if (input.response.errorCode === ErrorCode.NONE) this.#synced = input;
-          else this.#refused(input.response.errorCode);
-          this.#takeAssignment();
+          else this.#handleJoinError(input.response.errorCode);
+          this.#applyAssignment();
         }
         break;
       case 'failed':
-        if (this.#entry.answered(input.attempt)) this.#requestFailed(input.error);
+        if (this.#joinRetry.complete(input.attempt)) this.#handleRequestFailure(input.error);
         break;
       case 'heartbeat response':
         if (input.request.memberId === this.#memberId && input.request.generationId === this.#generation) {
-          this.#session.ended();
-          this.#heartbeatAnswered(input.errorCode, input.sentAt);
+          this.#session.heartbeatCompleted();
+          this.#handleHeartbeatResponse(input.errorCode, input.sentAt);
         } else {
-          this.#session.endedOfAnother(this.#now);
+          this.#session.staleHeartbeatCompleted(this.#now);
         }
         break;
       case 'heartbeat failed':
-        this.#session.ended();
-        this.#session.again(this.#now + this.#backoff(1));
+        this.#session.heartbeatCompleted();
+        this.#session.retryBy(this.#now + this.#backoff(1));
         break;
       case 'revoked':
-        if (this.ownership.revoked(input.revocation)) this.#gaveUp();
+        if (this.ownership.revoked(input.revocation)) this.#onRevoked();
         break;
       case 'commit rejected':
         if (input.memberId === this.#memberId && input.generation === this.#generation) {
           // Pass 0 as `sentAt`, because a commit does not extend the session.
           if (input.errorCode !== ErrorCode.REBALANCE_IN_PROGRESS)
-            this.#heartbeatAnswered(input.errorCode, 0);
+            this.#handleHeartbeatResponse(input.errorCode, 0);
           else if (this.#phase === 'stable') this.#rejoin('the group is rebalancing');
         }
         break;
       case 'leave':
-        if (input.tell) this.#tellLeave();
+        if (input.notify) this.#sendLeave();
         this.#end('left');
         break;
     }
   }
 
   #tick(): void {
-    if (this.#now >= this.#session.end) {
-      this.#forgetGeneration();
+    if (this.#now >= this.#session.expiresAt) {
+      this.#resetGeneration();
       if (this.#phase !== 'joining' && this.#phase !== 'waiting') this.#rejoin('the session timed out');
     }
     if (this.#now >= this.ownership.deadline) {
       this.#effects.push(...this.ownership.expire(this.#now));
-      this.#gaveUp();
+      this.#onRevoked();
     }
-    if (this.#now >= this.#claimEnd) this.#effects.push(...this.ownership.loseAll());
-    if (this.#now >= this.#entry.due) {
-      if (this.#phase === 'syncing' && this.#entry.doubted) this.#rejoin('the group is rebalancing');
+    if (this.#now >= this.#ownershipDeadline) this.#effects.push(...this.ownership.loseAll());
+    if (this.#now >= this.#joinRetry.due) {
+      if (this.#phase === 'syncing' && this.#joinRetry.overdue) this.#rejoin('the group is rebalancing');
       else if (this.#phase === 'syncing') this.#sendSync();
       // The group has moved past this member's generation, so the next leader would reassign its partitions.
-      else if (this.#entry.doubted) this.#thrownOut('the JoinGroup response was lost');
+      else if (this.#joinRetry.overdue) this.#resetAndRejoin('the JoinGroup response was lost');
       else this.#join();
     }
-    if (this.#session.beat(this.#now)) {
-      this.#effects.push({ type: 'heartbeat', request: heartbeatOf(this.metadata) });
+    if (this.#session.tryStartHeartbeat(this.#now)) {
+      this.#effects.push({ type: 'heartbeat', request: buildHeartbeatRequest(this.metadata) });
     }
   }
 
@@ -227,58 +227,58 @@ export class ClassicMember {
   /** Revokes the partitions that must be released first, then sends JoinGroup. */
   #rejoin(reason: string): void {
     this.#reason = reason;
-    this.#entry.drop();
+    this.#joinRetry.cancel();
     this.#synced = undefined;
     this.#watch([]);
     if (!this.ownership.revoking) {
-      const giveUp = this.ownership.owned
+      const toRevoke = this.ownership.owned
         .sorted()
         .filter((partition) => !this.#cooperative || !this.#topics.has(partition));
-      if (giveUp.length === 0) {
+      if (toRevoke.length === 0) {
         this.#join();
         return;
       }
       // The coordinator's rebalance timeout started no earlier than `lastStableAt`.
       this.#effects.push(
-        ...this.ownership.revoke(giveUp, this.#session.calmAt + this.#options.rebalanceTimeout),
+        ...this.ownership.revoke(toRevoke, this.#session.lastStableAt + this.#options.rebalanceTimeout),
       );
     }
     this.#phase = 'revoking';
   }
 
-  #gaveUp(): void {
+  #onRevoked(): void {
     if (this.#phase === 'revoking') this.#rejoin(this.#reason);
   }
 
   #join(): void {
     this.#phase = 'joining';
-    this.#topics.tell();
+    this.#topics.markSent();
     // A JoinGroup without a member id gets an immediate response. Resending it would allocate another id.
-    const mayBeHeld = this.#memberId !== '' || this.#options.groupInstanceId !== undefined;
-    const attempt = this.#entry.send(this.#now, mayBeHeld);
-    const request = joinOf(
+    const mayBlock = this.#memberId !== '' || this.#options.groupInstanceId !== undefined;
+    const attempt = this.#joinRetry.send(this.#now, mayBlock);
+    const request = buildJoinGroupRequest(
       this.#options,
       this.metadata,
       this.#assignors,
-      { topics: this.#topics.wanted, owned: this.ownership.owned.sorted() },
+      { topics: this.#topics.current, owned: this.ownership.owned.sorted() },
       this.#reason,
     );
     this.#effects.push({ type: 'join', attempt, request });
   }
 
-  #joinLater(why: string): void {
+  #joinLater(reason: string): void {
     this.#phase = 'waiting';
-    this.#entry.later(this.#now, why);
+    this.#joinRetry.scheduleRetry(this.#now, reason);
   }
 
-  #joined(response: JoinGroupResponse, sentAt: number): void {
+  #handleJoinResponse(response: JoinGroupResponse, sentAt: number): void {
     if (response.errorCode === ErrorCode.MEMBER_ID_REQUIRED) {
       this.#memberId = response.memberId;
       this.#rejoin('the coordinator assigned a member id');
       return;
     }
     if (response.errorCode !== ErrorCode.NONE) {
-      this.#refused(response.errorCode);
+      this.#handleJoinError(response.errorCode);
       return;
     }
     const assignor = this.#assignors.find(({ name }) => name === response.protocolName);
@@ -293,7 +293,7 @@ export class ClassicMember {
     this.#assignor = assignor;
     this.#synced = undefined;
     this.#session.begin(sentAt, this.#now);
-    const leadership = response.leader === response.memberId ? new Leadership(response) : undefined;
+    const leadership = response.leader === response.memberId ? new GroupLeader(response) : undefined;
     this.#leadership = leadership;
     if (leadership === undefined) {
       this.#sync([]);
@@ -302,37 +302,37 @@ export class ClassicMember {
     this.#phase = 'finding topics';
     this.#effects.push({
       type: 'find topics',
-      attempt: this.#entry.attempt,
+      attempt: this.#joinRetry.attempt,
       topics: leadership.topics,
-      decide: (topics) => leadership.decide(assignor, topics),
+      assignAsync: (topics) => leadership.assignAsync(assignor, topics),
     });
   }
 
-  #topicsFound(topics: GroupTopics, decided: GroupAssignment | undefined): void {
+  #handleTopics(topics: GroupTopics, customAssignment: GroupAssignment | undefined): void {
     if (this.#phase === 'finding topics')
-      this.#sync(this.#leadership!.assign(this.#assignor, topics, decided));
-    else if (this.#phase === 'stable' && this.#leadership?.changedBy(topics) === true) {
+      this.#sync(this.#leadership!.assign(this.#assignor, topics, customAssignment));
+    else if (this.#phase === 'stable' && this.#leadership?.topicsChanged(topics) === true) {
       this.#rejoin('the partitions of the topics have changed');
     }
   }
 
   #sync(assignments: readonly (readonly [string, readonly TopicPartition[]])[]): void {
     this.#phase = 'syncing';
-    this.#syncRequest = syncOf(this.metadata, this.#assignor.name, assignments);
+    this.#syncRequest = buildSyncGroupRequest(this.metadata, this.#assignor.name, assignments);
     this.#sendSync();
   }
 
   #sendSync(): void {
-    const attempt = this.#entry.send(this.#now, true);
+    const attempt = this.#joinRetry.send(this.#now, true);
     this.#effects.push({ type: 'sync', attempt, request: this.#syncRequest! });
   }
 
   /** Applies the assignment once a heartbeat of its generation has succeeded. */
-  #takeAssignment(): void {
-    if (this.#synced === undefined || !this.#session.proven) return;
+  #applyAssignment(): void {
+    if (this.#synced === undefined || !this.#session.confirmed) return;
     const { response, sentAt } = this.#synced;
     this.#synced = undefined;
-    const received = assignedBy(response, this.#assignor.name);
+    const received = parseAssignment(response, this.#assignor.name);
     if (received === undefined) {
       this.#fail(groupError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, this.#options.groupId, { fatal: true }));
       return;
@@ -347,17 +347,17 @@ export class ClassicMember {
       this.#joinLater(this.#reason);
       return;
     }
-    this.#entry.succeeded();
+    this.#joinRetry.succeeded();
     this.#everStable = true;
     this.#phase = 'stable';
     const assigned = new PartitionSet(partitions);
     const { owned } = this.ownership;
-    const gone = owned.minus(assigned);
+    const revoked = owned.minus(assigned);
     this.#effects.push(...this.ownership.assign(assigned.minus(owned)));
-    if (gone.length > 0) {
+    if (revoked.length > 0) {
       this.#reason = 'partitions were revoked';
       this.#phase = 'revoking';
-      this.#effects.push(...this.ownership.revoke(gone, sentAt + this.#options.rebalanceTimeout));
+      this.#effects.push(...this.ownership.revoke(revoked, sentAt + this.#options.rebalanceTimeout));
     } else if (this.#topics.changed) {
       this.#rejoin('the subscription has changed');
     } else if (this.#leadership !== undefined) {
@@ -366,80 +366,80 @@ export class ClassicMember {
   }
 
   /** Handles an error code in a JoinGroup or SyncGroup response. */
-  #refused(code: number): void {
-    if (coordinatorMoved(code)) this.#effects.push({ type: 'coordinator moved' });
-    const { forgets, joins, reason } = entryRefusal(code);
-    const error = groupError(code, this.#options.groupId, { fatal: joins === 'never' });
+  #handleJoinError(code: number): void {
+    if (isCoordinatorMoved(code)) this.#effects.push({ type: 'coordinator moved' });
+    const { resets, rejoins, reason } = classifyJoinError(code);
+    const error = groupError(code, this.#options.groupId, { fatal: rejoins === 'never' });
     this.#reason = reason ?? this.#reason;
-    if (forgets === 'id') this.#memberId = '';
-    if (forgets !== 'nothing') this.#forgetGeneration();
-    if (joins === 'immediately') this.#rejoin(this.#reason);
-    else if (joins === 'later') this.#joinLater(error.message);
+    if (resets === 'id') this.#memberId = '';
+    if (resets !== 'nothing') this.#resetGeneration();
+    if (rejoins === 'immediately') this.#rejoin(this.#reason);
+    else if (rejoins === 'later') this.#joinLater(error.message);
     else this.#fail(error);
   }
 
-  #requestFailed(error: KafkaError): void {
+  #handleRequestFailure(error: KafkaError): void {
     if (!error.retriable) {
       // A leader that cannot assign leaves, so that the other members need not wait for its session to
       // expire.
-      if (this.#phase === 'finding topics') this.#tellLeave();
+      if (this.#phase === 'finding topics') this.#sendLeave();
       this.#fail(error);
     }
     // The SyncGroup may have arrived, and resending it is harmless. A JoinGroup would trigger another
     // rebalance.
-    else if (this.#phase === 'syncing') this.#entry.later(this.#now, error.message);
+    else if (this.#phase === 'syncing') this.#joinRetry.scheduleRetry(this.#now, error.message);
     else this.#joinLater(error.message);
   }
 
   // Heartbeats
 
-  #heartbeatAnswered(code: number, sentAt: number): void {
-    this.#entry.coordinatorAnswered();
-    if (coordinatorMoved(code)) this.#effects.push({ type: 'coordinator moved' });
+  #handleHeartbeatResponse(code: number, sentAt: number): void {
+    this.#joinRetry.resetBackoff();
+    if (isCoordinatorMoved(code)) this.#effects.push({ type: 'coordinator moved' });
     switch (code) {
       case ErrorCode.NONE:
-        this.#session.prove(sentAt, true);
-        this.#takeAssignment();
+        this.#session.confirm(sentAt, true);
+        this.#applyAssignment();
         break;
       case ErrorCode.REBALANCE_IN_PROGRESS: {
         // Brokers before Kafka 2.3 also return this between JoinGroup and SyncGroup. It signals a new
         // rebalance only if the member was already stable.
         const wasStable = this.#phase === 'stable';
-        this.#session.prove(sentAt, false);
-        this.#takeAssignment();
+        this.#session.confirm(sentAt, false);
+        this.#applyAssignment();
         if (wasStable) this.#rejoin('the group is rebalancing');
         // The coordinator completes pending SyncGroup requests when a new rebalance starts, so a response is
         // overdue.
-        else if (this.#phase === 'syncing' && this.#synced === undefined) this.#entry.doubt(this.#now);
+        else if (this.#phase === 'syncing' && this.#synced === undefined) this.#joinRetry.markOverdue(this.#now);
         break;
       }
       case ErrorCode.ILLEGAL_GENERATION:
         // The group may have just advanced its generation, with the JoinGroup response still in transit.
-        if (this.#phase === 'joining') this.#entry.doubt(this.#now);
-        else this.#thrownOut('the generation is stale');
+        if (this.#phase === 'joining') this.#joinRetry.markOverdue(this.#now);
+        else this.#resetAndRejoin('the generation is stale');
         break;
       case ErrorCode.UNKNOWN_MEMBER_ID:
         if (this.#phase === 'joining') {
-          this.#forgetGeneration();
-          this.#entry.doubt(this.#now);
+          this.#resetGeneration();
+          this.#joinRetry.markOverdue(this.#now);
         } else {
           this.#memberId = '';
-          this.#thrownOut('the member id is unknown to the coordinator');
+          this.#resetAndRejoin('the member id is unknown to the coordinator');
         }
         break;
       default:
-        if (mayRetry(code)) this.#session.again(this.#now + this.#backoff(1));
+        if (isRetriableGroupError(code)) this.#session.retryBy(this.#now + this.#backoff(1));
         else this.#fail(groupError(code, this.#options.groupId, { fatal: true }));
     }
   }
 
-  #thrownOut(reason: string): void {
-    this.#forgetGeneration();
+  #resetAndRejoin(reason: string): void {
+    this.#resetGeneration();
     this.#rejoin(reason);
   }
 
   /** Drops the generation and all partitions, which the coordinator may have reassigned. */
-  #forgetGeneration(): void {
+  #resetGeneration(): void {
     this.#generation = -1;
     this.#session.close();
     this.#effects.push(...this.ownership.loseAll());
@@ -447,7 +447,7 @@ export class ClassicMember {
 
   // Shutdown
 
-  #tellLeave(): void {
+  #sendLeave(): void {
     // A static member does not leave. It keeps its assignment until the session expires, so that it can
     // return.
     if (this.#memberId !== '' && this.#options.groupInstanceId === undefined) {
@@ -458,36 +458,36 @@ export class ClassicMember {
   #fail(error: KafkaError): void {
     this.#effects.push(...this.ownership.loseAll());
     this.#end('failed');
-    this.#say({ state: 'failed', error });
+    this.#setState({ state: 'failed', error });
   }
 
   #end(phase: 'left' | 'failed'): void {
     this.#phase = phase;
-    this.#entry.drop();
+    this.#joinRetry.cancel();
     this.#session.close();
     this.#generation = -1;
     this.#watch([]);
-    if (phase === 'left') this.#say({ state: 'left' });
+    if (phase === 'left') this.#setState({ state: 'left' });
   }
 
   // Notifications
 
   #watch(topics: readonly string[]): void {
-    this.#effects.push({ type: 'watch topics', attempt: this.#entry.attempt, topics });
+    this.#effects.push({ type: 'watch topics', attempt: this.#joinRetry.attempt, topics });
   }
 
-  #tellState(): void {
+  #reportState(): void {
     if (this.#phase === 'left' || this.#phase === 'failed') return;
-    if (this.#phase === 'stable') this.#say({ state: 'running' });
-    else if (this.#entry.failures.count >= STALLED_AFTER) {
-      this.#say({
+    if (this.#phase === 'stable') this.#setState({ state: 'running' });
+    else if (this.#joinRetry.failures.count >= STALL_THRESHOLD) {
+      this.#setState({
         state: 'stalled',
-        why: `could not join group ${this.#options.groupId} after ${STALLED_AFTER} attempts: ` + `${this.#entry.failures.why}`,
+        reason: `could not join group ${this.#options.groupId} after ${STALL_THRESHOLD} attempts: ` + `${this.#joinRetry.failures.reason}`,
       });
-    } else this.#say({ state: this.#everStable ? 'rebalancing' : 'joining' });
+    } else this.#setState({ state: this.#everStable ? 'rebalancing' : 'joining' });
   }
 
-  #say(state: MembershipState): void {
-    if (this.#told.change(state)) this.#effects.push({ type: 'state', state });
+  #setState(state: MembershipState): void {
+    if (this.#reportedState.change(state)) this.#effects.push({ type: 'state', state });
   }
 }

@@ -15,16 +15,16 @@ import {
 
 import type { TopicPartition } from '../../../record.ts';
 import type { GroupMetadata, GroupOptions } from '../../membership.ts';
-import type { Assignor, SlowAssignor } from '../assignor/assignor.ts';
-import { assignmentBytes, assignmentOf, subscriptionBytes } from '../subscription-bytes.ts';
+import type { Assignor, AsyncAssignor } from '../assignor/assignor.ts';
+import { encodeAssignment, decodeAssignment, encodeSubscription } from '../subscription-bytes.ts';
 
 const PROTOCOL_TYPE = 'consumer';
 
-export function joinOf(
+export function buildJoinGroupRequest(
   options: GroupOptions,
   member: GroupMetadata,
-  assignors: readonly (Assignor | SlowAssignor)[],
-  wants: { readonly topics: readonly string[]; readonly owned: readonly TopicPartition[] },
+  assignors: readonly (Assignor | AsyncAssignor)[],
+  subscription: { readonly topics: readonly string[]; readonly owned: readonly TopicPartition[] },
   reason: string,
 ): JoinGroupRequest {
   return newJoinGroupRequest({
@@ -38,8 +38,8 @@ export function joinOf(
     protocols: assignors.map((assignor) =>
       newJoinGroupRequestProtocol({
         name: assignor.name,
-        metadata: subscriptionBytes({
-          ...wants,
+        metadata: encodeSubscription({
+          ...subscription,
           generation: member.generationId,
           userData: assignor.userData(member.generationId),
           rack: options.rack ?? null,
@@ -49,7 +49,7 @@ export function joinOf(
   });
 }
 
-export const syncOf = (
+export const buildSyncGroupRequest = (
   member: GroupMetadata,
   protocolName: string,
   assignments: readonly (readonly [string, readonly TopicPartition[]])[],
@@ -62,18 +62,18 @@ export const syncOf = (
     protocolType: PROTOCOL_TYPE,
     protocolName,
     assignments: assignments.map(([memberId, partitions]) =>
-      newSyncGroupRequestAssignment({ memberId, assignment: assignmentBytes(partitions) }),
+      newSyncGroupRequestAssignment({ memberId, assignment: encodeAssignment(partitions) }),
     ),
   });
 
 /** Returns the assigned partitions, or undefined if the response is malformed or for another protocol. */
-export const assignedBy = (
+export const parseAssignment = (
   { protocolName, assignment }: SyncGroupResponse,
   protocol: string,
 ): TopicPartition[] | undefined =>
-  protocolName === null || protocolName === protocol ? assignmentOf(assignment) : undefined;
+  protocolName === null || protocolName === protocol ? decodeAssignment(assignment) : undefined;
 
-export const heartbeatOf = (member: GroupMetadata): HeartbeatRequest =>
+export const buildHeartbeatRequest = (member: GroupMetadata): HeartbeatRequest =>
   newHeartbeatRequest({
     groupId: member.groupId,
     generationId: member.generationId,

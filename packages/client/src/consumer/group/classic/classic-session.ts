@@ -12,11 +12,11 @@ export class ClassicSession {
   readonly #interval: number;
   readonly #timeout: number;
   #heartbeatAt = Infinity;
-  #underWay = false;
+  #inFlight = false;
   #open = false;
-  #proven = false;
-  #provenAt = 0;
-  #calmAt = 0;
+  #confirmed = false;
+  #confirmedAt = 0;
+  #lastStableAt = 0;
 
   /** Both durations are in ms. */
   constructor(heartbeatInterval: number, sessionTimeout: number) {
@@ -25,30 +25,30 @@ export class ClassicSession {
   }
 
   /** Whether a heartbeat of this generation has been acknowledged. */
-  get proven(): boolean {
-    return this.#proven;
+  get confirmed(): boolean {
+    return this.#confirmed;
   }
 
   /** Send time of the last request that saw no rebalance. Any current rebalance started later. */
-  get calmAt(): number {
-    return this.#calmAt;
+  get lastStableAt(): number {
+    return this.#lastStableAt;
   }
 
-  get end(): number {
-    return this.#open ? this.#provenAt + this.#timeout : Infinity;
+  get expiresAt(): number {
+    return this.#open ? this.#confirmedAt + this.#timeout : Infinity;
   }
 
   get due(): number {
-    return Math.min(this.#heartbeatAt, this.end);
+    return Math.min(this.#heartbeatAt, this.expiresAt);
   }
 
   /** Starts a generation whose JoinGroup was sent at `joinedAt`. The first heartbeat is due immediately. */
   begin(joinedAt: number, now: number): void {
     // A new member owns nothing yet, so its timeout can start now. An existing member keeps its deadline.
-    if (!this.#open) this.#provenAt = now;
+    if (!this.#open) this.#confirmedAt = now;
     this.#open = true;
-    this.#proven = false;
-    this.#calmAt = joinedAt;
+    this.#confirmed = false;
+    this.#lastStableAt = joinedAt;
     this.#heartbeatAt = now;
   }
 
@@ -58,36 +58,36 @@ export class ClassicSession {
   }
 
   /** Returns whether to send a heartbeat now, and if so marks it as in flight. */
-  beat(now: number): boolean {
+  tryStartHeartbeat(now: number): boolean {
     if (now < this.#heartbeatAt) return false;
     this.#heartbeatAt = now + this.#interval;
-    if (this.#underWay) return false;
-    this.#underWay = true;
+    if (this.#inFlight) return false;
+    this.#inFlight = true;
     return true;
   }
 
   /** Called when the in-flight heartbeat completes or fails. */
-  ended(): void {
-    this.#underWay = false;
+  heartbeatCompleted(): void {
+    this.#inFlight = false;
   }
 
   /**
    * Called when a heartbeat of an earlier generation completes. It may have delayed this generation's first
    * heartbeat.
    */
-  endedOfAnother(now: number): void {
-    this.#underWay = false;
-    if (this.#open && !this.#proven) this.#heartbeatAt = now;
+  staleHeartbeatCompleted(now: number): void {
+    this.#inFlight = false;
+    if (this.#open && !this.#confirmed) this.#heartbeatAt = now;
   }
 
-  prove(sentAt: number, calm: boolean): void {
-    this.#provenAt = Math.max(this.#provenAt, sentAt);
-    this.#proven = true;
-    if (calm) this.#calmAt = Math.max(this.#calmAt, sentAt);
+  confirm(sentAt: number, stable: boolean): void {
+    this.#confirmedAt = Math.max(this.#confirmedAt, sentAt);
+    this.#confirmed = true;
+    if (stable) this.#lastStableAt = Math.max(this.#lastStableAt, sentAt);
   }
 
   /** Schedules the next heartbeat no later than `at`. */
-  again(at: number): void {
+  retryBy(at: number): void {
     if (this.#open) this.#heartbeatAt = Math.min(this.#heartbeatAt, at);
   }
 }

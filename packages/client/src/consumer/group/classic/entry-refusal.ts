@@ -9,27 +9,27 @@
 
 import { ErrorCode } from '@moldau/protocol';
 
-import { mayRetry } from '../group-errors.ts';
+import { isRetriableGroupError } from '../group-errors.ts';
 
-export interface EntryRefusal {
-  readonly forgets: 'id' | 'generation' | 'nothing';
-  readonly joins: 'immediately' | 'later' | 'never';
+export interface JoinErrorAction {
+  readonly resets: 'id' | 'generation' | 'nothing';
+  readonly rejoins: 'immediately' | 'later' | 'never';
   /** The reason for the next JoinGroup. Undefined keeps the previous one. */
   readonly reason?: string;
 }
 
-export function entryRefusal(code: number): EntryRefusal {
+export function classifyJoinError(code: number): JoinErrorAction {
   switch (code) {
     case ErrorCode.UNKNOWN_MEMBER_ID:
-      return { forgets: 'id', joins: 'later', reason: 'the member id is unknown to the coordinator' };
+      return { resets: 'id', rejoins: 'later', reason: 'the member id is unknown to the coordinator' };
     case ErrorCode.ILLEGAL_GENERATION:
-      return { forgets: 'generation', joins: 'later', reason: 'the generation is stale' };
+      return { resets: 'generation', rejoins: 'later', reason: 'the generation is stale' };
     case ErrorCode.REBALANCE_IN_PROGRESS:
-      return { forgets: 'nothing', joins: 'immediately', reason: 'the group started another rebalance' };
+      return { resets: 'nothing', rejoins: 'immediately', reason: 'the group started another rebalance' };
     // During a rolling upgrade, the coordinator may support this version on a later attempt.
     case ErrorCode.UNSUPPORTED_VERSION:
-      return { forgets: 'nothing', joins: 'later' };
+      return { resets: 'nothing', rejoins: 'later' };
     default:
-      return { forgets: 'nothing', joins: mayRetry(code) ? 'later' : 'never' };
+      return { resets: 'nothing', rejoins: isRetriableGroupError(code) ? 'later' : 'never' };
   }
 }

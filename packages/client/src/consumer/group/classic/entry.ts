@@ -16,23 +16,23 @@
 // - The resend interval grows, so a long rebalance costs only a few connections.
 
 /** Longer than group.initial.rebalance.delay.ms (3 s by default), which delays every new group. */
-const FIRST_PATIENCE = 4_000;
-const LONGEST_PATIENCE = 30_000;
+const INITIAL_RESEND_MS = 4_000;
+const MAX_RESEND_MS = 30_000;
 
 /** Grace period for a response that the coordinator must already have sent. */
-const ON_ITS_WAY = 1_000;
+const IN_TRANSIT_GRACE_MS = 1_000;
 
-export class Entry {
+export class JoinRetry {
   readonly #backoff: (failures: number) => number;
   #attempt = 0;
   #sendAt = Infinity;
-  #patience = FIRST_PATIENCE;
-  #patientUntil = Infinity;
-  #doubted = false;
+  #resendDelay = INITIAL_RESEND_MS;
+  #resendAt = Infinity;
+  #overdue = false;
   #failures = 0;
   /** Failures since the coordinator's last response of any kind. This determines the backoff. */
-  #unanswered = 0;
-  #why = '';
+  #backoffFailures = 0;
+  #reason = '';
 
   /** @param backoff returns the delay in ms for a number of consecutive failures */
   constructor(backoff: (failures: number) => number) {
@@ -44,67 +44,67 @@ export class Entry {
   }
 
   /** The number of consecutive failures and the last reason. */
-  get failures(): { readonly count: number; readonly why: string } {
-    return { count: this.#failures, why: this.#why };
+  get failures(): { readonly count: number; readonly reason: string } {
+    return { count: this.#failures, reason: this.#reason };
   }
 
   /** Monotonic time of the next send or resend, in ms. */
   get due(): number {
-    return Math.min(this.#sendAt, this.#patientUntil);
+    return Math.min(this.#sendAt, this.#resendAt);
   }
 
   /** Whether the group has moved on although the response has not arrived. */
-  get doubted(): boolean {
-    return this.#doubted;
+  get overdue(): boolean {
+    return this.#overdue;
   }
 
   /** Cancels the current attempt and any scheduled retry. */
-  drop(): void {
+  cancel(): void {
     this.#attempt++;
-    this.#doubted = false;
+    this.#overdue = false;
     this.#sendAt = Infinity;
-    this.#patientUntil = Infinity;
-    this.#patience = FIRST_PATIENCE;
+    this.#resendAt = Infinity;
+    this.#resendDelay = INITIAL_RESEND_MS;
   }
 
   /**
    * Starts an attempt and returns its number. `mayBlock` says whether the coordinator may delay the response.
    */
-  send(now: number, mayBeHeld: boolean): number {
+  send(now: number, mayBlock: boolean): number {
     // The previous attempt timed out, so wait longer.
-    if (now >= this.#patientUntil) this.#patience = Math.min(2 * this.#patience, LONGEST_PATIENCE);
+    if (now >= this.#resendAt) this.#resendDelay = Math.min(2 * this.#resendDelay, MAX_RESEND_MS);
     this.#sendAt = Infinity;
-    this.#doubted = false;
-    this.#patientUntil = mayBeHeld ? now + this.#patience : Infinity;
+    this.#overdue = false;
+    this.#resendAt = mayBlock ? now + this.#resendDelay : Infinity;
     return ++this.#attempt;
   }
 
   /** Completes the current attempt. Returns false if `attempt` is stale. */
-  answered(attempt: number): boolean {
+  complete(attempt: number): boolean {
     if (attempt !== this.#attempt) return false;
-    this.#patience = FIRST_PATIENCE;
-    this.#patientUntil = Infinity;
-    this.#doubted = false;
+    this.#resendDelay = INITIAL_RESEND_MS;
+    this.#resendAt = Infinity;
+    this.#overdue = false;
     return true;
   }
 
   /** Schedules a retry after a backoff. */
-  later(now: number, why: string): void {
-    this.drop();
+  scheduleRetry(now: number, reason: string): void {
+    this.cancel();
     this.#failures++;
-    this.#why = why;
-    this.#sendAt = now + this.#backoff(++this.#unanswered);
+    this.#reason = reason;
+    this.#sendAt = now + this.#backoff(++this.#backoffFailures);
   }
 
   /** Shortens the wait because the group has moved on. The response is either in transit or lost. */
-  doubt(now: number): void {
-    if (this.#patientUntil === Infinity || this.#doubted) return;
-    this.#doubted = true;
-    this.#patientUntil = Math.min(this.#patientUntil, now + ON_ITS_WAY);
+  markOverdue(now: number): void {
+    if (this.#resendAt === Infinity || this.#overdue) return;
+    this.#overdue = true;
+    this.#resendAt = Math.min(this.#resendAt, now + IN_TRANSIT_GRACE_MS);
   }
 
-  coordinatorAnswered(): void {
-    this.#unanswered = 0;
+  resetBackoff(): void {
+    this.#backoffFailures = 0;
   }
 
   /** Resets the failure count after a successful join. */

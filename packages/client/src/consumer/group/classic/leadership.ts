@@ -10,25 +10,25 @@ import type {
   GroupAssignment,
   GroupTopics,
   MemberSubscription,
-  SlowAssignor,
+  AsyncAssignor,
 } from '../assignor/assignor.ts';
 import type { TopicPartition } from '../../../record.ts';
-import { subscriptionOf } from '../subscription-bytes.ts';
+import { decodeSubscription } from '../subscription-bytes.ts';
 
-export class Leadership {
+export class GroupLeader {
   readonly #members: readonly MemberSubscription[];
   /**
    * Set for a returning static leader (KIP-814). The coordinator keeps its assignment, and the leader only
    * watches the topics.
    */
-  readonly #skip: boolean;
+  readonly #skipAssignment: boolean;
   #sizes: ReadonlyMap<string, number> | undefined;
 
   constructor(response: JoinGroupResponse) {
     this.#members = response.members.map(({ memberId, groupInstanceId, metadata }) =>
-      subscriptionOf(memberId, groupInstanceId, metadata),
+      decodeSubscription(memberId, groupInstanceId, metadata),
     );
-    this.#skip = response.skipAssignment;
+    this.#skipAssignment = response.skipAssignment;
   }
 
   /** All topics that any member subscribes to. */
@@ -41,31 +41,31 @@ export class Leadership {
    *
    * @throws KafkaError
    */
-  async decide(assignor: Assignor | SlowAssignor, topics: GroupTopics): Promise<GroupAssignment | undefined> {
-    return this.#skip || !('decide' in assignor) ? undefined : await assignor.decide(topics, this.#members);
+  async assignAsync(assignor: Assignor | AsyncAssignor, topics: GroupTopics): Promise<GroupAssignment | undefined> {
+    return this.#skipAssignment || !('assignAsync' in assignor) ? undefined : await assignor.assignAsync(topics, this.#members);
   }
 
   /** @param customAssignment the result of `assignAsync` */
   assign(
-    assignor: Assignor | SlowAssignor,
+    assignor: Assignor | AsyncAssignor,
     topics: GroupTopics,
-    decided: GroupAssignment | undefined,
+    customAssignment: GroupAssignment | undefined,
   ): [string, readonly TopicPartition[]][] {
-    this.#sizes = sizesOf(topics);
-    if (this.#skip) return [];
+    this.#sizes = partitionCounts(topics);
+    if (this.#skipAssignment) return [];
     if ('assign' in assignor) return [...assignor.assign(topics, this.#members)];
-    assert(decided !== undefined, 'an asynchronous assignor runs before assign()');
-    return [...decided];
+    assert(customAssignment !== undefined, 'an asynchronous assignor runs before assign()');
+    return [...customAssignment];
   }
 
   /** Whether partitions or topics were added or removed since `assign()`. */
-  changedBy(topics: GroupTopics): boolean {
+  topicsChanged(topics: GroupTopics): boolean {
     const before = this.#sizes;
     if (before === undefined) return false;
-    const after = sizesOf(topics);
+    const after = partitionCounts(topics);
     return before.size !== after.size || [...after].some(([topic, size]) => before.get(topic) !== size);
   }
 }
 
-const sizesOf = (topics: GroupTopics): ReadonlyMap<string, number> =>
+const partitionCounts = (topics: GroupTopics): ReadonlyMap<string, number> =>
   new Map([...topics].map(([topic, partitions]) => [topic, partitions.length]));

@@ -27,7 +27,7 @@ import {
   syncGroupResponse,
 } from '@moldau/protocol/generated/sync-group.ts';
 
-import { inEachWorld } from '../../../testing/scripted-broker.ts';
+import { forEachSeed } from '../../../testing/scripted-broker.ts';
 import { ScriptedCluster } from '../../../testing/scripted-cluster.ts';
 import { createConsumer } from '../../consumer.ts';
 import type { GroupOptions } from '../../membership.ts';
@@ -75,8 +75,8 @@ function coordinate(cluster: ScriptedCluster, syncing: () => Promise<void>): voi
 }
 
 test('the leader immediately detects a partition that was added during SyncGroup', () =>
-  inEachWorld(async (world) => {
-    const cluster = new ScriptedCluster(world);
+  forEachSeed(async (simulation) => {
+    const cluster = new ScriptedCluster(simulation);
     cluster.topic('t', [{ leader: 1, epoch: 0 }]);
     const client = cluster.client();
     let syncs = 0;
@@ -102,17 +102,17 @@ test('the leader immediately detects a partition that was added during SyncGroup
       },
       ['t'],
     );
-    await world.sleep(2_000);
+    await simulation.sleep(2_000);
     assert.deepEqual(owned, [0, 1]);
-    const reasons = cluster.asked('JoinGroup').map(({ message }) => (message as JoinGroupRequest).reason);
+    const reasons = cluster.requests('JoinGroup').map(({ message }) => (message as JoinGroupRequest).reason);
     assert.equal(reasons.at(-1), 'the partitions of the topics have changed');
     await member.leave(true);
     await client.close();
   }));
 
 test('the leader polls for a missing topic at a low rate and assigns it once it exists', () =>
-  inEachWorld(async (world) => {
-    const cluster = new ScriptedCluster(world);
+  forEachSeed(async (simulation) => {
+    const cluster = new ScriptedCluster(simulation);
     cluster.topic('t', [{ leader: 1, epoch: 0 }]);
     const client = cluster.client();
     coordinate(cluster, async () => {});
@@ -129,19 +129,19 @@ test('the leader polls for a missing topic at a low rate and assigns it once it 
       },
       ['t', 'later'],
     );
-    await world.sleep(20_000);
+    await simulation.sleep(20_000);
     assert.deepEqual(owned, ['t']);
-    assert.ok(cluster.asked('Metadata').length < 10, `${cluster.asked('Metadata').length} times in 20 s`);
+    assert.ok(cluster.requests('Metadata').length < 10, `${cluster.requests('Metadata').length} times in 20 s`);
     cluster.topic('later', [{ leader: 1, epoch: 0 }]);
-    await world.sleep(40_000);
+    await simulation.sleep(40_000);
     assert.deepEqual(owned, ['t', 'later']);
     await member.leave(true);
     await client.close();
   }));
 
 test('a consumer closed with leave: false stops its heartbeats and timers', () =>
-  inEachWorld(async (world) => {
-    const cluster = new ScriptedCluster(world);
+  forEachSeed(async (simulation) => {
+    const cluster = new ScriptedCluster(simulation);
     cluster.topic('t', [{ leader: 1, epoch: 0 }]);
     const client = cluster.client();
     coordinate(cluster, async () => {});
@@ -153,14 +153,14 @@ test('a consumer closed with leave: false stops its heartbeats and timers', () =
       autoCommit: false,
     });
     consumer.start();
-    await world.sleep(10_000);
+    await simulation.sleep(10_000);
     assert.equal(consumer.assignment.length, 1);
     await consumer.close({ leave: false });
-    const heartbeats = cluster.asked('Heartbeat').length;
-    await world.sleep(20_000);
-    assert.equal(cluster.asked('Heartbeat').length, heartbeats);
-    assert.equal(cluster.asked('LeaveGroup').length, 0);
+    const heartbeats = cluster.requests('Heartbeat').length;
+    await simulation.sleep(20_000);
+    assert.equal(cluster.requests('Heartbeat').length, heartbeats);
+    assert.equal(cluster.requests('LeaveGroup').length, 0);
     await client.close();
-    await world.sleep(1_000);
-    assert.equal(world.scheduler.clock.pending, 0);
+    await simulation.sleep(1_000);
+    assert.equal(simulation.scheduler.clock.pending, 0);
   }));

@@ -13,13 +13,13 @@ import { syncGroupRequest, syncGroupResponse } from '@moldau/protocol/generated/
 import type { Timer } from '@moldau/runtime';
 
 import type { Cluster, RequestOptions, TopicInfo } from '../../../cluster/cluster.ts';
-import { takeLane, type TakenLane } from '../../../cluster/numbered-lanes.ts';
+import { acquireConnectionKey, type ConnectionKeyLease } from '../../../cluster/numbered-lanes.ts';
 import { backoff } from '../../../connection/backoff.ts';
 import type { GroupMetadata, GroupOptions, MembershipHandler, MembershipState } from '../../membership.ts';
 import type { GroupTopics } from '../assignor/assignor.ts';
-import { asKafkaError, GroupRequests, heartbeatPatience } from '../group-requests.ts';
+import { asKafkaError, GroupRequests, heartbeatRequestOptions } from '../group-requests.ts';
 import { MemberRunner } from '../member-runner.ts';
-import { tellOwnership, type Member } from '../member.ts';
+import { applyOwnershipEffect, type Member } from '../member.ts';
 import type { Ownership } from '../ownership.ts';
 import type { ClassicEffect, ClassicInput } from './classic-events.ts';
 import { ClassicMember } from './classic-member.ts';
@@ -28,34 +28,34 @@ import { ClassicMember } from './classic-member.ts';
  * How often the leader requests the group's topics. This keeps them cached and detects missing ones that were
  * created.
  */
-const WATCH_INTERVAL = 30_000;
+const WATCH_INTERVAL_MS = 30_000;
 
 /** The first versions that support `group.instance.id`: for JoinGroup, and for SyncGroup and Heartbeat. */
-const STATIC_JOIN = 5;
-const STATIC_OTHERS = 3;
+const STATIC_JOIN_VERSION = 5;
+const STATIC_SYNC_VERSION = 3;
 
 /**
  * From this JoinGroup version, a member without an id gets one immediately and must rejoin with it (KIP-394).
  */
-const ASKED_FOR_ID = 4;
+const MEMBER_ID_REQUIRED_VERSION = 4;
 /** Timeout of that first JoinGroup, which the coordinator does not delay. */
-const ID_TIMEOUT = 4_000;
+const MEMBER_ID_TIMEOUT_MS = 4_000;
 
 export class RunningClassicMember implements Member {
-  readonly checksReads = false;
+  readonly validatesOffsetFetch = false;
   readonly #cluster: Cluster;
   readonly #options: GroupOptions;
   readonly #handler: MembershipHandler;
   readonly #requests: GroupRequests;
-  readonly #lane: TakenLane;
+  readonly #connectionKey: ConnectionKeyLease;
   /** Aborts the in-flight JoinGroup or SyncGroup. */
-  #entering = new AbortController();
+  #joinAbort = new AbortController();
   readonly #machine: ClassicMember;
   readonly #runner: MemberRunner<ClassicInput, ClassicEffect>;
   #watched: { readonly attempt: number; readonly topics: readonly string[] } = { attempt: 0, topics: [] };
   #watchTimer: Timer | undefined;
-  readonly #forget: () => void;
-  #left: Promise<void> = Promise.resolve();
+  readonly #unsubscribe: () => void;
+  #leaving: Promise<void> = Promise.resolve();
 
   constructor(
     cluster: Cluster,
@@ -67,12 +67,12 @@ export class RunningClassicMember implements Member {
     this.#options = options;
     this.#handler = handler;
     this.#requests = new GroupRequests(cluster, options.groupId);
-    this.#lane = takeLane(cluster, 'group');
+    this.#connectionKey = acquireConnectionKey(cluster, 'group');
     this.#machine = new ClassicMember(options, (failures) =>
       backoff(cluster.retryBackoff, failures, cluster.random),
     );
     this.#runner = new MemberRunner(cluster.clock, this.#machine, (effect) => this.#perform(effect));
-    this.#forget = cluster.onImage(() => this.#lookAtImage());
+    this.#unsubscribe = cluster.onImage(() => this.#checkWatchedTopics());
     this.#runner.dispatch({ type: 'start', topics });
   }
 
@@ -92,30 +92,30 @@ export class RunningClassicMember implements Member {
     this.#runner.dispatch({ type: 'subscribe', topics });
   }
 
-  commitRefused(errorCode: number, { memberId, generationId }: GroupMetadata): void {
+  onCommitRejected(errorCode: number, { memberId, generationId }: GroupMetadata): void {
     this.#runner.dispatch({ type: 'commit rejected', errorCode, memberId, generation: generationId });
   }
 
-  async leave(tell: boolean): Promise<void> {
-    this.#runner.dispatch({ type: 'leave', tell });
+  async leave(notify: boolean): Promise<void> {
+    this.#runner.dispatch({ type: 'leave', notify });
     this.#runner.stop();
-    this.#forget();
-    this.#entering.abort();
-    await this.#left;
-    this.#lane.release();
+    this.#unsubscribe();
+    this.#joinAbort.abort();
+    await this.#leaving;
+    this.#connectionKey.release();
   }
 
   #perform(effect: ClassicEffect): void {
     switch (effect.type) {
       case 'join':
       case 'sync':
-        this.#enter(effect);
+        this.#sendJoinOrSync(effect);
         break;
       case 'heartbeat':
         this.#heartbeat(effect);
         break;
       case 'leave':
-        this.#left = this.#tellLeave(effect);
+        this.#leaving = this.#sendLeave(effect);
         break;
       case 'find topics':
         this.#findTopics(effect);
@@ -124,46 +124,46 @@ export class RunningClassicMember implements Member {
         this.#watch(effect.attempt, effect.topics);
         break;
       case 'coordinator moved':
-        this.#cluster.coordinatorMoved('group', this.#options.groupId);
+        this.#cluster.invalidateCoordinator('group', this.#options.groupId);
         break;
       case 'state':
         this.#handler.changed(effect.state);
         break;
       default:
-        tellOwnership(effect, this.#handler, (revocation) =>
+        applyOwnershipEffect(effect, this.#handler, (revocation) =>
           this.#runner.dispatch({ type: 'revoked', revocation }),
         );
     }
   }
 
   /** Sends JoinGroup or SyncGroup. Any previous one is aborted and its connection closed. */
-  #enter(effect: Extract<ClassicEffect, { type: 'join' | 'sync' }>): void {
+  #sendJoinOrSync(effect: Extract<ClassicEffect, { type: 'join' | 'sync' }>): void {
     const sentAt = this.#cluster.clock.monotonic();
     const { attempt } = effect;
-    this.#entering.abort();
-    this.#entering = new AbortController();
+    this.#joinAbort.abort();
+    this.#joinAbort = new AbortController();
     const options = {
-      lane: this.#lane.name,
-      mayWait: this.#options.rebalanceTimeout,
-      signal: this.#entering.signal,
-      endsConnection: true,
+      connectionKey: this.#connectionKey.name,
+      maxWaitMs: this.#options.rebalanceTimeout,
+      signal: this.#joinAbort.signal,
+      disconnectOnTimeout: true,
     };
     const failed = (error: unknown): void =>
       this.#runner.dispatch({ type: 'failed', attempt, error: asKafkaError(error) });
     if (effect.type === 'join') {
-      const asksForId = effect.request.memberId === '' && this.#options.groupInstanceId === undefined;
-      const send = (how: RequestOptions & { readonly mayWait?: number }, refused = failed): void =>
+      const needsMemberId = effect.request.memberId === '' && this.#options.groupInstanceId === undefined;
+      const send = (requestOptions: RequestOptions & { readonly maxWaitMs?: number }, onError = failed): void =>
         void this.#requests.send(
           { request: joinGroupRequest, response: joinGroupResponse },
           effect.request,
-          how,
+          requestOptions,
           (response) => this.#runner.dispatch({ type: 'joined', attempt, sentAt, response }),
-          refused,
+          onError,
         );
-      if (!asksForId) send({ ...options, ...this.#minVersion(STATIC_JOIN) });
+      if (!needsMemberId) send({ ...options, ...this.#minVersion(STATIC_JOIN_VERSION) });
       else {
-        const { mayWait: _, ...atOnce } = options;
-        send({ ...atOnce, minVersion: ASKED_FOR_ID, timeout: ID_TIMEOUT }, (error) => {
+        const { maxWaitMs: _, ...immediate } = options;
+        send({ ...immediate, minVersion: MEMBER_ID_REQUIRED_VERSION, timeout: MEMBER_ID_TIMEOUT_MS }, (error) => {
           if (asKafkaError(error).code === 'UNSUPPORTED_BY_BROKER') send(options);
           else failed(error);
         });
@@ -172,7 +172,7 @@ export class RunningClassicMember implements Member {
       void this.#requests.send(
         { request: syncGroupRequest, response: syncGroupResponse },
         effect.request,
-        { ...options, ...this.#minVersion(STATIC_OTHERS) },
+        { ...options, ...this.#minVersion(STATIC_SYNC_VERSION) },
         (response) => this.#runner.dispatch({ type: 'synced', attempt, sentAt, response }),
         failed,
       );
@@ -184,15 +184,15 @@ export class RunningClassicMember implements Member {
     void this.#requests.send(
       { request: heartbeatRequest, response: heartbeatResponse },
       request,
-      { ...heartbeatPatience(this.#options), ...this.#minVersion(STATIC_OTHERS) },
+      { ...heartbeatRequestOptions(this.#options), ...this.#minVersion(STATIC_SYNC_VERSION) },
       ({ errorCode }) => this.#runner.dispatch({ type: 'heartbeat response', request, sentAt, errorCode }),
       (error) => this.#runner.dispatch({ type: 'heartbeat failed', error }),
     );
   }
 
-  #tellLeave({ memberId, reason }: Extract<ClassicEffect, { type: 'leave' }>): Promise<void> {
+  #sendLeave({ memberId, reason }: Extract<ClassicEffect, { type: 'leave' }>): Promise<void> {
     const { groupId } = this.#options;
-    return this.#requests.sendLast({ request: leaveGroupRequest, response: leaveGroupResponse }, (version) =>
+    return this.#requests.sendLeave({ request: leaveGroupRequest, response: leaveGroupResponse }, (version) =>
       version < 3
         ? newLeaveGroupRequest({ groupId, memberId })
         : newLeaveGroupRequest({ groupId, members: [newMemberIdentity({ memberId, reason })] }),
@@ -203,12 +203,12 @@ export class RunningClassicMember implements Member {
     return this.#options.groupInstanceId === undefined ? {} : { minVersion: version };
   }
 
-  #findTopics({ attempt, topics: names, decide }: Extract<ClassicEffect, { type: 'find topics' }>): void {
-    const found = async (): Promise<ClassicInput> => {
+  #findTopics({ attempt, topics: names, assignAsync }: Extract<ClassicEffect, { type: 'find topics' }>): void {
+    const lookUp = async (): Promise<ClassicInput> => {
       const topics = await this.#groupTopics(names);
-      return { type: 'topics', attempt, topics, decided: await decide(topics) };
+      return { type: 'topics', attempt, topics, customAssignment: await assignAsync(topics) };
     };
-    found().then(
+    lookUp().then(
       (input) => this.#runner.dispatch(input),
       (error: unknown) => this.#runner.dispatch({ type: 'failed', attempt, error: asKafkaError(error) }),
     );
@@ -219,42 +219,42 @@ export class RunningClassicMember implements Member {
     this.#watchTimer?.cancel();
     this.#watchTimer = undefined;
     if (topics.length === 0) return;
-    this.#watchTimer = this.#cluster.clock.setTimer(WATCH_INTERVAL, () => {
+    this.#watchTimer = this.#cluster.clock.setTimer(WATCH_INTERVAL_MS, () => {
       // The result arrives through `onImage`.
       this.#cluster.topics(topics, { allowMissing: true }).catch(() => {});
       this.#watch(attempt, topics);
     });
     // Also check now, in case the topics changed since the assignment was computed.
-    this.#lookAtImage();
+    this.#checkWatchedTopics();
   }
 
   /**
    * Reads only cached metadata. Requesting a missing topic here would publish a new image and loop forever.
    */
-  #lookAtImage(): void {
+  #checkWatchedTopics(): void {
     const { attempt, topics: names } = this.#watched;
     if (names.length === 0) return;
     const { topics } = this.#cluster.image;
     const known = names.flatMap((name) => topics.get(name) ?? []);
-    this.#runner.dispatch({ type: 'topics', attempt, topics: this.#racksOf(known) });
+    this.#runner.dispatch({ type: 'topics', attempt, topics: this.#toGroupTopics(known) });
   }
 
   async #groupTopics(names: readonly string[]): Promise<GroupTopics> {
     if (names.length === 0) return new Map();
     const topics = await this.#cluster.topics(names, { allowMissing: true });
-    return this.#racksOf([...topics.values()]);
+    return this.#toGroupTopics([...topics.values()]);
   }
 
-  #racksOf(topics: readonly TopicInfo[]): GroupTopics {
+  #toGroupTopics(topics: readonly TopicInfo[]): GroupTopics {
     const { brokers } = this.#cluster.image;
-    const rackOf = (id: number): string[] => {
+    const brokerRack = (id: number): string[] => {
       const rack = brokers.get(id)?.rack;
       return rack === undefined || rack === null ? [] : [rack];
     };
     return new Map(
       topics.map(({ name, partitions }) => [
         name,
-        partitions.map(({ replicas }) => replicas.flatMap(rackOf)),
+        partitions.map(({ replicas }) => replicas.flatMap(brokerRack)),
       ]),
     );
   }

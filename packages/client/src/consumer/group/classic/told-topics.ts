@@ -2,32 +2,32 @@
 
 import type { TopicPartition } from '../../../record.ts';
 
-export class ToldTopics {
-  #wanted: ReadonlySet<string> = new Set();
-  #told: ReadonlySet<string> = new Set();
+export class JoinedSubscription {
+  #current: ReadonlySet<string> = new Set();
+  #sent: ReadonlySet<string> = new Set();
 
-  get wanted(): readonly string[] {
-    return [...this.#wanted];
+  get current(): readonly string[] {
+    return [...this.#current];
   }
 
   /** Sets the subscription. Returns whether it changed. */
-  want(topics: readonly string[]): boolean {
-    const before = this.#wanted;
-    this.#wanted = new Set(topics);
-    return !isSame(before, this.#wanted);
+  set(topics: readonly string[]): boolean {
+    const before = this.#current;
+    this.#current = new Set(topics);
+    return !isSame(before, this.#current);
   }
 
   /** Records that a JoinGroup carries the current subscription. */
-  tell(): void {
-    this.#told = this.#wanted;
+  markSent(): void {
+    this.#sent = this.#current;
   }
 
   get changed(): boolean {
-    return !isSame(this.#wanted, this.#told);
+    return !isSame(this.#current, this.#sent);
   }
 
   has({ topic }: TopicPartition): boolean {
-    return this.#wanted.has(topic);
+    return this.#current.has(topic);
   }
 }
 

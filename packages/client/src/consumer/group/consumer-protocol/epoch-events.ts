@@ -9,12 +9,12 @@ import type { KafkaError } from '../../../errors/kafka-error.ts';
 import type { MembershipState } from '../../membership.ts';
 import type { OwnershipEffect } from '../ownership.ts';
 
-export type EpochInput =
+export type ConsumerMemberInput =
   | { readonly type: 'start'; readonly topics: readonly string[] }
   | { readonly type: 'subscribe'; readonly topics: readonly string[] }
   | { readonly type: 'tick' }
   | {
-      readonly type: 'answered';
+      readonly type: 'response';
       readonly attempt: number;
       readonly sentAt: number;
       readonly response: ConsumerGroupHeartbeatResponse;
@@ -31,9 +31,9 @@ export type EpochInput =
       readonly generation: number;
     }
   /** `notify` says whether to send the leave heartbeat. */
-  | { readonly type: 'leave'; readonly tell: boolean };
+  | { readonly type: 'leave'; readonly notify: boolean };
 
-export type EpochEffect =
+export type ConsumerMemberEffect =
   | OwnershipEffect
   | {
       readonly type: 'heartbeat';

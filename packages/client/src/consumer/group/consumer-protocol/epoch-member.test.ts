@@ -11,8 +11,8 @@ import {
 
 import { clientError } from '../../../errors/kafka-error.ts';
 import type { GroupOptions } from '../../membership.ts';
-import type { EpochEffect, EpochInput } from './epoch-events.ts';
-import { EpochMember } from './epoch-member.ts';
+import type { ConsumerMemberEffect, ConsumerMemberInput } from './epoch-events.ts';
+import { ConsumerProtocolMember } from './epoch-member.ts';
 
 const OPTIONS: GroupOptions = {
   groupId: 'g',
@@ -31,19 +31,19 @@ const NAMES = new Map([
 const makeTopicId = (first: number): Uint8Array =>
   Uint8Array.from({ length: 16 }, (_, at) => (at === 0 ? first : 0));
 
-class Story {
+class MemberDriver {
   readonly lines: string[] = [];
-  readonly member: EpochMember;
+  readonly member: ConsumerProtocolMember;
   now = 1000;
   attempt = 0;
 
   constructor(options: Partial<GroupOptions> = {}) {
-    this.member = new EpochMember(
+    this.member = new ConsumerProtocolMember(
       { ...OPTIONS, ...options },
       'm',
       {
-        nameOf: (id) => NAMES.get(id[0]!),
-        idOf: (name) => {
+        findName: (id) => NAMES.get(id[0]!),
+        findId: (name) => {
           const [id] = NAMES.entries().find(([, known]) => known === name) ?? [];
           return id === undefined ? undefined : makeTopicId(id);
         },
@@ -52,7 +52,7 @@ class Story {
     );
   }
 
-  in(input: EpochInput): this {
+  feed(input: ConsumerMemberInput): this {
     for (const effect of this.member.handle(input, this.now))
       this.lines.push(`${this.now} ${this.#text(effect)}`);
     return this;
@@ -61,10 +61,10 @@ class Story {
   /** Advances to the member's next due time. */
   tick(): this {
     this.now = Math.max(this.now, this.member.due);
-    return this.in({ type: 'tick' });
+    return this.feed({ type: 'tick' });
   }
 
-  answer(
+  respond(
     response: Partial<ConsumerGroupHeartbeatResponse>,
     assigned?: Readonly<Record<number, number[]>>,
   ): this {
@@ -77,8 +77,8 @@ class Story {
               partitions,
             })),
           };
-    return this.in({
-      type: 'answered',
+    return this.feed({
+      type: 'response',
       attempt: this.attempt,
       sentAt: this.now,
       response: newConsumerGroupHeartbeatResponse({
@@ -90,7 +90,7 @@ class Story {
     });
   }
 
-  #text(effect: EpochEffect): string {
+  #text(effect: ConsumerMemberEffect): string {
     switch (effect.type) {
       case 'heartbeat': {
         this.attempt = effect.attempt;
@@ -118,23 +118,23 @@ class Story {
   }
 }
 
-const joined = (options: Partial<GroupOptions> = {}): Story =>
-  new Story(options)
-    .in({ type: 'start', topics: ['pears', 'apples'] })
-    .answer({ memberEpoch: 1 }, { 1: [0, 1] })
+const joinedMember = (options: Partial<GroupOptions> = {}): MemberDriver =>
+  new MemberDriver(options)
+    .feed({ type: 'start', topics: ['pears', 'apples'] })
+    .respond({ memberEpoch: 1 }, { 1: [0, 1] })
     .tick()
-    .answer({ memberEpoch: 1 });
+    .respond({ memberEpoch: 1 });
 
 /** Returns a member that has finished its fast heartbeats. The next one is due at 12300. */
-const calm = (options: Partial<GroupOptions> = {}): Story => {
-  const story = joined(options);
-  while (story.member.due - story.now < 5_000) story.tick().answer({ memberEpoch: 1 });
-  story.lines.length = 0;
-  return story;
+const steadyMember = (options: Partial<GroupOptions> = {}): MemberDriver => {
+  const driver = joinedMember(options);
+  while (driver.member.due - driver.now < 5_000) driver.tick().respond({ memberEpoch: 1 });
+  driver.lines.length = 0;
+  return driver;
 };
 
 test('joins, applies its assignment and reports it immediately', () => {
-  assert.deepEqual(joined().lines, [
+  assert.deepEqual(joinedMember().lines, [
     '1000 -> epoch 0 wants apples,pears has []',
     '1000 assigned apples-0 apples-1',
     '1000 is running',
@@ -143,34 +143,34 @@ test('joins, applies its assignment and reports it immediately', () => {
 });
 
 test('sends fast heartbeats after a change, then returns to the coordinator\'s interval', () => {
-  const story = joined();
+  const driver = joinedMember();
   const times: number[] = [];
   for (let beats = 0; beats < 9; beats++) {
     times.push(
-      story.tick().answer({ memberEpoch: beats === 6 ? 2 : story.member.metadata.generationId }).now,
+      driver.tick().respond({ memberEpoch: beats === 6 ? 2 : driver.member.metadata.generationId }).now,
     );
   }
   assert.deepEqual(times, [1_100, 1_300, 1_700, 2_500, 4_100, 7_300, 12_300, 12_400, 12_600]);
 });
 
 test('reports a partition until its revocation completes', () => {
-  const story = calm();
-  story
+  const driver = steadyMember();
+  driver
     .tick()
-    .answer({ memberEpoch: 2 }, { 1: [0], 2: [4] })
+    .respond({ memberEpoch: 2 }, { 1: [0], 2: [4] })
     .tick()
-    .answer({ memberEpoch: 2 });
-  assert.deepEqual(story.lines, [
+    .respond({ memberEpoch: 2 });
+  assert.deepEqual(driver.lines, [
     '12300 -> epoch 1',
     '12300 revoke#3 until 72300 apples-1',
     '12300 is rebalancing',
     // The heartbeat still includes the partition that is being revoked.
     '12300 -> epoch 2 has [1:0,1]',
   ]);
-  story.lines.length = 0;
-  story.now = 13_000;
-  story.in({ type: 'revoked', revocation: 3 }).tick();
-  assert.deepEqual(story.lines, [
+  driver.lines.length = 0;
+  driver.now = 13_000;
+  driver.feed({ type: 'revoked', revocation: 3 }).tick();
+  assert.deepEqual(driver.lines, [
     '13000 assigned pears-4',
     '13000 is running',
     '13000 -> epoch 2 has [1:0 2:4]',
@@ -178,24 +178,24 @@ test('reports a partition until its revocation completes', () => {
 });
 
 test('loses a partition whose revocation times out', () => {
-  const story = calm()
+  const driver = steadyMember()
     .tick()
-    .answer({ memberEpoch: 2 }, { 1: [0] })
+    .respond({ memberEpoch: 2 }, { 1: [0] })
     .tick()
-    .answer({ memberEpoch: 2 });
-  story.lines.length = 0;
-  for (let beats = 0; beats < 20 && story.now < 72_300; beats++) story.tick().answer({ memberEpoch: 2 });
+    .respond({ memberEpoch: 2 });
+  driver.lines.length = 0;
+  for (let beats = 0; beats < 20 && driver.now < 72_300; beats++) driver.tick().respond({ memberEpoch: 2 });
   assert.deepEqual(
-    story.lines.filter((line) => !line.includes('-> epoch 2') || line.includes('has')),
+    driver.lines.filter((line) => !line.includes('-> epoch 2') || line.includes('has')),
     ['72300 lost apples-1', '72300 -> epoch 2 has [1:0]', '72300 is running'],
   );
 });
 
 test('loses its partitions and rejoins when fenced', () => {
   for (const errorCode of [ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.UNKNOWN_MEMBER_ID]) {
-    const story = calm();
-    story.tick().answer({ errorCode }).tick();
-    assert.deepEqual(story.lines, [
+    const driver = steadyMember();
+    driver.tick().respond({ errorCode }).tick();
+    assert.deepEqual(driver.lines, [
       '12300 -> epoch 1',
       '12300 lost apples-0 apples-1',
       '12300 is rebalancing',
@@ -205,13 +205,13 @@ test('loses its partitions and rejoins when fenced', () => {
 });
 
 test('sends all fields after a failed heartbeat, and loses its partitions at the session timeout', () => {
-  const story = calm();
+  const driver = steadyMember();
   const error = clientError('TIMED_OUT', 'no response', { retriable: true });
-  story.tick().in({ type: 'failed', attempt: story.attempt, error }).tick();
-  assert.deepEqual(story.lines, ['12300 -> epoch 1', '12400 -> epoch 1 wants apples,pears has [1:0,1]']);
-  story.lines.length = 0;
-  story.tick();
-  assert.deepEqual(story.lines, [
+  driver.tick().feed({ type: 'failed', attempt: driver.attempt, error }).tick();
+  assert.deepEqual(driver.lines, ['12300 -> epoch 1', '12400 -> epoch 1 wants apples,pears has [1:0,1]']);
+  driver.lines.length = 0;
+  driver.tick();
+  assert.deepEqual(driver.lines, [
     '52300 lost apples-0 apples-1',
     '52300 -> epoch 0 wants apples,pears has []',
     '52300 is rebalancing',
@@ -219,11 +219,11 @@ test('sends all fields after a failed heartbeat, and loses its partitions at the
 });
 
 test('assigns a topic once its id resolves to a name', () => {
-  const story = new Story().in({ type: 'start', topics: ['plums'] }).answer({ memberEpoch: 1 }, { 3: [0] });
+  const driver = new MemberDriver().feed({ type: 'start', topics: ['plums'] }).respond({ memberEpoch: 1 }, { 3: [0] });
   NAMES.set(3, 'plums');
-  story.in({ type: 'metadata' });
+  driver.feed({ type: 'metadata' });
   NAMES.delete(3);
-  assert.deepEqual(story.lines.slice(1), [
+  assert.deepEqual(driver.lines.slice(1), [
     '1000 refresh metadata',
     '1000 is running',
     '1000 assigned plums-0',
@@ -231,18 +231,18 @@ test('assigns a topic once its id resolves to a name', () => {
 });
 
 test('loses the partitions of a recreated topic instead of revoking them', () => {
-  const story = calm();
+  const driver = steadyMember();
   NAMES.delete(1);
   NAMES.set(9, 'apples');
-  story
-    .in({ type: 'metadata' })
+  driver
+    .feed({ type: 'metadata' })
     .tick()
-    .answer({ memberEpoch: 2 }, { 9: [1] })
+    .respond({ memberEpoch: 2 }, { 9: [1] })
     .tick()
-    .answer({ memberEpoch: 2 });
+    .respond({ memberEpoch: 2 });
   NAMES.delete(9);
   NAMES.set(1, 'apples');
-  assert.deepEqual(story.lines, [
+  assert.deepEqual(driver.lines, [
     '7300 lost apples-0 apples-1',
     '7300 -> epoch 1 has []',
     '7300 assigned apples-1',
@@ -251,9 +251,9 @@ test('loses the partitions of a recreated topic instead of revoking them', () =>
 });
 
 test('reports stalled and retries on UNRELEASED_INSTANCE_ID', () => {
-  const story = new Story({ groupInstanceId: 'i' }).in({ type: 'start', topics: ['apples'] });
-  story.answer({ errorCode: ErrorCode.UNRELEASED_INSTANCE_ID }).tick().answer({ memberEpoch: 4 }, {});
-  assert.deepEqual(story.lines.slice(1), [
+  const driver = new MemberDriver({ groupInstanceId: 'i' }).feed({ type: 'start', topics: ['apples'] });
+  driver.respond({ errorCode: ErrorCode.UNRELEASED_INSTANCE_ID }).tick().respond({ memberEpoch: 4 }, {});
+  assert.deepEqual(driver.lines.slice(1), [
     '1000 is stalled',
     '1100 -> epoch 0 wants apples has []',
     '1100 is running',
@@ -261,24 +261,24 @@ test('reports stalled and retries on UNRELEASED_INSTANCE_ID', () => {
 });
 
 test('reports the protocol as unsupported on GROUP_ID_NOT_FOUND', () => {
-  const story = new Story().in({ type: 'start', topics: ['apples'] });
-  story.answer({ errorCode: ErrorCode.GROUP_ID_NOT_FOUND });
-  assert.deepEqual(story.lines.slice(1), ['1000 unsupported: GROUP_ID_NOT_FOUND']);
+  const driver = new MemberDriver().feed({ type: 'start', topics: ['apples'] });
+  driver.respond({ errorCode: ErrorCode.GROUP_ID_NOT_FOUND });
+  assert.deepEqual(driver.lines.slice(1), ['1000 unsupported: GROUP_ID_NOT_FOUND']);
 });
 
 test('reports the protocol as unsupported when the brokers have it disabled', () => {
-  const story = new Story().in({ type: 'start', topics: ['apples'] });
-  story.answer({ errorCode: ErrorCode.UNSUPPORTED_VERSION });
-  assert.deepEqual(story.lines.slice(1), ['1000 unsupported: UNSUPPORTED_BY_BROKER']);
+  const driver = new MemberDriver().feed({ type: 'start', topics: ['apples'] });
+  driver.respond({ errorCode: ErrorCode.UNSUPPORTED_VERSION });
+  assert.deepEqual(driver.lines.slice(1), ['1000 unsupported: UNSUPPORTED_BY_BROKER']);
 });
 
 test('leaves with epoch -1, or -2 as a static member', () => {
-  assert.deepEqual(joined().in({ type: 'leave', tell: true }).lines.slice(-2), [
+  assert.deepEqual(joinedMember().feed({ type: 'leave', notify: true }).lines.slice(-2), [
     '1000 -> epoch -1',
     '1000 is left',
   ]);
-  const story = joined({ groupInstanceId: 'i' }).in({ type: 'leave', tell: true });
-  assert.deepEqual(story.lines.slice(-2), ['1000 -> epoch -2', '1000 is left']);
-  assert.deepEqual(story.in({ type: 'tick' }).lines.length, story.lines.length);
-  assert.equal(joined().in({ type: 'leave', tell: false }).lines.at(-2), joined().lines.at(-1));
+  const driver = joinedMember({ groupInstanceId: 'i' }).feed({ type: 'leave', notify: true });
+  assert.deepEqual(driver.lines.slice(-2), ['1000 -> epoch -2', '1000 is left']);
+  assert.deepEqual(driver.feed({ type: 'tick' }).lines.length, driver.lines.length);
+  assert.equal(joinedMember().feed({ type: 'leave', notify: false }).lines.at(-2), joinedMember().lines.at(-1));
 });

@@ -29,24 +29,24 @@ import {
 
 import { clientError, type KafkaError } from '../../../errors/kafka-error.ts';
 import type { GroupMetadata, GroupOptions, MembershipState } from '../../membership.ts';
-import { coordinatorMoved, groupError, mayRetry } from '../group-errors.ts';
-import { HeartbeatPace } from '../heartbeat-pace.ts';
+import { isCoordinatorMoved, groupError, isRetriableGroupError } from '../group-errors.ts';
+import { HeartbeatSchedule } from '../heartbeat-pace.ts';
 import { Ownership } from '../ownership.ts';
 import { PartitionSet, partitionsByTopic } from '../partition-set.ts';
-import { ToldState } from '../told-state.ts';
-import type { EpochEffect, EpochInput } from './epoch-events.ts';
+import { ReportedState } from '../told-state.ts';
+import type { ConsumerMemberEffect, ConsumerMemberInput } from './epoch-events.ts';
 
 /** Special member epoch values. */
 const JOIN = 0;
 const LEAVE = -1;
 const LEAVE_STATIC = -2;
 
-const STALLED_AFTER = 3;
+const STALL_THRESHOLD = 3;
 
 /** Maps between topic names and ids, using the latest metadata. */
-export interface TopicIds {
-  nameOf(id: Uint8Array): string | undefined;
-  idOf(name: string): Uint8Array | undefined;
+export interface TopicIdResolver {
+  findName(id: Uint8Array): string | undefined;
+  findId(name: string): Uint8Array | undefined;
 }
 
 interface TargetTopic {
@@ -54,28 +54,28 @@ interface TargetTopic {
   readonly partitions: readonly number[];
 }
 
-export class EpochMember {
+export class ConsumerProtocolMember {
   readonly ownership = new Ownership();
   readonly #options: GroupOptions;
   readonly #memberId: string;
-  readonly #topicIds: TopicIds;
+  readonly #topicIds: TopicIdResolver;
   readonly #backoff: (failures: number) => number;
   #phase: 'idle' | 'joining' | 'member' | 'left' | 'failed' = 'idle';
   #topics: readonly string[] = [];
   /** The member id from the coordinator (version 0). Version 1 uses the client-generated `#memberId`. */
-  #givenId: string | undefined;
+  #assignedMemberId: string | undefined;
   #epoch = JOIN;
   #everMember = false;
-  readonly #pace: HeartbeatPace;
+  readonly #schedule: HeartbeatSchedule;
   #attempt = 0;
-  #underWay = false;
+  #inFlight = false;
   #failures = 0;
   /** Message of the last failure. */
   #failure = '';
   /** A long-lasting error that is reported as `stalled` immediately. */
-  #why: KafkaError | undefined;
+  #stallError: KafkaError | undefined;
   #heartbeatAt = Infinity;
-  #provenAt = 0;
+  #confirmedAt = 0;
   #sendAll = true;
   #sendTopics = false;
   #sendOwned = false;
@@ -83,32 +83,32 @@ export class EpochMember {
   /** The topic id of each assigned topic name. */
   readonly #ids = new Map<string, Uint8Array>();
   readonly #names = new Map<string, string>();
-  readonly #told = new ToldState();
-  #effects: EpochEffect[] = [];
+  readonly #reportedState = new ReportedState();
+  #effects: ConsumerMemberEffect[] = [];
   #now = 0;
 
   constructor(
     options: GroupOptions,
     memberId: string,
-    topicIds: TopicIds,
+    topicIds: TopicIdResolver,
     backoff: (failures: number) => number,
   ) {
     this.#options = options;
     this.#memberId = memberId;
     this.#topicIds = topicIds;
     this.#backoff = backoff;
-    this.#pace = new HeartbeatPace(options.heartbeatInterval);
+    this.#schedule = new HeartbeatSchedule(options.heartbeatInterval);
   }
 
   get state(): MembershipState {
-    return this.#told.current;
+    return this.#reportedState.current;
   }
 
   get metadata(): GroupMetadata {
     return {
       groupId: this.#options.groupId,
       generationId: this.#phase === 'member' ? this.#epoch : -1,
-      memberId: this.#givenId ?? this.#memberId,
+      memberId: this.#assignedMemberId ?? this.#memberId,
       groupInstanceId: this.#options.groupInstanceId ?? null,
     };
   }
@@ -117,88 +117,88 @@ export class EpochMember {
     return Math.min(this.#heartbeatAt, this.#sessionEnd(), this.ownership.deadline);
   }
 
-  handle(input: EpochInput, now: number): EpochEffect[] {
+  handle(input: ConsumerMemberInput, now: number): ConsumerMemberEffect[] {
     this.#effects = [];
     this.#now = now;
     if (this.#phase !== 'left' && this.#phase !== 'failed') {
-      this.#take(input);
-      this.#tellState();
+      this.#process(input);
+      this.#reportState();
     }
     return this.#effects;
   }
 
-  #take(input: EpochInput): void {
+  #process(input: ConsumerMemberInput): void {
     switch (input.type) {
       case 'start':
         this.#topics = input.topics;
-        this.#joinAnew();
+        this.#resetForJoin();
         this.#heartbeat();
         break;
       case 'subscribe':
         this.#topics = input.topics;
         this.#sendTopics = true;
-        this.#pace.news();
+        this.#schedule.reset();
         if (this.#phase === 'member') this.#heartbeatAt = this.#now;
         break;
       case 'tick':
         this.#tick();
         break;
-      case 'answered':
+      case 'response':
         if (input.attempt !== this.#attempt) break;
-        this.#underWay = false;
-        this.#answered(input.response, input.sentAt);
+        this.#inFlight = false;
+        this.#handleResponse(input.response, input.sentAt);
         break;
       case 'failed':
         if (input.attempt !== this.#attempt) break;
-        this.#underWay = false;
-        if (input.error.retriable) this.#again(input.error);
+        this.#inFlight = false;
+        if (input.error.retriable) this.#retryHeartbeat(input.error);
         else if (input.error.code === 'UNSUPPORTED_BY_BROKER' && !this.#everMember)
-          this.#impossible(input.error);
+          this.#reportUnsupported(input.error);
         else this.#fail(input.error);
         break;
       case 'revoked':
-        if (this.ownership.revoked(input.revocation)) this.#gaveUp();
+        if (this.ownership.revoked(input.revocation)) this.#onRevoked();
         break;
       case 'metadata':
         if (this.#phase === 'member') this.#reconcile(this.#now);
         break;
       case 'commit rejected':
         if (input.generation === this.#epoch && input.errorCode !== ErrorCode.STALE_MEMBER_EPOCH)
-          this.#fenced();
+          this.#handleFenced();
         else this.#heartbeatAt = Math.min(this.#heartbeatAt, this.#now);
         break;
       case 'leave':
-        this.#leave(input.tell);
+        this.#leave(input.notify);
         break;
     }
   }
 
   #tick(): void {
-    if (this.#now >= this.#sessionEnd()) this.#fenced();
+    if (this.#now >= this.#sessionEnd()) this.#handleFenced();
     if (this.#now >= this.ownership.deadline) {
       this.#effects.push(...this.ownership.expire(this.#now));
-      this.#gaveUp();
+      this.#onRevoked();
     }
     if (this.#now >= this.#heartbeatAt) this.#heartbeat();
   }
 
   #sessionEnd(): number {
-    return this.#phase === 'member' ? this.#provenAt + this.#options.sessionTimeout : Infinity;
+    return this.#phase === 'member' ? this.#confirmedAt + this.#options.sessionTimeout : Infinity;
   }
 
   // Heartbeats
 
   #heartbeat(): void {
-    if (this.#underWay) {
+    if (this.#inFlight) {
       this.#heartbeatAt = Infinity;
       return;
     }
-    this.#underWay = true;
+    this.#inFlight = true;
     this.#heartbeatAt = Infinity;
     const all = this.#sendAll || this.#phase === 'joining';
     const request = newConsumerGroupHeartbeatRequest({
       groupId: this.#options.groupId,
-      memberId: this.#givenId ?? this.#memberId,
+      memberId: this.#assignedMemberId ?? this.#memberId,
       memberEpoch: this.#epoch,
       instanceId: this.#options.groupInstanceId ?? null,
       rackId: all ? (this.#options.rack ?? null) : null,
@@ -219,27 +219,27 @@ export class EpochMember {
     );
   }
 
-  #again(error: KafkaError): void {
+  #retryHeartbeat(error: KafkaError): void {
     this.#failure = error.message;
     this.#sendAll = true;
     this.#heartbeatAt = this.#now + this.#backoff(++this.#failures);
   }
 
-  #answered(response: ConsumerGroupHeartbeatResponse, sentAt: number): void {
+  #handleResponse(response: ConsumerGroupHeartbeatResponse, sentAt: number): void {
     if (response.errorCode !== ErrorCode.NONE) {
-      this.#refused(response);
+      this.#handleError(response);
       return;
     }
     this.#failures = 0;
-    this.#why = undefined;
+    this.#stallError = undefined;
     this.#everMember = true;
     this.#phase = 'member';
-    this.#provenAt = sentAt;
-    if (response.memberEpoch !== this.#epoch) this.#pace.news();
+    this.#confirmedAt = sentAt;
+    if (response.memberEpoch !== this.#epoch) this.#schedule.reset();
     this.#epoch = response.memberEpoch;
-    if (response.memberId !== null && response.memberId !== '') this.#givenId = response.memberId;
+    if (response.memberId !== null && response.memberId !== '') this.#assignedMemberId = response.memberId;
     const changed = this.#sendAll || this.#sendTopics || this.#sendOwned;
-    this.#heartbeatAt = this.#now + (changed ? 0 : this.#pace.next(response.heartbeatIntervalMs));
+    this.#heartbeatAt = this.#now + (changed ? 0 : this.#schedule.next(response.heartbeatIntervalMs));
     if (response.assignment !== null) {
       this.#target = response.assignment.topicPartitions.map(({ topicId, partitions }) => ({
         id: Uint8Array.from(topicId),
@@ -250,30 +250,30 @@ export class EpochMember {
     this.#reconcile(sentAt);
   }
 
-  #refused(response: ConsumerGroupHeartbeatResponse): void {
+  #handleError(response: ConsumerGroupHeartbeatResponse): void {
     const code = response.errorCode;
     const error = groupError(code, this.#options.groupId, { message: response.errorMessage });
-    if (coordinatorMoved(code)) this.#effects.push({ type: 'coordinator moved' });
+    if (isCoordinatorMoved(code)) this.#effects.push({ type: 'coordinator moved' });
     switch (code) {
       case ErrorCode.FENCED_MEMBER_EPOCH:
       case ErrorCode.UNKNOWN_MEMBER_ID:
-        this.#fenced();
+        this.#handleFenced();
         break;
       case ErrorCode.UNRELEASED_INSTANCE_ID:
       case ErrorCode.TOPIC_AUTHORIZATION_FAILED:
         // These clear when the other member's session expires or when the ACL is granted.
-        this.#why = error;
-        this.#again(error);
+        this.#stallError = error;
+        this.#retryHeartbeat(error);
         break;
       case ErrorCode.GROUP_ID_NOT_FOUND:
       case ErrorCode.INCONSISTENT_GROUP_PROTOCOL:
       case ErrorCode.UNSUPPORTED_VERSION:
         if (this.#phase === 'joining')
-          this.#impossible(code === ErrorCode.UNSUPPORTED_VERSION ? this.#switchedOff(error) : error);
-        else this.#fenced();
+          this.#reportUnsupported(code === ErrorCode.UNSUPPORTED_VERSION ? this.#disabledError(error) : error);
+        else this.#handleFenced();
         break;
       default:
-        if (mayRetry(code)) this.#again(error);
+        if (isRetriableGroupError(code)) this.#retryHeartbeat(error);
         else
           this.#fail(
             groupError(code, this.#options.groupId, { message: response.errorMessage, fatal: true }),
@@ -282,16 +282,16 @@ export class EpochMember {
   }
 
   /** Drops all partitions and rejoins. */
-  #fenced(): void {
+  #handleFenced(): void {
     this.#effects.push(...this.ownership.loseAll());
-    this.#joinAnew();
+    this.#resetForJoin();
     this.#heartbeatAt = this.#now;
     // Ignore the in-flight response, which belongs to the old membership.
     this.#attempt++;
-    this.#underWay = false;
+    this.#inFlight = false;
   }
 
-  #joinAnew(): void {
+  #resetForJoin(): void {
     this.#phase = 'joining';
     this.#epoch = JOIN;
     this.#target = undefined;
@@ -302,21 +302,21 @@ export class EpochMember {
 
   #reconcile(since: number): void {
     if (this.#target === undefined || this.ownership.revoking) return;
-    this.#loseReplaced();
+    this.#loseRecreated();
     const target = new PartitionSet();
     let unknown = false;
     for (const { id, partitions } of this.#target) {
       const topic = this.#resolve(id);
       if (topic === undefined) unknown = true;
-      else if (!this.#isReplaced(topic, id)) {
+      else if (!this.#isRecreated(topic, id)) {
         this.#ids.set(topic, id);
         for (const partition of partitions) target.add({ topic, partition });
       }
     }
     if (unknown) this.#effects.push({ type: 'refresh metadata' });
-    const gone = this.ownership.owned.minus(target);
-    if (gone.length > 0) {
-      this.#effects.push(...this.ownership.revoke(gone, since + this.#options.rebalanceTimeout));
+    const revoked = this.ownership.owned.minus(target);
+    if (revoked.length > 0) {
+      this.#effects.push(...this.ownership.revoke(revoked, since + this.#options.rebalanceTimeout));
       return;
     }
     const added = target.minus(this.ownership.owned);
@@ -326,22 +326,22 @@ export class EpochMember {
   }
 
   /** Drops the partitions of recreated topics without a commit, which would apply to the new topic. */
-  #loseReplaced(): void {
-    const replaced = this.ownership.owned
+  #loseRecreated(): void {
+    const recreated = this.ownership.owned
       .sorted()
-      .filter(({ topic }) => this.#isReplaced(topic, this.#ids.get(topic)!));
-    if (replaced.length === 0) return;
-    this.#effects.push(...this.ownership.lose(replaced));
+      .filter(({ topic }) => this.#isRecreated(topic, this.#ids.get(topic)!));
+    if (recreated.length === 0) return;
+    this.#effects.push(...this.ownership.lose(recreated));
     this.#report();
   }
 
   /** Whether the topic has been recreated with another id. */
-  #isReplaced(topic: string, id: Uint8Array): boolean {
-    const current = this.#topicIds.idOf(topic);
+  #isRecreated(topic: string, id: Uint8Array): boolean {
+    const current = this.#topicIds.findId(topic);
     return current !== undefined && !uuidEquals(current, id);
   }
 
-  #gaveUp(): void {
+  #onRevoked(): void {
     if (this.#phase !== 'member') return;
     this.#report();
     this.#reconcile(this.#now);
@@ -350,35 +350,35 @@ export class EpochMember {
   /** Reports the owned partitions in an immediate heartbeat. */
   #report(): void {
     this.#sendOwned = true;
-    this.#pace.news();
+    this.#schedule.reset();
     this.#heartbeatAt = this.#now;
   }
 
   #resolve(id: Uint8Array): string | undefined {
     const key = uuidToString(id);
-    const name = this.#names.get(key) ?? this.#topicIds.nameOf(id);
+    const name = this.#names.get(key) ?? this.#topicIds.findName(id);
     if (name !== undefined) this.#names.set(key, name);
     return name;
   }
 
   // Shutdown
 
-  #leave(tell: boolean): void {
-    if (tell && (this.#epoch > JOIN || this.#underWay)) {
+  #leave(notify: boolean): void {
+    if (notify && (this.#epoch > JOIN || this.#inFlight)) {
       const request = newConsumerGroupHeartbeatRequest({
         groupId: this.#options.groupId,
-        memberId: this.#givenId ?? this.#memberId,
+        memberId: this.#assignedMemberId ?? this.#memberId,
         memberEpoch: this.#options.groupInstanceId === undefined ? LEAVE : LEAVE_STATIC,
         instanceId: this.#options.groupInstanceId ?? null,
       });
       this.#effects.push({ type: 'leave', request });
     }
     this.#end('left');
-    this.#say({ state: 'left' });
+    this.#setState({ state: 'left' });
   }
 
   /** Brokers have the API since Kafka 3.7, but the protocol must be enabled as a cluster feature. */
-  #switchedOff(cause: KafkaError): KafkaError {
+  #disabledError(cause: KafkaError): KafkaError {
     return clientError('UNSUPPORTED_BY_BROKER', 'the consumer protocol is disabled on the brokers', {
       group: this.#options.groupId,
       cause,
@@ -386,7 +386,7 @@ export class EpochMember {
     });
   }
 
-  #impossible(error: KafkaError): void {
+  #reportUnsupported(error: KafkaError): void {
     this.#end('left');
     this.#effects.push({ type: 'unsupported', error });
   }
@@ -394,7 +394,7 @@ export class EpochMember {
   #fail(error: KafkaError): void {
     this.#effects.push(...this.ownership.loseAll());
     this.#end('failed');
-    this.#say({ state: 'failed', error });
+    this.#setState({ state: 'failed', error });
   }
 
   #end(phase: 'left' | 'failed'): void {
@@ -403,17 +403,17 @@ export class EpochMember {
     this.#heartbeatAt = Infinity;
   }
 
-  #tellState(): void {
+  #reportState(): void {
     if (this.#phase === 'left' || this.#phase === 'failed') return;
-    if (this.#why !== undefined) this.#say({ state: 'stalled', why: this.#why.message, error: this.#why });
-    else if (this.#failures >= STALLED_AFTER) {
-      const why = `could not reach the coordinator of group ${this.#options.groupId} after ${STALLED_AFTER} ` + `attempts: ${this.#failure}`;
-      this.#say({ state: 'stalled', why });
-    } else if (this.#phase === 'joining') this.#say({ state: this.#everMember ? 'rebalancing' : 'joining' });
-    else this.#say({ state: this.ownership.revoking ? 'rebalancing' : 'running' });
+    if (this.#stallError !== undefined) this.#setState({ state: 'stalled', reason: this.#stallError.message, error: this.#stallError });
+    else if (this.#failures >= STALL_THRESHOLD) {
+      const stallError = `could not reach the coordinator of group ${this.#options.groupId} after ${STALL_THRESHOLD} ` + `attempts: ${this.#failure}`;
+      this.#setState({ state: 'stalled', reason: stallError });
+    } else if (this.#phase === 'joining') this.#setState({ state: this.#everMember ? 'rebalancing' : 'joining' });
+    else this.#setState({ state: this.ownership.revoking ? 'rebalancing' : 'running' });
   }
 
-  #say(state: MembershipState): void {
-    if (this.#told.change(state)) this.#effects.push({ type: 'state', state });
+  #setState(state: MembershipState): void {
+    if (this.#reportedState.change(state)) this.#effects.push({ type: 'state', state });
   }
 }

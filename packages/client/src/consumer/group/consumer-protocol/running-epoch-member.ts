@@ -12,29 +12,29 @@ import type { Cluster } from '../../../cluster/cluster.ts';
 import { backoff } from '../../../connection/backoff.ts';
 import type { KafkaError } from '../../../errors/kafka-error.ts';
 import type { GroupMetadata, GroupOptions, MembershipHandler, MembershipState } from '../../membership.ts';
-import { GroupRequests, heartbeatPatience } from '../group-requests.ts';
+import { GroupRequests, heartbeatRequestOptions } from '../group-requests.ts';
 import { MemberRunner } from '../member-runner.ts';
-import { tellOwnership, type Member } from '../member.ts';
+import { applyOwnershipEffect, type Member } from '../member.ts';
 import type { Ownership } from '../ownership.ts';
-import type { EpochEffect, EpochInput } from './epoch-events.ts';
-import { EpochMember } from './epoch-member.ts';
+import type { ConsumerMemberEffect, ConsumerMemberInput } from './epoch-events.ts';
+import { ConsumerProtocolMember } from './epoch-member.ts';
 
 export const CONSUMER_GROUP_HEARTBEAT = {
   request: consumerGroupHeartbeatRequest,
   response: consumerGroupHeartbeatResponse,
 };
 
-export class RunningEpochMember implements Member {
-  readonly checksReads = true;
+export class RunningConsumerProtocolMember implements Member {
+  readonly validatesOffsetFetch = true;
   readonly #cluster: Cluster;
   readonly #options: GroupOptions;
   readonly #handler: MembershipHandler;
-  readonly #notPossible: (error: KafkaError) => void;
+  readonly #onUnsupported: (error: KafkaError) => void;
   readonly #requests: GroupRequests;
-  readonly #machine: EpochMember;
-  readonly #runner: MemberRunner<EpochInput, EpochEffect>;
-  readonly #forget: () => void;
-  #left: Promise<void> = Promise.resolve();
+  readonly #machine: ConsumerProtocolMember;
+  readonly #runner: MemberRunner<ConsumerMemberInput, ConsumerMemberEffect>;
+  readonly #unsubscribe: () => void;
+  #leaving: Promise<void> = Promise.resolve();
 
   /**
    * @param onUnsupported called if the brokers do not allow this protocol for the group. The member has then
@@ -45,26 +45,26 @@ export class RunningEpochMember implements Member {
     options: GroupOptions,
     handler: MembershipHandler,
     topics: readonly string[],
-    notPossible: (error: KafkaError) => void,
+    onUnsupported: (error: KafkaError) => void,
   ) {
     this.#cluster = cluster;
     this.#options = options;
     this.#handler = handler;
-    this.#notPossible = notPossible;
+    this.#onUnsupported = onUnsupported;
     this.#requests = new GroupRequests(cluster, options.groupId);
-    this.#machine = new EpochMember(
+    this.#machine = new ConsumerProtocolMember(
       options,
       uuidToString(cluster.random.bytes(16)),
       {
-        nameOf: (id) => cluster.topicName(id),
-        idOf: (name) => cluster.image.topics.get(name)?.id,
+        findName: (id) => cluster.topicName(id),
+        findId: (name) => cluster.image.topics.get(name)?.id,
       },
       (failures) => backoff(cluster.retryBackoff, failures, cluster.random),
     );
     this.#runner = new MemberRunner(cluster.clock, this.#machine, (effect) => this.#perform(effect));
-    this.#forget = cluster.onImage(() => this.#runner.dispatch({ type: 'metadata' }));
+    this.#unsubscribe = cluster.onImage(() => this.#runner.dispatch({ type: 'metadata' }));
     this.#runner.dispatch({ type: 'start', topics });
-    this.#learn(topics);
+    this.#loadTopics(topics);
   }
 
   get state(): MembershipState {
@@ -81,62 +81,62 @@ export class RunningEpochMember implements Member {
 
   subscribe(topics: readonly string[]): void {
     this.#runner.dispatch({ type: 'subscribe', topics });
-    this.#learn(topics);
+    this.#loadTopics(topics);
   }
 
-  commitRefused(errorCode: number, { memberId, generationId }: GroupMetadata): void {
+  onCommitRejected(errorCode: number, { memberId, generationId }: GroupMetadata): void {
     this.#runner.dispatch({ type: 'commit rejected', errorCode, memberId, generation: generationId });
   }
 
-  async leave(tell: boolean): Promise<void> {
-    this.#runner.dispatch({ type: 'leave', tell });
+  async leave(notify: boolean): Promise<void> {
+    this.#runner.dispatch({ type: 'leave', notify });
     this.#runner.stop();
-    this.#forget();
-    await this.#left;
+    this.#unsubscribe();
+    await this.#leaving;
   }
 
-  #perform(effect: EpochEffect): void {
+  #perform(effect: ConsumerMemberEffect): void {
     switch (effect.type) {
       case 'heartbeat':
         this.#heartbeat(effect);
         break;
       case 'leave':
-        this.#left = this.#requests.sendLast(CONSUMER_GROUP_HEARTBEAT, effect.request);
+        this.#leaving = this.#requests.sendLeave(CONSUMER_GROUP_HEARTBEAT, effect.request);
         break;
       case 'refresh metadata':
         this.#cluster.refreshMetadata('the assignment has an unknown topic id').catch(() => {});
         break;
       case 'coordinator moved':
-        this.#cluster.coordinatorMoved('group', this.#options.groupId);
+        this.#cluster.invalidateCoordinator('group', this.#options.groupId);
         break;
       case 'unsupported':
-        this.#forget();
+        this.#unsubscribe();
         this.#runner.stop();
-        this.#notPossible(effect.error);
+        this.#onUnsupported(effect.error);
         break;
       case 'state':
         this.#handler.changed(effect.state);
         break;
       default:
-        tellOwnership(effect, this.#handler, (revocation) =>
+        applyOwnershipEffect(effect, this.#handler, (revocation) =>
           this.#runner.dispatch({ type: 'revoked', revocation }),
         );
     }
   }
 
-  #heartbeat({ attempt, request }: Extract<EpochEffect, { type: 'heartbeat' }>): void {
+  #heartbeat({ attempt, request }: Extract<ConsumerMemberEffect, { type: 'heartbeat' }>): void {
     const sentAt = this.#cluster.clock.monotonic();
     void this.#requests.send(
       CONSUMER_GROUP_HEARTBEAT,
-      (version) => withId(request, version),
-      heartbeatPatience(this.#options),
-      (response) => this.#runner.dispatch({ type: 'answered', attempt, sentAt, response }),
+      (version) => adaptMemberId(request, version),
+      heartbeatRequestOptions(this.#options),
+      (response) => this.#runner.dispatch({ type: 'response', attempt, sentAt, response }),
       (error) => this.#runner.dispatch({ type: 'failed', attempt, error }),
     );
   }
 
   /** Loads the topics into the metadata cache, so that their ids can be resolved. */
-  #learn(topics: readonly string[]): void {
+  #loadTopics(topics: readonly string[]): void {
     if (topics.length === 0) return;
     this.#cluster.topics(topics, { allowMissing: true }).then(
       () => this.#runner.dispatch({ type: 'metadata' }),
@@ -148,5 +148,5 @@ export class RunningEpochMember implements Member {
 }
 
 /** In version 0 (before KIP-1082) the coordinator generates the member id, so a joining member sends none. */
-const withId = (request: ConsumerGroupHeartbeatRequest, version: number): ConsumerGroupHeartbeatRequest =>
+const adaptMemberId = (request: ConsumerGroupHeartbeatRequest, version: number): ConsumerGroupHeartbeatRequest =>
   version === 0 && request.memberEpoch === 0 ? { ...request, memberId: '' } : request;

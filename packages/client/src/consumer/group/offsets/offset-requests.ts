@@ -23,25 +23,25 @@ import type { GroupMetadata, OffsetToCommit } from '../../membership.ts';
 import { byTopicAndPartition, partitionsByTopic } from '../partition-set.ts';
 
 /** From this version, both APIs identify topics by id. */
-export const TOPIC_IDS_FROM = 10;
-const GROUP_LIST_FROM = 8;
-const STABLE_FROM = 7;
+export const TOPIC_IDS_VERSION = 10;
+const GROUP_LIST_VERSION = 8;
+const REQUIRE_STABLE_VERSION = 7;
 
 /** Topic ids by name. If one is missing, the request must use a version with names. */
 export type TopicIds = ReadonlyMap<string, Uint8Array>;
 
 /** A partition that has an error in the response. */
-export interface RefusedPartition extends TopicPartition {
+export interface FailedPartition extends TopicPartition {
   readonly errorCode: number;
 }
 
-export const areKnown = (topics: Iterable<string>, ids: TopicIds): boolean =>
+export const hasAllTopicIds = (topics: Iterable<string>, ids: TopicIds): boolean =>
   [...topics].every((topic) => {
     const id = ids.get(topic);
     return id !== undefined && !isZeroUuid(id);
   });
 
-export function offsetCommitOf(
+export function buildOffsetCommitRequest(
   member: GroupMetadata,
   offsets: readonly OffsetToCommit[],
   ids: TopicIds,
@@ -55,7 +55,7 @@ export function offsetCommitOf(
     groupInstanceId: version >= 7 ? member.groupInstanceId : null,
     topics: [...byTopic].map(([topic, partitions]) =>
       newOffsetCommitRequestTopic({
-        ...(version >= TOPIC_IDS_FROM ? { topicId: ids.get(topic)! } : { name: topic }),
+        ...(version >= TOPIC_IDS_VERSION ? { topicId: ids.get(topic)! } : { name: topic }),
         partitions: partitions.map(({ partition, offset, leaderEpoch, metadata }) =>
           newOffsetCommitRequestPartition({
             partitionIndex: partition,
@@ -74,25 +74,25 @@ export function offsetCommitOf(
  *
  * @throws KafkaError PROTOCOL_ERROR if the response omits a requested partition
  */
-export function refusedCommits(
+export function parseOffsetCommitResponse(
   response: OffsetCommitResponse,
   ids: TopicIds,
-  asked: readonly TopicPartition[],
-): RefusedPartition[] {
-  const names = namesOf(ids);
-  const answered = response.topics.flatMap(({ name, topicId, partitions }) =>
+  requested: readonly TopicPartition[],
+): FailedPartition[] {
+  const names = namesById(ids);
+  const returned = response.topics.flatMap(({ name, topicId, partitions }) =>
     partitions.map(({ partitionIndex, errorCode }) => ({
       topic: names.get(uuidToString(topicId)) ?? name,
       partition: partitionIndex,
       errorCode,
     })),
   );
-  checkMentioned(asked, answered);
-  return answered.filter(({ errorCode }) => errorCode !== 0);
+  checkAllReturned(requested, returned);
+  return returned.filter(({ errorCode }) => errorCode !== 0);
 }
 
 /** @param member the member whose epoch the coordinator should validate (KIP-848), if any */
-export function offsetFetchOf(
+export function buildOffsetFetchRequest(
   groupId: string,
   member: GroupMetadata | undefined,
   partitions: readonly TopicPartition[],
@@ -100,8 +100,8 @@ export function offsetFetchOf(
   version: number,
 ): OffsetFetchRequest {
   const topics = partitionsByTopic(partitions);
-  const requireStable = version >= STABLE_FROM;
-  if (version < GROUP_LIST_FROM) {
+  const requireStable = version >= REQUIRE_STABLE_VERSION;
+  if (version < GROUP_LIST_VERSION) {
     return newOffsetFetchRequest({
       groupId,
       topics: topics.map(({ topic, partitions: indexes }) =>
@@ -119,7 +119,7 @@ export function offsetFetchOf(
         memberEpoch: member?.generationId ?? -1,
         topics: topics.map(({ topic, partitions: indexes }) =>
           newOffsetFetchRequestTopics({
-            ...(version >= TOPIC_IDS_FROM ? { topicId: ids.get(topic)! } : { name: topic }),
+            ...(version >= TOPIC_IDS_VERSION ? { topicId: ids.get(topic)! } : { name: topic }),
             partitionIndexes: indexes,
           }),
         ),
@@ -132,7 +132,7 @@ export interface FetchedOffsets {
   /** The group-level error code. */
   readonly errorCode: number;
   readonly offsets: readonly OffsetToCommit[];
-  readonly refused: readonly RefusedPartition[];
+  readonly failed: readonly FailedPartition[];
 }
 
 /**
@@ -141,12 +141,12 @@ export interface FetchedOffsets {
  * @throws KafkaError PROTOCOL_ERROR if it omits a requested partition. Treating that as "no committed offset"
  *   would skip or reprocess records.
  */
-export function fetchedOffsets(
+export function parseOffsetFetchResponse(
   response: OffsetFetchResponse,
   ids: TopicIds,
-  asked: readonly TopicPartition[],
+  requested: readonly TopicPartition[],
 ): FetchedOffsets {
-  const names = namesOf(ids);
+  const names = namesById(ids);
   const [group] = response.groups;
   const topics =
     group === undefined
@@ -156,13 +156,13 @@ export function fetchedOffsets(
           partitions,
         }));
   const offsets: OffsetToCommit[] = [];
-  const refused: RefusedPartition[] = [];
-  const answered: TopicPartition[] = [];
+  const failed: FailedPartition[] = [];
+  const returned: TopicPartition[] = [];
   for (const { name, partitions } of topics) {
     for (const { partitionIndex, committedOffset, committedLeaderEpoch, metadata, errorCode } of partitions) {
       const at = { topic: name, partition: partitionIndex };
-      answered.push(at);
-      if (errorCode !== 0) refused.push({ ...at, errorCode });
+      returned.push(at);
+      if (errorCode !== 0) failed.push({ ...at, errorCode });
       else if (committedOffset >= 0) {
         offsets.push({
           ...at,
@@ -174,13 +174,13 @@ export function fetchedOffsets(
     }
   }
   const errorCode = group?.errorCode ?? response.errorCode;
-  if (errorCode === 0) checkMentioned(asked, answered);
-  return { errorCode, offsets, refused };
+  if (errorCode === 0) checkAllReturned(requested, returned);
+  return { errorCode, offsets, failed };
 }
 
-function checkMentioned(asked: readonly TopicPartition[], answered: readonly TopicPartition[]): void {
-  const mentioned = new Set(answered.map(({ topic, partition }) => `${partition} ${topic}`));
-  for (const { topic, partition } of asked) {
+function checkAllReturned(requested: readonly TopicPartition[], returned: readonly TopicPartition[]): void {
+  const mentioned = new Set(returned.map(({ topic, partition }) => `${partition} ${topic}`));
+  for (const { topic, partition } of requested) {
     if (mentioned.has(`${partition} ${topic}`)) continue;
     throw clientError('PROTOCOL_ERROR', 'the coordinator\'s response omits the partition', {
       topic,
@@ -189,5 +189,5 @@ function checkMentioned(asked: readonly TopicPartition[], answered: readonly Top
   }
 }
 
-const namesOf = (ids: TopicIds): ReadonlyMap<string, string> =>
+const namesById = (ids: TopicIds): ReadonlyMap<string, string> =>
   new Map([...ids].filter(([, id]) => !isZeroUuid(id)).map(([name, id]) => [uuidToString(id), name]));

@@ -22,7 +22,7 @@ import {
   offsetFetchResponse,
 } from '@moldau/protocol/generated/offset-fetch.ts';
 
-import { inEachWorld } from '../../../testing/scripted-broker.ts';
+import { forEachSeed } from '../../../testing/scripted-broker.ts';
 import { ScriptedCluster } from '../../../testing/scripted-cluster.ts';
 import { createOffsetStore } from './offset-store.ts';
 
@@ -40,12 +40,12 @@ const committed = ({ topics }: OffsetCommitRequest, partitions: readonly number[
     ),
   });
 
-const silent = { name: 'KafkaError', code: 'PROTOCOL_ERROR', topic: 't', partition: 1 };
+const omittedPartitionError = { name: 'KafkaError', code: 'PROTOCOL_ERROR', topic: 't', partition: 1 };
 
 void describe('a coordinator response', () => {
   void it('that omits a partition fails both commit and fetch', () =>
-    inEachWorld(async (world) => {
-      const cluster = new ScriptedCluster(world);
+    forEachSeed(async (simulation) => {
+      const cluster = new ScriptedCluster(simulation);
       cluster.topic('t', [
         { leader: 1, epoch: 3 },
         { leader: 1, epoch: 3 },
@@ -79,8 +79,8 @@ void describe('a coordinator response', () => {
       const client = cluster.client();
       const store = createOffsetStore(client, 'g');
       const both = [0, 1].map((partition) => ({ topic: 't', partition, offset: 5, leaderEpoch: -1 }));
-      await assert.rejects(store.commit(both), silent);
-      await assert.rejects(store.committed(both), silent);
+      await assert.rejects(store.commit(both), omittedPartitionError);
+      await assert.rejects(store.committed(both), omittedPartitionError);
       mentioned = [1, 0];
       await store.commit(both);
       const found = await store.committed(both);
@@ -94,18 +94,18 @@ void describe('a coordinator response', () => {
 
 void describe('a commit', () => {
   void it('keeps retrying for 30 s while the coordinator is unresponsive, despite a short requestTimeout', () =>
-    inEachWorld(async (world) => {
-      const { clock } = world.scheduler;
-      const cluster = new ScriptedCluster(world);
+    forEachSeed(async (simulation) => {
+      const { clock } = simulation.scheduler;
+      const cluster = new ScriptedCluster(simulation);
       cluster.topic('t', [{ leader: 1, epoch: 3 }]);
-      const back = clock.monotonic() + 30_000;
+      const recoversAt = clock.monotonic() + 30_000;
       cluster
         .broker(1)
-        .on(OFFSET_COMMIT, (request) => (clock.monotonic() < back ? undefined : committed(request, [0])));
+        .on(OFFSET_COMMIT, (request) => (clock.monotonic() < recoversAt ? undefined : committed(request, [0])));
       await cluster.listen();
       const client = cluster.client({ requestTimeout: 2_000 });
       await createOffsetStore(client, 'g').commit([{ topic: 't', partition: 0, offset: 5, leaderEpoch: -1 }]);
-      assert.ok(clock.monotonic() >= back);
+      assert.ok(clock.monotonic() >= recoversAt);
       await client.close();
     }));
 });

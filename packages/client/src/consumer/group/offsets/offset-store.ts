@@ -16,18 +16,18 @@ import { offsetFetchRequest, offsetFetchResponse } from '@moldau/protocol/genera
 import type { Cluster } from '../../../cluster/cluster.ts';
 import { backoff } from '../../../connection/backoff.ts';
 import { commitChannel } from '../../../diagnostics/channels.ts';
-import { aborted, brokerError, clientError, KafkaError } from '../../../errors/kafka-error.ts';
+import { abortedError, brokerError, clientError, KafkaError } from '../../../errors/kafka-error.ts';
 import type { TopicPartition } from '../../../record.ts';
-import type { CommittedAnswer, GroupMetadata, OffsetToCommit } from '../../membership.ts';
-import { coordinatorMoved, groupError, mayRetry } from '../group-errors.ts';
+import type { CommittedOffsetsResult, GroupMetadata, OffsetToCommit } from '../../membership.ts';
+import { isCoordinatorMoved, groupError, isRetriableGroupError } from '../group-errors.ts';
 import {
-  areKnown,
-  fetchedOffsets,
-  offsetCommitOf,
-  offsetFetchOf,
-  refusedCommits,
-  TOPIC_IDS_FROM,
-  type RefusedPartition,
+  hasAllTopicIds,
+  parseOffsetFetchResponse,
+  buildOffsetCommitRequest,
+  buildOffsetFetchRequest,
+  parseOffsetCommitResponse,
+  TOPIC_IDS_VERSION,
+  type FailedPartition,
   type TopicIds,
 } from './offset-requests.ts';
 
@@ -45,7 +45,7 @@ export interface OffsetStore {
    *
    * @throws KafkaError for a non-retriable error
    */
-  committedOnce(partitions: readonly TopicPartition[], signal?: AbortSignal): Promise<CommittedAnswer>;
+  tryFetchCommitted(partitions: readonly TopicPartition[], signal?: AbortSignal): Promise<CommittedOffsetsResult>;
   /**
    * Commits offsets, retrying retriable errors for up to API_TIMEOUT_MS.
    *
@@ -58,21 +58,21 @@ export interface OffsetStore {
  * Equals Java's `default.api.timeout.ms`. It is long enough for a coordinator failover, regardless of
  * `requestTimeout`. Callers can stop earlier with a signal.
  */
-const LONGEST_TRYING = 60_000;
+const API_TIMEOUT_MS = 60_000;
 
 /** The member on whose behalf offsets are committed and fetched. */
-export interface Committer {
+export interface OffsetOwner {
   /** The current member id and generation. */
   readonly metadata: GroupMetadata;
   /** Whether OffsetFetch must carry the member id and epoch (KIP-848). */
-  readonly checksReads: boolean;
+  readonly validatesOffsetFetch: boolean;
   /**
    * Called when the coordinator rejects `member`. Resolves if the request should be retried with the current
    * `metadata`.
    *
    * @throws KafkaError otherwise
    */
-  refused(errorCode: number, member: GroupMetadata, signal: AbortSignal | undefined): Promise<void>;
+  onRejected(errorCode: number, member: GroupMetadata, signal: AbortSignal | undefined): Promise<void>;
 }
 
 /**
@@ -80,18 +80,18 @@ export interface Committer {
  * while the group has members.
  */
 export function createOffsetStore(cluster: Cluster, groupId: string): OffsetStore {
-  const nobody = { groupId, generationId: -1, memberId: '', groupInstanceId: null };
+  const nonMember = { groupId, generationId: -1, memberId: '', groupInstanceId: null };
   return new GroupOffsets(cluster, groupId, {
-    metadata: nobody,
-    checksReads: false,
-    async refused(errorCode) {
+    metadata: nonMember,
+    validatesOffsetFetch: false,
+    async onRejected(errorCode) {
       throw groupError(errorCode, groupId);
     },
   });
 }
 
 /** Error codes that concern the member's id or generation. */
-const MEMBER_CODES: ReadonlySet<number> = new Set([
+const MEMBERSHIP_ERRORS: ReadonlySet<number> = new Set([
   ErrorCode.UNKNOWN_MEMBER_ID,
   ErrorCode.ILLEGAL_GENERATION,
   ErrorCode.FENCED_INSTANCE_ID,
@@ -103,13 +103,13 @@ const MEMBER_CODES: ReadonlySet<number> = new Set([
 export class GroupOffsets implements OffsetStore {
   readonly #cluster: Cluster;
   readonly #groupId: string;
-  readonly #committer: Committer;
+  readonly #owner: OffsetOwner;
   #last: Promise<unknown> = Promise.resolve();
 
-  constructor(cluster: Cluster, groupId: string, committer: Committer) {
+  constructor(cluster: Cluster, groupId: string, owner: OffsetOwner) {
     this.#cluster = cluster;
     this.#groupId = groupId;
-    this.#committer = committer;
+    this.#owner = owner;
   }
 
   /** @param check called before each attempt. It throws if the offsets may no longer be committed. */
@@ -120,7 +120,7 @@ export class GroupOffsets implements OffsetStore {
   ): Promise<void> {
     if (offsets.length === 0) return Promise.resolve();
     const run = (): Promise<void> => this.#commit(offsets, signal, check);
-    const mine = this.#last.then(() => {
+    const result = this.#last.then(() => {
       if (!commitChannel.hasSubscribers) return run();
       return commitChannel.tracePromise(run, {
         clientId: this.#cluster.clientId,
@@ -128,8 +128,8 @@ export class GroupOffsets implements OffsetStore {
         offsets,
       });
     });
-    this.#last = mine.catch(() => {});
-    return mine;
+    this.#last = result.catch(() => {});
+    return result;
   }
 
   async #commit(
@@ -137,44 +137,44 @@ export class GroupOffsets implements OffsetStore {
     signal: AbortSignal | undefined,
     check: () => void,
   ): Promise<void> {
-    const end = this.#cluster.clock.monotonic() + LONGEST_TRYING;
-    let left = offsets;
-    const meant = new Map<string, Uint8Array>();
+    const deadline = this.#cluster.clock.monotonic() + API_TIMEOUT_MS;
+    let remaining = offsets;
+    const originalIds = new Map<string, Uint8Array>();
     for (let failures = 0; ;) {
       throwIfAborted(signal, 'a commit');
       check();
-      const member = this.#committer.metadata;
-      const problem = await this.#try(async () => {
-        const ids = await this.#ids(left, signal);
-        this.#sameTopics(ids, meant);
+      const member = this.#owner.metadata;
+      const outcome = await this.#attempt(async () => {
+        const ids = await this.#ids(remaining, signal);
+        this.#checkNotRecreated(ids, originalIds);
         const { message } = await this.#cluster.request(
           { coordinator: 'group', key: this.#groupId },
           { request: offsetCommitRequest, response: offsetCommitResponse },
-          (version) => offsetCommitOf(member, left, ids, version),
+          (version) => buildOffsetCommitRequest(member, remaining, ids, version),
           {
-            lane: 'group',
+            connectionKey: 'group',
             signal,
-            ...(areKnown(topicsOf(left), ids) ? {} : { maxVersion: TOPIC_IDS_FROM - 1 }),
+            ...(hasAllTopicIds(topicNames(remaining), ids) ? {} : { maxVersion: TOPIC_IDS_VERSION - 1 }),
           },
         );
-        return refusedCommits(message, ids, left);
+        return parseOffsetCommitResponse(message, ids, remaining);
       });
-      if (Array.isArray(problem)) {
-        const first = problem[0];
+      if (Array.isArray(outcome)) {
+        const first = outcome[0];
         if (first === undefined) return;
-        const memberCode = problem.find(({ errorCode }) => MEMBER_CODES.has(errorCode))?.errorCode;
+        const memberCode = outcome.find(({ errorCode }) => MEMBERSHIP_ERRORS.has(errorCode))?.errorCode;
         if (memberCode !== undefined) {
-          await this.#committer.refused(memberCode, member, signal);
+          await this.#owner.onRejected(memberCode, member, signal);
         } else {
-          this.#look(problem);
-          const bad = problem.find(({ errorCode }) => !mayRetry(errorCode) && !isAboutId(errorCode));
-          if (bad !== undefined) throw this.#error(bad);
-          const refused = new Set(problem.map(({ topic, partition }) => `${topic}/${partition}`));
-          left = left.filter(({ topic, partition }) => refused.has(`${topic}/${partition}`));
+          this.#invalidateStale(outcome);
+          const fatal = outcome.find(({ errorCode }) => !isRetriableGroupError(errorCode) && !isUnknownTopic(errorCode));
+          if (fatal !== undefined) throw this.#error(fatal);
+          const failedKeys = new Set(outcome.map(({ topic, partition }) => `${topic}/${partition}`));
+          remaining = remaining.filter(({ topic, partition }) => failedKeys.has(`${topic}/${partition}`));
         }
-        if (this.#cluster.clock.monotonic() >= end) throw this.#error(first);
-      } else if (!problem.retriable || this.#cluster.clock.monotonic() >= end) throw problem;
-      await this.#pause(++failures, signal);
+        if (this.#cluster.clock.monotonic() >= deadline) throw this.#error(first);
+      } else if (!outcome.retriable || this.#cluster.clock.monotonic() >= deadline) throw outcome;
+      await this.#sleepBackoff(++failures, signal);
     }
   }
 
@@ -182,66 +182,66 @@ export class GroupOffsets implements OffsetStore {
     partitions: readonly TopicPartition[],
     signal?: AbortSignal,
   ): Promise<readonly OffsetToCommit[]> {
-    const end = this.#cluster.clock.monotonic() + LONGEST_TRYING;
+    const deadline = this.#cluster.clock.monotonic() + API_TIMEOUT_MS;
     const all: OffsetToCommit[] = [];
-    let left = partitions;
+    let remaining = partitions;
     for (let failures = 0; ;) {
-      const { found, open, why } = await this.committedOnce(left, signal);
+      const { found, pending, error } = await this.tryFetchCommitted(remaining, signal);
       for (const offset of found) all.push(offset);
-      if (why === undefined) return all;
+      if (error === undefined) return all;
       // Keep waiting for open transactions. A topic that is still unknown at the deadline has been deleted.
-      if (isAboutId(why.errorCode) && this.#cluster.clock.monotonic() >= end) throw why;
-      left = open;
-      await this.#pause(++failures, signal);
+      if (isUnknownTopic(error.errorCode) && this.#cluster.clock.monotonic() >= deadline) throw error;
+      remaining = pending;
+      await this.#sleepBackoff(++failures, signal);
     }
   }
 
-  async committedOnce(partitions: readonly TopicPartition[], signal?: AbortSignal): Promise<CommittedAnswer> {
-    if (partitions.length === 0) return { found: [], open: [] };
+  async tryFetchCommitted(partitions: readonly TopicPartition[], signal?: AbortSignal): Promise<CommittedOffsetsResult> {
+    if (partitions.length === 0) return { found: [], pending: [] };
     throwIfAborted(signal, 'reading committed offsets');
     let found: readonly OffsetToCommit[] = [];
-    const member = this.#committer.checksReads ? this.#committer.metadata : undefined;
-    const problem = await this.#try(async () => {
+    const member = this.#owner.validatesOffsetFetch ? this.#owner.metadata : undefined;
+    const outcome = await this.#attempt(async () => {
       const ids = await this.#ids(partitions, signal);
       const { message } = await this.#cluster.request(
         { coordinator: 'group', key: this.#groupId },
         { request: offsetFetchRequest, response: offsetFetchResponse },
-        (version) => offsetFetchOf(this.#groupId, member, partitions, ids, version),
+        (version) => buildOffsetFetchRequest(this.#groupId, member, partitions, ids, version),
         {
-          lane: 'group',
+          connectionKey: 'group',
           signal,
-          ...(areKnown(topicsOf(partitions), ids) ? {} : { maxVersion: TOPIC_IDS_FROM - 1 }),
+          ...(hasAllTopicIds(topicNames(partitions), ids) ? {} : { maxVersion: TOPIC_IDS_VERSION - 1 }),
         },
       );
-      const { errorCode, offsets, refused } = fetchedOffsets(message, ids, partitions);
+      const { errorCode, offsets, failed: failedKeys } = parseOffsetFetchResponse(message, ids, partitions);
       if (errorCode !== 0) return partitions.map((partition) => ({ ...partition, errorCode }));
       found = offsets;
-      return [...refused];
+      return [...failedKeys];
     });
-    if (!Array.isArray(problem)) {
-      if (problem.retriable) return { found, open: partitions, why: problem };
-      throw problem;
+    if (!Array.isArray(outcome)) {
+      if (outcome.retriable) return { found, pending: partitions, error: outcome };
+      throw outcome;
     }
-    const first = problem[0];
-    if (first === undefined) return { found, open: [] };
-    if (MEMBER_CODES.has(first.errorCode)) {
-      await this.#committer.refused(first.errorCode, this.#committer.metadata, signal);
+    const first = outcome[0];
+    if (first === undefined) return { found, pending: [] };
+    if (MEMBERSHIP_ERRORS.has(first.errorCode)) {
+      await this.#owner.onRejected(first.errorCode, this.#owner.metadata, signal);
     } else {
-      this.#look(problem);
-      const bad = problem.find(({ errorCode }) => !mayRetry(errorCode) && !isAboutId(errorCode));
-      if (bad !== undefined) throw this.#error(bad);
+      this.#invalidateStale(outcome);
+      const fatal = outcome.find(({ errorCode }) => !isRetriableGroupError(errorCode) && !isUnknownTopic(errorCode));
+      if (fatal !== undefined) throw this.#error(fatal);
     }
     return {
       found,
-      open: problem,
-      why: this.#error(problem.find(({ errorCode }) => isAboutId(errorCode)) ?? first),
+      pending: outcome,
+      error: this.#error(outcome.find(({ errorCode }) => isUnknownTopic(errorCode)) ?? first),
     };
   }
 
   /** Returns the failed partitions, or the KafkaError if the whole request failed. */
-  async #try(ask: () => Promise<RefusedPartition[]>): Promise<RefusedPartition[] | KafkaError> {
+  async #attempt(send: () => Promise<FailedPartition[]>): Promise<FailedPartition[] | KafkaError> {
     try {
-      return await ask();
+      return await send();
     } catch (error) {
       if (error instanceof KafkaError) return error;
       throw error;
@@ -249,7 +249,7 @@ export class GroupOffsets implements OffsetStore {
   }
 
   async #ids(partitions: readonly TopicPartition[], signal: AbortSignal | undefined): Promise<TopicIds> {
-    const names = topicsOf(partitions);
+    const names = topicNames(partitions);
     const known = this.#cluster.image.topics;
     const topics = names.every((name) => known.has(name))
       ? known
@@ -262,10 +262,10 @@ export class GroupOffsets implements OffsetStore {
    *
    * @throws KafkaError UNKNOWN_TOPIC_ID
    */
-  #sameTopics(ids: TopicIds, meant: Map<string, Uint8Array>): void {
+  #checkNotRecreated(ids: TopicIds, originalIds: Map<string, Uint8Array>): void {
     for (const [topic, id] of ids) {
-      const first = meant.get(topic);
-      if (first === undefined) meant.set(topic, id);
+      const first = originalIds.get(topic);
+      if (first === undefined) originalIds.set(topic, id);
       else if (!isZeroUuid(first) && !uuidEquals(first, id)) {
         throw brokerError(ErrorCode.UNKNOWN_TOPIC_ID, {
           topic,
@@ -278,44 +278,44 @@ export class GroupOffsets implements OffsetStore {
   }
 
   /** Invalidates the cached coordinator or metadata if the errors show that it is stale. */
-  #look(problem: readonly RefusedPartition[]): void {
-    if (problem.some(({ errorCode }) => coordinatorMoved(errorCode))) {
-      this.#cluster.coordinatorMoved('group', this.#groupId);
+  #invalidateStale(outcome: readonly FailedPartition[]): void {
+    if (outcome.some(({ errorCode }) => isCoordinatorMoved(errorCode))) {
+      this.#cluster.invalidateCoordinator('group', this.#groupId);
     }
-    if (problem.some(({ errorCode }) => isAboutId(errorCode))) {
+    if (outcome.some(({ errorCode }) => isUnknownTopic(errorCode))) {
       this.#cluster.refreshMetadata('the coordinator does not know a topic').catch(() => {});
     }
   }
 
-  #error({ errorCode, topic, partition }: RefusedPartition): KafkaError {
+  #error({ errorCode, topic, partition }: FailedPartition): KafkaError {
     return brokerError(errorCode, { group: this.#groupId, topic, partition });
   }
 
-  #pause(failures: number, signal: AbortSignal | undefined): Promise<void> {
+  #sleepBackoff(failures: number, signal: AbortSignal | undefined): Promise<void> {
     const { clock, closed, retryBackoff, random } = this.#cluster;
     return new Promise((resolve, reject) => {
-      const ends = [closed, ...(signal === undefined ? [] : [signal])];
+      const signals = [closed, ...(signal === undefined ? [] : [signal])];
       const settle = (): void => {
         timer.cancel();
-        for (const end of ends) end.removeEventListener('abort', settle);
+        for (const source of signals) source.removeEventListener('abort', settle);
         if (closed.aborted) reject(clientError('CLOSED', 'the client has been closed'));
         else resolve();
       };
       const timer = clock.setTimer(backoff(retryBackoff, failures, random), settle);
-      for (const end of ends) end.addEventListener('abort', settle);
-      if (ends.some((end) => end.aborted)) settle();
+      for (const source of signals) source.addEventListener('abort', settle);
+      if (signals.some((source) => source.aborted)) settle();
     });
   }
 }
 
-const topicsOf = (partitions: readonly TopicPartition[]): string[] => [
+const topicNames = (partitions: readonly TopicPartition[]): string[] => [
   ...new Set(partitions.map(({ topic }) => topic)),
 ];
 
 /** Whether the topic is unknown to the coordinator, because it is new or was recreated. */
-const isAboutId = (code: number | undefined): boolean =>
+const isUnknownTopic = (code: number | undefined): boolean =>
   code === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION || code === ErrorCode.UNKNOWN_TOPIC_ID;
 
-function throwIfAborted(signal: AbortSignal | undefined, what: string): void {
-  if (signal?.aborted === true) throw aborted(signal, what);
+function throwIfAborted(signal: AbortSignal | undefined, description: string): void {
+  if (signal?.aborted === true) throw abortedError(signal, description);
 }
